@@ -58,7 +58,7 @@ def pytest_configure(config: pytest.Config) -> None:
     _use_default_language()
     if "TMPDIR" not in os.environ:
         _use_tmpfs()
-    brokers.announce()
+    brokers.choose_state_directory()
     raise_unexpected_errors()
 
 

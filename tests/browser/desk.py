@@ -11,9 +11,19 @@ from typing import Any
 
 from playwright.async_api import Page, expect
 
-from browser.watched import Watched, chromium
-from support.e2e.acting import settled, webhooks_arrive
-from support.e2e.processes import Body, Running, Systems, answered, ask, link_everyone, medmost, stand, until
+from browser.watched import MonitoredBrowser, chromium
+from support.e2e.acting import wait_for_initial_sync, wait_for_webhooks
+from support.e2e.processes import (
+    Body,
+    Running,
+    Systems,
+    link_all_citizens,
+    medmost,
+    run_operation,
+    simulator_process,
+    try_operation,
+    until,
+)
 
 PASSWORD = "Stand-pult-1"
 USERS = {
@@ -31,21 +41,21 @@ THREE_DAYS = 73 * 3600
 
 
 @dataclass
-class Desk:
+class BrowserEnv:
     """The simulator, medmost and the browser, with helpers that create conflicts and dead letters."""
 
     systems: Systems
     running: Running
-    watched: Watched
+    watched: MonitoredBrowser
     linked: list[Body]
 
-    def complaints(self) -> list[str]:
+    def pop_errors(self) -> list[str]:
         """Return and clear the errors that the browser has reported."""
-        errors = list(self.watched.complaints)
-        self.watched.complaints.clear()
+        errors = list(self.watched.errors)
+        self.watched.errors.clear()
         return errors
 
-    async def sits(self, username: str, **context: Any) -> Page:
+    async def sign_in(self, username: str, **context: Any) -> Page:
         """Open a window and sign in through the sign-in page."""
         page = await self.watched.page(**(context or WIDE))
         page.set_default_timeout(WITHIN * 1000)
@@ -57,7 +67,7 @@ class Desk:
         return page
 
     @staticmethod
-    async def opens(page: Page, name: str) -> None:
+    async def open_page(page: Page, name: str) -> None:
         """Open a page by its name in the menu."""
         await page.locator("#menu").get_by_role("link", name=name).click()
 
@@ -71,24 +81,24 @@ class Desk:
         record = await self.policy(system, number)
         await self.systems.change(system, "policies", str(record["id"]), **fields)
 
-    async def dispute(self, citizen: Body, gosuslugi: str, emias: str) -> int:
+    async def create_conflict(self, citizen: Body, gosuslugi: str, emias: str) -> int:
         """Give a citizen a different last name in each system, and return the new conflict's ID."""
         number = str(citizen["policy_number"])
-        known = {row["id"] for row in await self.open_ones()}
-        await ask(self.systems, "pause", kind="policy", paused=True)
+        known = {row["id"] for row in await self.open_conflicts()}
+        await run_operation(self.systems, "pause", kind="policy", paused=True)
         await self.change("gosuslugi", number, Фамилия=gosuslugi)
         await self.change("emias", number, lastName=emias)
 
         async def new_conflict() -> int | None:
-            new_ids = [row["id"] for row in await self.open_ones() if row["id"] not in known]
+            new_ids = [row["id"] for row in await self.open_conflicts() if row["id"] not in known]
             return new_ids[0] if new_ids else None
 
         conflict_id = await until(new_conflict, "an open conflict", WITHIN)
-        await ask(self.systems, "pause", kind="policy", paused=False)
+        await run_operation(self.systems, "pause", kind="policy", paused=False)
         return int(conflict_id)
 
-    async def open_ones(self) -> list[Body]:
-        _, rows = await answered(self.systems, "conflicts.list", state="open")
+    async def open_conflicts(self) -> list[Body]:
+        _, rows = await try_operation(self.systems, "conflicts.list", state="open")
         return [row for row in rows if row["field"] == "last_name"]
 
     async def names(self, number: str) -> tuple[str, str]:
@@ -101,7 +111,7 @@ class Desk:
         Each citizen's email address changes in EMIAS, and the delivery to Gosuslugi appears to have failed
         for three days.
         """
-        await ask(self.systems, "pause", kind="policy", paused=True)
+        await run_operation(self.systems, "pause", kind="policy", paused=True)
         for number, citizen in enumerate(citizens):
             await self.change("emias", str(citizen["policy_number"]), email=f"new{number}@example.ru")
 
@@ -115,10 +125,10 @@ class Desk:
         base_path = "/api/exchange/v1/policies/"  # the writes are sent in one batch or separately
         calls = ({"method": "POST", "path": f"{base_path}batch"}, {"method": "PUT", "path": f"{base_path}*"})
         await self.systems.faults("gosuslugi", *(busy | call for call in calls))
-        await ask(self.systems, "pause", kind="policy", paused=False)
+        await run_operation(self.systems, "pause", kind="policy", paused=False)
 
         async def dead_ids() -> list[str] | None:
-            _, rows = await answered(self.systems, "dead.list")
+            _, rows = await try_operation(self.systems, "dead.list")
             return [str(row["id"]) for row in rows] if len(rows) == len(citizens) else None
 
         ids = await until(dead_ids, "dead deliveries", WITHIN)
@@ -127,14 +137,16 @@ class Desk:
 
 
 @asynccontextmanager
-async def a_desk(folder: Path, *, seed: int) -> AsyncIterator[Desk]:
+async def browser_env(folder: Path, *, seed: int) -> AsyncIterator[BrowserEnv]:
     expect.set_options(timeout=WITHIN * 1000)
-    async with stand(folder, people=30, seed=seed) as systems:
-        linked = [citizen for citizen in await link_everyone(systems) if not citizen["planted"]]
+    async with simulator_process(folder, people=30, seed=seed) as systems:
+        linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
         settings = {"MEDMOST_GATE__GRACE": "1"}
-        async with medmost(systems, poll=(3600, 3600), **settings) as running, chromium() as watched:
-            await settled(running)
-            await webhooks_arrive(systems)
+        async with medmost(systems, poll=(3600, 3600), **settings) as service, chromium() as browser:
+            await wait_for_initial_sync(service)
+            await wait_for_webhooks(systems)
             for name, role in USERS.items():
-                await ask(systems, "user.add", name=name, role=role, password=PASSWORD, actor="test")
-            yield Desk(systems, running, watched, linked)
+                await run_operation(
+                    systems, "user.add", name=name, role=role, password=PASSWORD, actor="test"
+                )
+            yield BrowserEnv(systems, service, browser, linked)

@@ -9,10 +9,10 @@ import pytest_asyncio
 from playwright.async_api import expect
 
 from browser.effort import Counter, counted
-from browser.watched import MARKS, Watched, chromium, picture
+from browser.watched import MARKS, MonitoredBrowser, chromium, save_screenshot
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from medmost.store.history import events
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
@@ -20,10 +20,10 @@ HOUR = 3600.0
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office]:
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ConsoleEnv]:
     expect.set_options(timeout=30_000)  # allow for a busy machine
-    async with office(tmp_path_factory.mktemp("shift")) as server:
-        await server.disagree(11)
+    async with console_env(tmp_path_factory.mktemp("shift")) as server:
+        await server.create_conflicts(11)
         now = server.app.context.clock.now()
         for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
             at = now - hours_ago * HOUR
@@ -34,9 +34,9 @@ async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def watched() -> AsyncIterator[Watched]:
-    async with chromium() as browser:
-        yield browser
+async def browser() -> AsyncIterator[MonitoredBrowser]:
+    async with chromium() as instance:
+        yield instance
 
 
 async def finish_task(counter: Counter, name: str) -> int:
@@ -47,10 +47,12 @@ async def finish_task(counter: Counter, name: str) -> int:
     return actions
 
 
-async def test_operator_completes_a_shift_with_few_actions(here: Office, watched: Watched) -> None:
-    page = await watched.page(viewport={"width": 1280, "height": 900})
+async def test_operator_completes_a_shift_with_few_actions(
+    env: ConsoleEnv, browser: MonitoredBrowser
+) -> None:
+    page = await browser.page(viewport={"width": 1280, "height": 900})
     counter = await counted(page)
-    await page.goto(f"{here.url}/sign-in")
+    await page.goto(f"{env.url}/sign-in")
     await page.get_by_label("Имя").fill("operator")
     await page.get_by_label("Пароль").fill(PASSWORD)
     await page.keyboard.press("Enter")
@@ -72,19 +74,19 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
         await expect(page.locator("tr.done")).to_have_count(number + 1)
     assert await finish_task(counter, "decide ten conflicts") == 12
 
-    await here.town.settles()
+    await env.backend.synchronize()
     undone = page.locator("tr.done").first
     await undone.get_by_role("button", name="Восстановить прежнее значение").click()
     await expect(undone.get_by_role("status")).to_have_text("выбрано значение Госуслуг")
     assert await finish_task(counter, "undo one") == 1
-    await here.town.settles()
-    emias = here.town.emias
+    await env.backend.synchronize()
+    emias = env.backend.emias
     names = sorted(str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy"))
     assert names == ["Ежова"] * 10 + ["Чижова"]
 
     await page.locator("tr:not(.done) th a").click()
     await page.locator("[name=value]").fill("Стрижова")
-    await here.town.database.write(
+    await env.backend.database.write(
         lambda tx: tx.execute("UPDATE console_session SET seen_at = seen_at - ?", (IDLE_TIMEOUT_SECONDS + 1,))
     )
     await page.keyboard.press("Control+Enter")
@@ -93,14 +95,14 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
     await page.keyboard.press("Enter")
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
     await finish_task(counter, "an answer over the end of a session")
-    _, resolved = await here.does("conflicts.page", state="resolved", limit=20)
+    _, resolved = await env.operate("conflicts.page", state="resolved", limit=20)
     assert sorted(row["how"] for row in resolved["rows"]) == ["emias"] * 9 + ["gosuslugi", "value"]
 
     await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
     await page.evaluate("window.print = () => { document.body.dataset.printed = 'yes' }")
     await page.get_by_role("button", name="Напечатать").click()
     await expect(page.locator("body[data-printed=yes]")).to_be_visible()
-    await picture(page, "console-shift")
+    await save_screenshot(page, "console-shift")
     await page.emulate_media(media="print")
     await expect(page.locator("#menu")).to_be_hidden()
     await expect(page.locator("main")).to_contain_text("Конфликт разрешён")
@@ -108,7 +110,7 @@ async def test_operator_completes_a_shift_with_few_actions(here: Office, watched
     assert await finish_task(counter, "hand over on paper") == 2
     await page.set_viewport_size({"width": 680, "height": 960})  # the printable area of an A4 page
     for path in ("/", "/mappings", "/conflicts"):
-        await page.goto(here.url + path)
+        await page.goto(env.url + path)
         tables = await page.locator("main table").all()
         edges = [box["x"] + box["width"] for table in tables if (box := await table.bounding_box())]
         assert max(edges, default=0) <= 680, path

@@ -9,8 +9,8 @@ from zipfile import ZipFile
 import pytest
 from playwright.async_api import expect
 
-from browser.watched import MARKS, chromium, shuts_out
-from support.console.server import office, policy
+from browser.watched import MARKS, axe_violations, chromium
+from support.console.server import console_env, policy
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
@@ -18,12 +18,12 @@ pytestmark = [pytest.mark.asyncio, *MARKS]
 
 async def test_auditor_downloads_reports_and_searches_the_help(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as server, chromium() as watched:
-        server.town.emias.put("policy", policy(1))
-        await server.town.settles()
-        await server.does("audit", kind="policy")
-        _, (run,) = await server.does("runs.list", what="audit")
-        page = await watched.page(viewport={"width": 1280, "height": 900})
+    async with console_env(tmp_path) as server, chromium() as browser:
+        server.backend.emias.put("policy", policy(1))
+        await server.backend.synchronize()
+        await server.operate("audit", kind="policy")
+        _, (run,) = await server.operate("runs.list", what="audit")
+        page = await browser.page(viewport={"width": 1280, "height": 900})
         token = await server.console.state.gate.sign_in("auditor", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
         await page.goto(f"{server.url}/runs/audit/{run['id']}")
@@ -36,14 +36,14 @@ async def test_auditor_downloads_reports_and_searches_the_help(tmp_path: Path) -
             downloads[kind] = Path(await file.path()).read_bytes()
         assert "Полис" in downloads["HTML"].decode()
         assert "xl/worksheets/sheet1.xml" in ZipFile(BytesIO(downloads["XLSX"])).namelist()
-        _, exports = await server.does("journal.page", act="export")
+        _, exports = await server.operate("journal.page", act="export")
         assert [entry["actor"] for entry in exports["rows"]] == ["auditor"] * 2
 
         await page.locator("#menu").get_by_role("link", name="Справка").click()
         await page.get_by_label("Искать в справке").fill("проверить целостность журнала")
         await page.keyboard.press("Enter")
         await expect(page.locator("h1")).to_contain_text("Найдено в справке")
-        assert await shuts_out(page) == []
+        assert await axe_violations(page) == []
         await page.locator("main section a").first.click()
         await expect(page.locator("main")).to_contain_text("журнал")
-        assert watched.complaints == []
+        assert browser.errors == []

@@ -11,17 +11,24 @@ from playwright.async_api import expect
 from browser.watched import MARKS, chromium
 from medmost.features.documents.cda.parse import read_header
 from medmost_stand.doctor import sign
-from support.e2e.processes import answered, ask, link_everyone, medmost, stand, until
+from support.e2e.processes import (
+    link_all_citizens,
+    medmost,
+    run_operation,
+    simulator_process,
+    try_operation,
+    until,
+)
 
 pytestmark = MARKS
 PASSWORD, DOCTOR, BATCH = "Stand-pult-1", "11223344595", 20
 
 
 async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=10, arguments=["--documents"]) as systems:
+    async with simulator_process(tmp_path, people=10, arguments=["--documents"]) as systems:
         settings = systems.folder / "systems.toml"
         settings.write_text(re.sub(r"(?m)^doctor_command.*$", "", settings.read_text()))
-        linked = {person["policy_number"] for person in await link_everyone(systems)}
+        linked = {person["policy_number"] for person in await link_all_citizens(systems)}
         results = (await systems.export("emias", "results")).values()
         sample = next(
             result
@@ -32,20 +39,25 @@ async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> N
         sample = {name: value for name, value in sample.items() if name not in ("id", "version", "updatedAt")}
 
         async def unsigned(doctor: str | None) -> list[dict]:
-            return (await answered(systems, "documents.list", doctor=doctor))[1]["rows"]
+            return (await try_operation(systems, "documents.list", doctor=doctor))[1]["rows"]
 
         async def batch_is_ready() -> bool:
             return len(await unsigned(DOCTOR)) == BATCH
 
-        async with medmost(systems, poll=(1, 2)) as running, chromium() as browser:
-            await ask(systems, "user.add", name="zverev", role="doctor", snils=DOCTOR, password=PASSWORD)
+        async with medmost(systems, poll=(1, 2)) as service, chromium() as browser:
+            await run_operation(
+                systems, "user.add", name="zverev", role="doctor", snils=DOCTOR, password=PASSWORD
+            )
             for width in (1280, 390):
                 for number in range(BATCH):
-                    own = {"documentId": f"{width}-{number}", "doctor": sample["doctor"] | {"snils": DOCTOR}}
-                    await systems.act("emias", "POST", "results", sample | own)
+                    fields = {
+                        "documentId": f"{width}-{number}",
+                        "doctor": sample["doctor"] | {"snils": DOCTOR},
+                    }
+                    await systems.as_user("emias", "POST", "results", sample | fields)
                 await until(batch_is_ready, "the doctor's documents", 90)
                 page = await browser.page(viewport={"width": width, "height": 800})
-                await page.goto(f"{running.url}/sign-in?next=/signing")
+                await page.goto(f"{service.url}/sign-in?next=/signing")
                 await page.get_by_label("Имя").fill("zverev")
                 await page.get_by_label("Пароль").fill(PASSWORD)
                 await page.get_by_role("button", name="Войти").click()
@@ -65,9 +77,9 @@ async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> N
                 assert [read_header(file).doctor for file in files.values()] == [DOCTOR] * BATCH
 
                 foreign = next(row["id"] for row in await unsigned(None) if f"{row['id']}.xml" not in files)
-                denied = await page.request.get(f"{running.url}/signing/archive?id={foreign}")
+                denied = await page.request.get(f"{service.url}/signing/archive?id={foreign}")
                 assert "MM-DOC-GONE" in await denied.text()
-                foreign_file = (await ask(systems, "documents.show", id=foreign))["file"].encode()
+                foreign_file = (await run_operation(systems, "documents.show", id=foreign))["file"].encode()
                 signatures = {f"{name}.sig": sign(file, DOCTOR) for name, file in files.items()}
                 signatures[f"{foreign}.xml.sig"] = sign(foreign_file, read_header(foreign_file).doctor)
                 signatures["notes.sig"] = b"not a signature"

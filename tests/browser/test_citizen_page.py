@@ -11,10 +11,17 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.desk import PASSWORD, Desk
-from browser.watched import MARKS, Watched, chromium, fits, picture, shuts_out
-from support.e2e.acting import analysis, at_other, settled, webhooks_arrive
-from support.e2e.processes import Body, Running, Systems, ask, medmost, stand, until
+from browser.desk import PASSWORD, BrowserEnv
+from browser.watched import (
+    MARKS,
+    MonitoredBrowser,
+    axe_violations,
+    chromium,
+    has_no_overflow,
+    save_screenshot,
+)
+from support.e2e.acting import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
+from support.e2e.processes import Body, Running, Systems, medmost, run_operation, simulator_process, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
@@ -26,27 +33,29 @@ TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 class Environment:
     systems: Systems
     running: Running
-    watched: Watched
+    watched: MonitoredBrowser
 
     async def analysis(self, number: str) -> str:
         """Create a lab result in EMIAS and return its document ID."""
-        oid = (await at_other(self.systems, "emias", "schedules") or {})["lpuOid"]
-        return str((await self.systems.act("emias", "POST", "results", analysis(number, oid)))["documentId"])
+        oid = (await find_record(self.systems, "emias", "schedules") or {})["lpuOid"]
+        return str(
+            (await self.systems.as_user("emias", "POST", "results", analysis(number, oid)))["documentId"]
+        )
 
     async def at_gosuslugi(self, document: str) -> Body | None:
-        return await at_other(self.systems, "gosuslugi", "results", **{"Номер документа": document})
+        return await find_record(self.systems, "gosuslugi", "results", **{"Номер документа": document})
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
     async with (
-        stand(tmp_path_factory.mktemp("town"), people=30, seed=12) as systems,
-        medmost(systems, poll=(3600, 3600)) as running,
-        chromium() as watched,
+        simulator_process(tmp_path_factory.mktemp("town"), people=30, seed=12) as systems,
+        medmost(systems, poll=(3600, 3600)) as service,
+        chromium() as browser,
     ):
-        await settled(running)
-        await webhooks_arrive(systems)
-        yield Environment(systems, running, watched)
+        await wait_for_initial_sync(service)
+        await wait_for_webhooks(systems)
+        yield Environment(systems, service, browser)
 
 
 async def sign_in_with_esia(page: Page, citizen: Body) -> None:
@@ -64,88 +73,86 @@ async def adults(systems: Systems) -> list[Body]:
     }
     return [
         candidate
-        for candidate in await systems.people()
+        for candidate in await systems.citizens()
         if candidate["trusted"] and candidate["age"] >= 18 and not candidate["planted"]
         if candidate["policy_number"] in emias_numbers
     ]
 
 
-async def test_citizen_links_a_policy_and_withdraws_consent(town: Environment) -> None:
-    systems = town.systems
+async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) -> None:
+    systems = env.systems
     citizen = (await adults(systems))[0]
     number = str(citizen["policy_number"])
-    page = await town.watched.page(**PHONE)
+    page = await env.watched.page(**PHONE)
     await page.goto(systems.urls["gosuslugi"] + "/cabinet")
     await sign_in_with_esia(page, citizen)
     await page.get_by_role("link", name="Подключить ЕМИАС").click()
     await expect(page.get_by_role("heading", name="Подключение ЕМИАС")).to_be_visible()
-    assert (await fits(page), await shuts_out(page)) == (True, [])
-    await picture(page, "link")
+    assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
+    await save_screenshot(page, "link")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     # The citizen is already signed in, but has not yet granted access to this system.
     await page.get_by_role("button", name="Предоставить").click()
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
     await page.get_by_role("link", name="Подключить", exact=True).first.click()
     await expect(page.get_by_role("heading", name="Согласие", exact=True)).to_be_visible()
-    assert (await fits(page), await shuts_out(page)) == (True, [])
+    assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
     await page.get_by_label("Я прочитал(а) согласие и даю его", exact=False).check()
     await page.get_by_role("button", name="Согласиться и подключить").click()
     await expect(page.get_by_role("status")).to_contain_text("полис подключён", timeout=TIMEOUT_MS)
-    assert (await fits(page), await shuts_out(page)) == (True, [])
-    await picture(page, "link-linked")
-    document = await town.analysis(number)
-    await until(lambda: town.at_gosuslugi(document), "the analysis at Gosuslugi", TIMEOUT_SECONDS)
+    assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
+    await save_screenshot(page, "link-linked")
+    document = await env.analysis(number)
+    await until(lambda: env.at_gosuslugi(document), "the analysis at Gosuslugi", TIMEOUT_SECONDS)
     await page.get_by_role("link", name="Что передано").click()
     await expect(page.locator("[data-record=both]").first).to_be_visible()
-    assert (await fits(page), await shuts_out(page)) == (True, [])
+    assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
     await page.get_by_role("link", name="Вернуться на Госуслуги").click()
     await page.get_by_role("link", name="Моё здоровье").first.click()
     await expect(page.get_by_role("heading", name="Моё здоровье")).to_be_visible()
-    result = await town.at_gosuslugi(document)
+    result = await env.at_gosuslugi(document)
     assert result is not None
     await expect(page.get_by_role("heading", name=result["Наименование"]).first).to_be_visible()
     await page.goto(systems.console + "/link")
     await page.get_by_text("Отключить", exact=True).click()
     await page.get_by_role("button", name="Отозвать согласие").click()
     await expect(page.get_by_role("status")).to_contain_text("согласие отозвано", timeout=TIMEOUT_MS)
-    later = await town.analysis(number)
-    await webhooks_arrive(systems)
-    await town.running.quiet(TIMEOUT_SECONDS)
-    assert await town.at_gosuslugi(later) is None
+    later = await env.analysis(number)
+    await wait_for_webhooks(systems)
+    await env.running.wait_until_idle(TIMEOUT_SECONDS)
+    assert await env.at_gosuslugi(later) is None
     assert number not in page.url
-    assert town.watched.complaints == []
+    assert env.watched.errors == []
 
 
-async def test_unverified_account_gets_an_explanation(town: Environment) -> None:
-    citizen = next(candidate for candidate in await town.systems.people() if not candidate["trusted"])
-    page = await town.watched.page(**PHONE)
-    await page.goto(town.systems.console + "/link?lang=ru")
+async def test_unverified_account_gets_an_explanation(env: Environment) -> None:
+    citizen = next(candidate for candidate in await env.systems.citizens() if not candidate["trusted"])
+    page = await env.watched.page(**PHONE)
+    await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
     await expect(page.get_by_role("alert")).to_contain_text("не подтверждена", timeout=TIMEOUT_MS)
     assert [
-        error
-        for error in town.watched.complaints
-        if not error.startswith(("403 ", "Failed to load resource"))
+        error for error in env.watched.errors if not error.startswith(("403 ", "Failed to load resource"))
     ] == []
-    town.watched.complaints.clear()
+    env.watched.errors.clear()
 
 
 async def inspect(page: Page, name: str) -> None:
     """Check the layout and accessibility at both widths, and save screenshots if a directory is named."""
     for width in (1280, 390):
         await page.set_viewport_size({"width": width, "height": 800})
-        assert await fits(page), (name, width)
+        assert await has_no_overflow(page), (name, width)
         if directory := os.environ.get("MEDMOST_SCREENSHOTS"):
             await page.screenshot(path=f"{directory}/{name}-{width}.png", full_page=True)
-    assert await shuts_out(page) == [], name
+    assert await axe_violations(page) == [], name
 
 
-async def link_policy(town: Environment, position: int) -> tuple[Page, Body]:
+async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
     """Log in as a citizen whom no other test uses, and link their policy."""
-    citizen, page = (await adults(town.systems))[position], await town.watched.page(**PHONE)
+    citizen, page = (await adults(env.systems))[position], await env.watched.page(**PHONE)
     page.set_default_timeout(TIMEOUT_MS)
-    await page.goto(town.systems.console + "/link?lang=ru")
+    await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
     await page.get_by_role("link", name="Подключить", exact=True).first.click()
@@ -155,13 +162,13 @@ async def link_policy(town: Environment, position: int) -> tuple[Page, Body]:
     return page, citizen
 
 
-async def test_wrong_record_is_reported_decided_and_answered(town: Environment) -> None:
-    page, citizen = await link_policy(town, 1)
+async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) -> None:
+    page, citizen = await link_policy(env, 1)
     number, title, markup = str(citizen["policy_number"]), "Чужой анализ", "<img src=x><b>не сдавал</b>"
-    oid = (await at_other(town.systems, "emias", "schedules") or {})["lpuOid"]
-    entered = await town.systems.act("emias", "POST", "results", analysis(number, oid, title))
-    await until(lambda: town.at_gosuslugi(entered["documentId"]), "the result at Gosuslugi", TIMEOUT_SECONDS)
-    await town.running.quiet(TIMEOUT_SECONDS)
+    oid = (await find_record(env.systems, "emias", "schedules") or {})["lpuOid"]
+    created = await env.systems.as_user("emias", "POST", "results", analysis(number, oid, title))
+    await until(lambda: env.at_gosuslugi(created["documentId"]), "the result at Gosuslugi", TIMEOUT_SECONDS)
+    await env.running.wait_until_idle(TIMEOUT_SECONDS)
     await page.get_by_role("link", name="Что передано").click()
     record = page.locator("[data-record]", has_text=title)
     await expect(record).to_contain_text(re.compile(r"Отправлено \d\d\.\d\d\.\d{4}"))
@@ -172,11 +179,13 @@ async def test_wrong_record_is_reported_decided_and_answered(town: Environment) 
     await page.get_by_role("button", name="Скрыть запись").click()
     await expect(page.locator("[data-report=open] blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
     for path in ("/link/policy?at=0", "/link/copy", "/link/export"):
-        response = await page.request.get(town.systems.console + path)
+        response = await page.request.get(env.systems.console + path)
         assert (response.status, title in await response.text()) == (200, False), path
 
-    await ask(town.systems, "user.add", name="olga", role="operator", password=PASSWORD, actor="test")
-    console = await Desk(town.systems, town.running, town.watched, []).sits("olga")
+    await run_operation(
+        env.systems, "user.add", name="olga", role="operator", password=PASSWORD, actor="test"
+    )
+    console = await BrowserEnv(env.systems, env.running, env.watched, []).sign_in("olga")
     await console.locator("main a[href='/reports']").first.click()
     task = console.locator("[data-report]", has_text=title)
     await expect(task.locator("blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
@@ -185,26 +194,26 @@ async def test_wrong_record_is_reported_decided_and_answered(town: Environment) 
     await task.get_by_role("button", name="Запись чужая").click()
     await expect(console.get_by_text("Решение сохранено")).to_be_visible(timeout=TIMEOUT_MS)
 
-    await page.goto(town.systems.console + "/link")
+    await page.goto(env.systems.console + "/link")
     outcome = page.locator("[data-report=confirmed]")
     await expect(outcome).to_contain_text("Подтверждено, что запись не ваша")
     await expect(outcome).to_contain_text("<i>Поликлиника</i> исправит запись")
     await inspect(page, "outcome")
-    await page.goto(town.systems.console + "/link/copy?lang=en")
+    await page.goto(env.systems.console + "/link/copy?lang=en")
     await expect(page.locator("article", has_text="Standard policy")).to_contain_text(number)
     await inspect(page, "copy")
-    assert town.watched.complaints == []
+    assert env.watched.errors == []
 
 
-async def test_withdrawal_has_a_lasting_printable_receipt(town: Environment) -> None:
-    page, citizen = await link_policy(town, 2)
+async def test_withdrawal_has_a_lasting_printable_receipt(env: Environment) -> None:
+    page, citizen = await link_policy(env, 2)
     await page.get_by_text("Отключить", exact=True).click()
     await expect(page.locator("[data-terms=continues]")).to_contain_text("обмен данными полиса")
     await page.get_by_role("button", name="Отозвать согласие").click()
     await expect(page.get_by_role("status")).to_contain_text("полиса продолжается", timeout=TIMEOUT_MS)
     await inspect(page, "withdrawn")
     await page.get_by_role("button", name="Выйти").click()
-    await page.goto(town.systems.console + "/link/login?lang=ru")
+    await page.goto(env.systems.console + "/link/login?lang=ru")
     await page.get_by_role("link", name="Подтверждение отзыва согласия").click()
     await inspect(page, "receipt")
     await page.emulate_media(media="print")
@@ -213,7 +222,7 @@ async def test_withdrawal_has_a_lasting_printable_receipt(town: Environment) -> 
     for name, text in (("stops", "результаты анализов"), ("continues", "152-ФЗ"), ("retained", "3 года")):
         await expect(page.locator(f"[data-terms={name}]")).to_contain_text(text, use_inner_text=True)
     await page.emulate_media(media="screen")
-    await page.goto(town.systems.console + "/link/paper?at=0")
+    await page.goto(env.systems.console + "/link/paper?at=0")
     await expect(page.get_by_text("Согласие отозвано", exact=True)).to_be_visible()
     await inspect(page, "consent")
-    assert town.watched.complaints == []
+    assert env.watched.errors == []

@@ -9,9 +9,9 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from browser.desk import WITHIN, Desk, a_desk
-from browser.watched import MARKS, fits, picture
-from support.e2e.processes import answered, ask, until
+from browser.desk import WITHIN, BrowserEnv, browser_env
+from browser.watched import MARKS, has_no_overflow, save_screenshot
+from support.e2e.processes import run_operation, try_operation, until
 
 DISABLE_LIVE_UPDATES = "window.EventSource = class extends EventTarget { close() {} }"
 """A script that disables live updates on a page."""
@@ -19,33 +19,33 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def desk(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
-    async with a_desk(tmp_path_factory.mktemp("desk"), seed=14) as instance:
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[BrowserEnv]:
+    async with browser_env(tmp_path_factory.mktemp("desk"), seed=14) as instance:
         yield instance
 
 
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def _close_windows(desk: Desk) -> AsyncIterator[None]:
+async def _close_windows(env: BrowserEnv) -> AsyncIterator[None]:
     yield
-    await desk.watched.close_windows()
+    await env.watched.close_windows()
 
 
-async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
-    citizen = desk.linked[0]
+async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
+    citizen = env.linked[0]
     number = str(citizen["policy_number"])
-    id_ = await desk.dispute(citizen, "Сорокина", "Сорокин")
-    page = await desk.sits("anna")
-    await desk.opens(page, "Конфликты")
-    await picture(page, "console-conflicts")
+    id_ = await env.create_conflict(citizen, "Сорокина", "Сорокин")
+    page = await env.sign_in("anna")
+    await env.open_page(page, "Конфликты")
+    await save_screenshot(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
     displayed = [
         await page.locator(f".three [data-side={side}]").inner_text() for side in ("gosuslugi", "emias")
     ]
-    assert tuple(displayed) == await desk.names(number) == ("Сорокина", "Сорокин")
+    assert tuple(displayed) == await env.names(number) == ("Сорокина", "Сорокин")
     assert await page.locator(".three [data-side=gosuslugi] mark").all_inner_texts() == ["а"]
-    await picture(page, "console-conflict")
-    second_page = await desk.sits("boris")
-    await second_page.goto(f"{desk.running.url}/conflicts/{id_}")
+    await save_screenshot(page, "console-conflict")
+    second_page = await env.sign_in("boris")
+    await second_page.goto(f"{env.running.url}/conflicts/{id_}")
     await page.get_by_label("Оставить значение Госуслуг").check()
     await page.get_by_label("Основание").fill("по паспорту")
     started = time.monotonic()
@@ -53,116 +53,116 @@ async def test_operator_decision_reaches_both_systems(desk: Desk) -> None:
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
 
     async def in_sync() -> bool:
-        return await desk.names(number) == ("Сорокина", "Сорокина")
+        return await env.names(number) == ("Сорокина", "Сорокина")
 
     await until(in_sync, "one name in both systems", WITHIN)
     print(f"resolved and synchronized in {time.monotonic() - started:.2f} s")  # noqa: T201  # report
 
-    assert desk.complaints() == []
+    assert env.pop_errors() == []
     await second_page.get_by_label("Оставить значение ЕМИАС").check()
     await second_page.get_by_role("button", name="Применить", exact=True).click()
     await expect(second_page.get_by_role("alert")).to_contain_text("anna")
     await expect(second_page.get_by_role("alert")).to_contain_text("выбрано значение Госуслуг")
     assert await in_sync()
-    assert [error for error in desk.complaints() if "409" not in error] == []
-    journal = await ask(desk.systems, "journal.page", act="conflict.resolve")
+    assert [error for error in env.pop_errors() if "409" not in error] == []
+    journal = await run_operation(env.systems, "journal.page", act="conflict.resolve")
     assert [row["actor"] for row in journal["rows"]] == ["anna"]
 
 
-async def test_conflict_is_resolved_from_the_list_with_one_key(desk: Desk) -> None:
-    citizen = desk.linked[1]
-    number, id_ = str(citizen["policy_number"]), await desk.dispute(citizen, "Левина", "Лёвина")
-    page, second_page = await desk.sits("anna"), await desk.sits("boris")
+async def test_conflict_is_resolved_from_the_list_with_one_key(env: BrowserEnv) -> None:
+    citizen = env.linked[1]
+    number, id_ = str(citizen["policy_number"]), await env.create_conflict(citizen, "Левина", "Лёвина")
+    page, second_page = await env.sign_in("anna"), await env.sign_in("boris")
     # Otherwise, a live update would remove the second operator's buttons before the click.
     await second_page.add_init_script(DISABLE_LIVE_UPDATES)
     for window in (page, second_page):
-        await window.goto(f"{desk.running.url}/conflicts")
+        await window.goto(f"{env.running.url}/conflicts")
     row = f"[data-conflict='{id_}']"
     await page.locator(row).get_by_role("button", name="Выбрать: ЕМИАС").press("Enter")
     await expect(page.locator(row).get_by_role("status")).to_have_text("выбрано значение ЕМИАС")
 
     async def in_sync() -> bool:
-        return await desk.names(number) == ("Лёвина", "Лёвина")
+        return await env.names(number) == ("Лёвина", "Лёвина")
 
     await until(in_sync, "one name in both systems", WITHIN)
     await second_page.locator(row).get_by_role("button", name="Выбрать: Госуслуги").click()
     await expect(second_page.locator(row).get_by_role("alert")).to_contain_text("anna")
     assert await in_sync()
-    assert [error for error in desk.complaints() if "409" not in error] == []
+    assert [error for error in env.pop_errors() if "409" not in error] == []
 
 
-async def test_conflict_can_be_resolved_by_keeping_both_values(desk: Desk) -> None:
-    citizen = desk.linked[2]
-    id_ = await desk.dispute(citizen, "Левая", "Правая")
-    page = await desk.sits("vera", viewport={"width": 360, "height": 780})
-    await page.goto(f"{desk.running.url}/conflicts/{id_}")
-    assert await fits(page)
+async def test_conflict_can_be_resolved_by_keeping_both_values(env: BrowserEnv) -> None:
+    citizen = env.linked[2]
+    id_ = await env.create_conflict(citizen, "Левая", "Правая")
+    page = await env.sign_in("vera", viewport={"width": 360, "height": 780})
+    await page.goto(f"{env.running.url}/conflicts/{id_}")
+    assert await has_no_overflow(page)
     await page.keyboard.press("4")
     await page.keyboard.press("Control+Enter")
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
-    await desk.running.quiet()
-    assert await desk.names(str(citizen["policy_number"])) == ("Левая", "Правая")
-    assert id_ not in {row["id"] for row in await desk.open_ones()}
-    assert desk.complaints() == []
+    await env.running.wait_until_idle()
+    assert await env.names(str(citizen["policy_number"])) == ("Левая", "Правая")
+    assert id_ not in {row["id"] for row in await env.open_conflicts()}
+    assert env.pop_errors() == []
 
 
-async def test_retried_dead_letter_reaches_only_its_target(desk: Desk) -> None:
-    first, second = await desk.dead_letters(desk.linked[3:5])
-    before = {system: await desk.systems.last_effect(system) for system in ("gosuslugi", "emias")}
-    page = await desk.sits("anna")
-    await desk.opens(page, "Не доставлено")
+async def test_retried_dead_letter_reaches_only_its_target(env: BrowserEnv) -> None:
+    first, second = await env.dead_letters(env.linked[3:5])
+    before = {system: await env.systems.last_effect(system) for system in ("gosuslugi", "emias")}
+    page = await env.sign_in("anna")
+    await env.open_page(page, "Не доставлено")
     await page.locator(f"[data-dead='{first}'] [name=id]").check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect(page.get_by_role("status")).to_have_text("Повторная отправка запущена.")
     pair, _, target = first.partition(".")
-    card = await ask(desk.systems, "pairs.card", pair=int(pair))
+    card = await run_operation(env.systems, "pairs.card", pair=int(pair))
 
     async def written() -> list[str] | None:
         ids = [
-            line["id"] for line in await desk.systems.effects(target, after=before[target], client="medmost")
+            line["id"] for line in await env.systems.effects(target, after=before[target], client="medmost")
         ]
         return ids or None
 
     assert await until(written, "the record at its target", WITHIN) == [card["sides"][target]["ref"]]
-    await desk.running.quiet()
-    assert await desk.systems.effects("emias", after=before["emias"], client="medmost") == []
-    assert [row["id"] for row in (await answered(desk.systems, "dead.list"))[1]] == [second]
-    assert desk.complaints() == []
+    await env.running.wait_until_idle()
+    assert await env.systems.effects("emias", after=before["emias"], client="medmost") == []
+    assert [row["id"] for row in (await try_operation(env.systems, "dead.list"))[1]] == [second]
+    assert env.pop_errors() == []
 
 
-async def test_clerk_reviews_a_double_entry_difference(desk: Desk) -> None:
-    number = str(desk.linked[5]["policy_number"])
-    await ask(desk.systems, "stage.set", kind="policy", stage="double-entry", actor="vera")
-    await desk.change("emias", number, phone="+79161112233")
-    await desk.change("gosuslugi", number, Телефон="+7(916)1112234")
+async def test_clerk_reviews_a_double_entry_difference(env: BrowserEnv) -> None:
+    number = str(env.linked[5]["policy_number"])
+    await run_operation(env.systems, "stage.set", kind="policy", stage="double-entry", actor="vera")
+    await env.change("emias", number, phone="+79161112233")
+    await env.change("gosuslugi", number, Телефон="+7(916)1112234")
 
     async def waiting() -> int | None:
-        _, result = await answered(desk.systems, "entries.list", kind="policy")
+        _, result = await try_operation(env.systems, "entries.list", kind="policy")
         return result["rows"][0]["id"] if result["rows"] else None
 
     id_ = await until(waiting, "a difference to judge", WITHIN)
-    page = await desk.sits("zoya")
-    await desk.opens(page, "Двойной ввод")
+    page = await env.sign_in("zoya")
+    await env.open_page(page, "Двойной ввод")
     entry = page.locator(f"[data-entry='{id_}']")
     await expect(entry.locator("mark").first).to_be_visible()
-    await picture(page, "console-entries")
+    await save_screenshot(page, "console-entries")
     await entry.get_by_role("button", name="неверно введено на Госуслугах").click()
     await expect(entry.get_by_role("status")).to_have_text("неверно введено на Госуслугах")
     await page.get_by_role("link", name="К исправлению").click()
     await expect(page.locator(f"[data-correction='{id_}']")).to_contain_text("Госуслуги")
     csrf_token = await page.locator("[name=_csrf]").first.get_attribute("value")
     form = {"_csrf": str(csrf_token), "format": "csv"}
-    exported = await (await page.request.post(f"{desk.running.url}/exports/corrections", form=form)).text()
+    exported = await (await page.request.post(f"{env.running.url}/exports/corrections", form=form)).text()
     assert [line.split(";")[3] for line in exported.splitlines()[1:]] == ["gosuslugi"]
-    assert [row["actor"] for row in (await ask(desk.systems, "journal.page", act="export"))["rows"]] == [
-        "zoya"
-    ]
-    assert desk.complaints() == []
+    assert [
+        row["actor"] for row in (await run_operation(env.systems, "journal.page", act="export"))["rows"]
+    ] == ["zoya"]
+    assert env.pop_errors() == []
 
 
-async def test_policy_number_never_appears_in_urls(desk: Desk) -> None:
-    number = str(desk.linked[0]["policy_number"])
-    page = await desk.sits("anna")
+async def test_policy_number_never_appears_in_urls(env: BrowserEnv) -> None:
+    number = str(env.linked[0]["policy_number"])
+    page = await env.sign_in("anna")
     urls: list[str] = []
     page.on("request", lambda request: urls.append(request.url))
     await page.get_by_role("searchbox", name="Быстрый поиск").fill(number)
@@ -170,7 +170,7 @@ async def test_policy_number_never_appears_in_urls(desk: Desk) -> None:
     await page.locator("[data-pair] a").first.click()
     await expect(page.get_by_role("heading", name="История изменений")).to_be_visible()
     assert not [url for url in urls if number in url]
-    assert number not in desk.running.logged()
+    assert number not in env.running.logged()
     await page.locator(".story").evaluate("story => story.scrollIntoView({block: 'end'})")
-    await picture(page, "console-card")
-    assert desk.complaints() == []
+    await save_screenshot(page, "console-card")
+    assert env.pop_errors() == []

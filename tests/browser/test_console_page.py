@@ -15,14 +15,14 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, Watched, chromium, fits, picture
+from browser.watched import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
 from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
 from medmost.operations.conditions import Conditions, Disruption
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
-from support.console.users import PASSWORD, gate_with_people
+from support.console.users import PASSWORD, auth_with_accounts
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 TIMEOUT_MS = 30_000  # allows for a busy machine
@@ -128,9 +128,9 @@ class StubBackend:
 
 class Screen:
     def __init__(
-        self, backend: StubBackend, watched: Watched, url: str, stop: asyncio.Event, token: str
+        self, backend: StubBackend, browser: MonitoredBrowser, url: str, stop: asyncio.Event, token: str
     ) -> None:
-        self.backend, self.watched, self.url, self.stop, self.token = backend, watched, url, stop, token
+        self.backend, self.watched, self.url, self.stop, self.token = backend, browser, url, stop, token
 
     async def open(self, path: str = "/", **context: Any) -> Page:
         page = await self.watched.page(**context)
@@ -140,16 +140,16 @@ class Screen:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def watched() -> AsyncIterator[Watched]:
-    async with chromium() as browser:
-        yield browser
+async def browser() -> AsyncIterator[MonitoredBrowser]:
+    async with chromium() as instance:
+        yield instance
 
 
 @pytest_asyncio.fixture(loop_scope="module")
-async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
+async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Screen]:
     backend = StubBackend()
-    watched.complaints.clear()
-    async with gate_with_people(tmp_path) as gate:
+    browser.errors.clear()
+    async with auth_with_accounts(tmp_path) as gate:
         token = await gate.sign_in("viewer", PASSWORD)
         assert token is not None
         ports = ConsolePorts(
@@ -165,8 +165,8 @@ async def screen(watched: Watched, tmp_path: Path) -> AsyncIterator[Screen]:
         )
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
         serving = asyncio.create_task(serve(make_console(ports), "127.0.0.1", 0, stop, bound=port.set_result))
-        yield Screen(backend, watched, f"http://127.0.0.1:{await port}", stop, token)
-        await watched.close_windows()
+        yield Screen(backend, browser, f"http://127.0.0.1:{await port}", stop, token)
+        await browser.close_windows()
         stop.set()
         await serving
 
@@ -177,7 +177,7 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4, timeout=TIMEOUT_MS)
     await expect(page.locator("[data-chart=errors] .e")).to_have_text("ЕМИАС 32")
     await expect(page.locator("[data-banner]")).to_have_count(0)
-    await picture(page, "console")
+    await save_screenshot(page, "console")
     screen.backend.systems["emias"] = {
         **screen.backend.systems["emias"],
         "reachable": False,
@@ -193,7 +193,7 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     await expect(banner).to_contain_text("ЕМИАС: нет связи в очереди: 13", timeout=TIMEOUT_MS)
     await expect(page).to_have_title(re.compile("^ЕМИАС: нет связи · "))
     await expect(page.locator("link[rel=icon]")).to_have_attribute("href", "/static/icon-bad.svg")
-    assert screen.watched.complaints == []
+    assert screen.watched.errors == []
 
 
 async def test_page_warns_when_it_is_stale(screen: Screen) -> None:
@@ -208,7 +208,7 @@ async def test_page_fits_every_screen(screen: Screen) -> None:
     await expect(page.locator("[data-kind]")).to_have_count(8)
     for width in (360, 768, 1280):
         await page.set_viewport_size({"width": width, "height": 800})
-        assert await fits(page), width
+        assert await has_no_overflow(page), width
 
 
 async def test_page_is_readable_in_dark_mode(screen: Screen) -> None:

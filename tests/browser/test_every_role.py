@@ -17,17 +17,17 @@ from playwright.async_api import Page, Route, expect
 from browser.watched import (
     AXE,
     MARKS,
-    Watched,
+    MonitoredBrowser,
+    accessibility_problems,
     chromium,
+    english_accessibility_problems,
     misplaced_controls,
-    shuts_out_in_english,
-    shuts_out_somebody,
 )
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.features.exports import views as exports
-from support.console.populated import something_everywhere
-from support.console.routes import FILES, address_of, people_routes
-from support.console.server import Office, office
+from support.console.populated import populate_all_pages
+from support.console.routes import FILES, address_of, user_routes
+from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
 pytestmark = [
@@ -95,21 +95,21 @@ POST_ACTIONS_SCRIPT = """async (paths) => {
 class Matrix:
     """The console under test and its routes.
 
-    `pages` and `acts` map each route to its required permission. `places` maps a route to an example URL.
+    `pages` and `actions` map each route to its required permission. `paths` maps a route to an example URL.
     """
 
-    here: Office
-    watched: Watched
+    env: ConsoleEnv
+    watched: MonitoredBrowser
     page: Page
-    places: dict[str, str]
+    paths: dict[str, str]
     pages: dict[str, Right] = field(default_factory=dict)
-    acts: dict[str, Right] = field(default_factory=dict)
+    actions: dict[str, Right] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self.pages, self.acts = people_routes(self.here.console)
-        for name, right in exports.RIGHTS.items():  # one route, with a permission per list
-            self.acts[f"/exports/{name}"] = right
-        del self.acts["/exports/{what:str}"]
+        self.pages, self.actions = user_routes(self.env.console)
+        for name, permission in exports.RIGHTS.items():  # one route, with a permission per list
+            self.actions[f"/exports/{name}"] = permission
+        del self.actions["/exports/{what:str}"]
 
     def route(self, path: str, routes: dict[str, Right]) -> str | None:
         """Return the route in `routes` that matches a path, preferring routes without parameters."""
@@ -117,16 +117,16 @@ class Matrix:
         return min(matches, key=lambda route: route.count("{"), default=None)
 
     def address(self, route: str) -> str:
-        return address_of(route, self.places)
+        return address_of(route, self.paths)
 
     async def sign_in_as(self, role: Role, lang: str) -> Page:
         """Sign in with another role in the shared window, after clearing the previous session."""
-        token = await self.here.console.state.gate.sign_in(role.value, PASSWORD)
+        token = await self.env.console.state.gate.sign_in(role.value, PASSWORD)
         await self.page.goto("about:blank")
         await self.page.context.clear_cookies()
         cookies = [("medmost", token), ("lang", lang)]
         await self.page.context.add_cookies(
-            [{"name": name, "value": text, "url": self.here.url} for name, text in cookies]
+            [{"name": name, "value": text, "url": self.env.url} for name, text in cookies]
         )
         return self.page
 
@@ -139,10 +139,10 @@ def _pattern(route: str) -> str:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def matrix(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Matrix]:
-    async with office(tmp_path_factory.mktemp("office")) as server, chromium() as watched:
-        page = await watched.page(viewport={"width": 1280, "height": 900})
+    async with console_env(tmp_path_factory.mktemp("office")) as server, chromium() as browser:
+        page = await browser.page(viewport={"width": 1280, "height": 900})
         await page.add_init_script(path=AXE)
-        yield Matrix(server, watched, page, await something_everywhere(server))
+        yield Matrix(server, browser, page, await populate_all_pages(server))
 
 
 @pytest.mark.parametrize("role", list(Role))
@@ -150,12 +150,12 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
     """Permitted pages and actions are offered and work. All others are hidden, and rejected with an error."""
     lang = "en" if role in (Role.ADMIN, Role.OPERATOR, Role.AUDITOR) else "ru"
     page, rights = await matrix.sign_in_as(role, lang), RIGHTS[role]
-    await page.goto(matrix.here.url)
+    await page.goto(matrix.env.url)
     # `linked` maps each page to a page that links to it.
     linked, offered, problems = dict[str, str](), set[str](), list[str]()
     responses = await page.evaluate(FETCH_PAGES_SCRIPT, [matrix.address(route) for route in matrix.pages])
-    for (route, right), response in zip(matrix.pages.items(), responses, strict=True):
-        if right in rights:
+    for (route, permission), response in zip(matrix.pages.items(), responses, strict=True):
+        if permission in rights:
             is_valid = response["status"] == 200 and response["title"] and response["lang"] == lang
             problems += [] if is_valid else [f"{route}: {response['status']} {response['title']}"]
         else:
@@ -167,16 +167,18 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
             if not any(re.fullmatch(_pattern(file), path) for file in FILES)
         ]
         linked |= {matrix.route(path, matrix.pages) or path: route for path in pages}
-        offered |= {matrix.route(path, matrix.acts) or path for path in response["acts"]}
+        offered |= {matrix.route(path, matrix.actions) or path for path in response["acts"]}
     assert problems == []
-    allowed = {route for route, right in matrix.pages.items() if right in rights}
+    allowed = {route for route, permission in matrix.pages.items() if permission in rights}
     assert {path: source for path, source in linked.items() if path not in allowed} == {}, (
         "links to forbidden pages"
     )
     assert allowed - linked.keys() - UNLINKED_ROUTES == set(), "pages without a link to them"
     hidden = CONDITIONAL_ACTIONS | ({"/signing"} if role is Role.DOCTOR else set())  # nothing to sign
-    assert offered == {route for route, right in matrix.acts.items() if right in rights} - hidden
-    forbidden = [matrix.address(route) for route, right in matrix.acts.items() if right not in rights]
+    assert offered == {route for route, permission in matrix.actions.items() if permission in rights} - hidden
+    forbidden = [
+        matrix.address(route) for route, permission in matrix.actions.items() if permission not in rights
+    ]
     for path, status, has_error_code in await page.evaluate(POST_ACTIONS_SCRIPT, forbidden):
         assert (status, has_error_code) == (403, True), path
 
@@ -192,22 +194,22 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
 
     Each page is checked in light and dark mode, at desktop and phone width, and in both languages.
     """
-    matrix.watched.complaints.clear()
+    matrix.watched.errors.clear()
     covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
-    routes = [route for route, right in matrix.pages.items() if right in RIGHTS[role] - covered]
+    routes = [route for route, permission in matrix.pages.items() if permission in RIGHTS[role] - covered]
     page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
     for url in [url for route in routes for url in (matrix.address(route), *VIEWS.get(route, ()))]:
-        await page.context.add_cookies([{"name": "lang", "value": "ru", "url": matrix.here.url}])
-        await page.goto(matrix.here.url + url)
-        problems += [(url, *problem) for problem in await shuts_out_somebody(page)]
-        problems += [(url, "en", *problem) for problem in await shuts_out_in_english(page)]
-    assert (problems, matrix.watched.complaints) == ([], [])
+        await page.context.add_cookies([{"name": "lang", "value": "ru", "url": matrix.env.url}])
+        await page.goto(matrix.env.url + url)
+        problems += [(url, *problem) for problem in await accessibility_problems(page)]
+        problems += [(url, "en", *problem) for problem in await english_accessibility_problems(page)]
+    assert (problems, matrix.watched.errors) == ([], [])
     assert routes
 
 
 async def test_a_control_outside_its_container_is_detected(matrix: Matrix) -> None:
     page = await matrix.sign_in_as(Role.SENIOR, "ru")
-    await page.goto(f"{matrix.here.url}/stages")
+    await page.goto(f"{matrix.env.url}/stages")
     assert await misplaced_controls(page) == []
     select = page.locator("main td select").first
     await select.evaluate("select => { select.style.translate = '-40px'; }")
@@ -221,9 +223,9 @@ async def test_low_contrast_in_the_english_version_only_is_detected(matrix: Matr
         await route.fulfill(response=response, body=html)
 
     page = await matrix.watched.page()
-    await page.goto(f"{matrix.here.url}/sign-in")
+    await page.goto(f"{matrix.env.url}/sign-in")
     await page.route(page.url, add_faint_text)
-    problems = await shuts_out_in_english(page)
+    problems = await english_accessibility_problems(page)
     assert [problem[:3] for problem in problems] == [
         (width, "light", "color-contrast") for width in (390, 1280)
     ]
@@ -233,7 +235,7 @@ async def test_low_contrast_in_the_english_version_only_is_detected(matrix: Matr
 async def test_longest_menu_fits_a_window_800_pixels_high(matrix: Matrix) -> None:
     page = await matrix.sign_in_as(Role.SENIOR, "ru")
     await page.set_viewport_size({"width": 1280, "height": 800})
-    await page.goto(matrix.here.url)
+    await page.goto(matrix.env.url)
     for control in await page.locator("#menu a, header :is(a, button, input):visible").all():
         await expect(control).to_be_in_viewport(ratio=1)
     assert await page.locator("#menu li").count() == await page.locator("#menu li svg").count() > 15
@@ -244,9 +246,9 @@ async def test_audited_roles_cover_every_page(matrix: Matrix) -> None:
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-@pytest.mark.parametrize("place", ["/", "/sign-in", "/link"])
-async def test_public_pages_are_accessible(matrix: Matrix, place: str, lang: str) -> None:
+@pytest.mark.parametrize("path", ["/", "/sign-in", "/link"])
+async def test_public_pages_are_accessible(matrix: Matrix, path: str, lang: str) -> None:
     page = await matrix.watched.page()
-    await page.goto(f"{matrix.here.url}{place}?lang={lang}")
-    assert await shuts_out_somebody(page) == []
+    await page.goto(f"{matrix.env.url}{path}?lang={lang}")
+    assert await accessibility_problems(page) == []
     await page.close()

@@ -9,9 +9,9 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, Watched, chromium, shuts_out
+from browser.watched import MARKS, MonitoredBrowser, axe_violations, chromium
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
@@ -19,39 +19,39 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 @dataclass
 class Console:
-    here: Office
-    watched: Watched
+    env: ConsoleEnv
+    watched: MonitoredBrowser
 
     async def open_as(self, role: str, path: str) -> Page:
         page = await self.watched.page(viewport={"width": 1280, "height": 900})
-        token = await self.here.console.state.gate.sign_in(role, PASSWORD)
-        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.here.url}])
-        await page.goto(self.here.url + path)
+        token = await self.env.console.state.gate.sign_in(role, PASSWORD)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
+        await page.goto(self.env.url + path)
         return page
 
     async def expire_sessions(self) -> None:
         """Make all sessions exceed the idle timeout."""
-        await self.here.town.database.write(
+        await self.env.backend.database.write(
             lambda tx: tx.execute(
                 "UPDATE console_session SET seen_at = seen_at - ?", (IDLE_TIMEOUT_SECONDS + 1,)
             )
         )
 
 
-async def _create_date_and_type_conflicts(server: Office) -> None:
-    town, number = server.town, policy(77)["policyNumber"]
-    ref = town.emias.put("policy", policy(77))
-    await town.settles()
+async def _create_date_and_type_conflicts(server: ConsoleEnv) -> None:
+    env, number = server.backend, policy(77)["policyNumber"]
+    ref = env.emias.put("policy", policy(77))
+    await env.synchronize()
     gosuslugi_ref = next(
         ref
-        for ref in town.gosuslugi.refs("policy")
-        if town.gosuslugi.doc("policy", ref).get("Номер полиса") == number
+        for ref in env.gosuslugi.refs("policy")
+        if env.gosuslugi.doc("policy", ref).get("Номер полиса") == number
     )
-    town.emias.edit("policy", ref, birthDate="1979-11-09", policyType="1")
-    town.gosuslugi.edit(
+    env.emias.edit("policy", ref, birthDate="1979-11-09", policyType="1")
+    env.gosuslugi.edit(
         "policy", gosuslugi_ref, **{"Дата рождения": "10.11.1979", "Вид полиса": "Временное свидетельство"}
     )
-    await town.settles()
+    await env.synchronize()
 
 
 async def sign_in_with_dialog(page: Page) -> None:
@@ -66,39 +66,39 @@ async def sign_in_with_dialog(page: Page) -> None:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def room(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
+async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
     expect.set_options(timeout=30_000)  # allow for a busy machine
-    async with office(tmp_path_factory.mktemp("office")) as server, chromium() as watched:
-        await server.disagree(2)
+    async with console_env(tmp_path_factory.mktemp("office")) as server, chromium() as browser:
+        await server.create_conflicts(2)
         await _create_date_and_type_conflicts(server)
-        yield Console(server, watched)
+        yield Console(server, browser)
 
 
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def _close_windows(room: Console) -> AsyncIterator[None]:
+async def _close_windows(console: Console) -> AsyncIterator[None]:
     yield
-    await room.watched.close_windows()
+    await console.watched.close_windows()
 
 
-async def test_form_is_submitted_after_the_session_expires(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts/1")
+async def test_form_is_submitted_after_the_session_expires(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts/1")
     await page.locator("[name=value]").fill("Стрижова")
     await page.get_by_label("Основание").fill("по паспорту")
-    await room.expire_sessions()
+    await console.expire_sessions()
     await page.get_by_role("button", name="Применить", exact=True).click()
-    assert await shuts_out(page) == []
+    assert await axe_violations(page) == []
     await sign_in_with_dialog(page)
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
-    _, conflict = await room.here.does("conflicts.show", id=1, values=True)
+    _, conflict = await console.env.operate("conflicts.show", id=1, values=True)
     assert (conflict["state"], conflict["how"], conflict["reason"]) == ("resolved", "value", "по паспорту")
 
 
-async def test_list_action_is_submitted_after_the_session_expires(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts")
+async def test_list_action_is_submitted_after_the_session_expires(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts")
     # Disable live updates, which would open the sign-in dialog before the click.
     await page.add_init_script("window.EventSource = class extends EventTarget { close() {} }")
     await page.reload()
-    await room.expire_sessions()
+    await console.expire_sessions()
     row = page.locator("[data-conflict='2']")
     await row.get_by_role("button", name="Выбрать: ЕМИАС").click()
     await sign_in_with_dialog(page)
@@ -106,25 +106,27 @@ async def test_list_action_is_submitted_after_the_session_expires(room: Console)
     assert "MM-WEB" not in await page.content()
 
 
-async def test_live_list_prompts_for_sign_in_automatically(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts")
+async def test_live_list_prompts_for_sign_in_automatically(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts")
     await page.get_by_placeholder("Основание").fill("сверено")
-    await room.expire_sessions()
+    await console.expire_sessions()
     await sign_in_with_dialog(page)
     await expect(page.get_by_placeholder("Основание")).to_have_value("сверено")
     await expect(page.locator("#stale")).to_be_hidden()
 
 
-async def test_sign_out_works_after_the_session_expires(room: Console) -> None:
-    page = await room.open_as("viewer", "/own")
-    await room.expire_sessions()
+async def test_sign_out_works_after_the_session_expires(console: Console) -> None:
+    page = await console.open_as("viewer", "/own")
+    await console.expire_sessions()
     await page.locator(".who").get_by_role("button").click()
     await page.wait_for_url("**/sign-in")
 
 
-async def test_reauthentication_preserves_form_input(room: Console) -> None:
-    page = await room.open_as("admin", "/users")
-    await room.here.town.database.write(lambda tx: tx.execute("UPDATE console_session SET proved_at = 0"))
+async def test_reauthentication_preserves_form_input(console: Console) -> None:
+    page = await console.open_as("admin", "/users")
+    await console.env.backend.database.write(
+        lambda tx: tx.execute("UPDATE console_session SET proved_at = 0")
+    )
     form = page.locator("form", has=page.get_by_role("button", name="Добавить"))
     await form.get_by_label("Имя").fill("olga")
     await form.get_by_label("Пароль").fill("Long-enough-1")
@@ -135,17 +137,17 @@ async def test_reauthentication_preserves_form_input(room: Console) -> None:
     await expect(page.locator("[data-user=olga]")).to_be_visible()
 
 
-async def test_overview_continues_without_a_session(room: Console) -> None:
-    page = await room.open_as("viewer", "/")
-    await room.expire_sessions()
+async def test_overview_continues_without_a_session(console: Console) -> None:
+    page = await console.open_as("viewer", "/")
+    await console.expire_sessions()
     await expect(page.locator(".overall").get_by_role("link", name="Войти")).to_be_visible()
     await expect(page.locator("#stale")).to_be_hidden()
     async with page.expect_response("**/api/v1/traffic*") as response:
         assert (await response.value).status == 200
 
 
-async def test_invalid_value_stays_in_its_field(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts")
+async def test_invalid_value_stays_in_its_field(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts")
     await page.locator("tr", has_text="Дата рождения").get_by_role("link").first.click()
     await page.locator("[name=value]").fill("31.02.1979")
     await page.get_by_label("Основание").fill("по паспорту")
@@ -154,11 +156,11 @@ async def test_invalid_value_stays_in_its_field(room: Console) -> None:
     await expect(page.get_by_role("alert")).to_have_text("«Дата рождения»: такого дня или времени нет")
     await expect(page.get_by_label("Основание")).to_have_value("по паспорту")
     await expect(page.get_by_label("Ввести другое значение")).to_be_checked()
-    assert await shuts_out(page) == []
+    assert await axe_violations(page) == []
 
 
-async def test_missing_custom_value_preserves_other_input(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts")
+async def test_missing_custom_value_preserves_other_input(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts")
     await page.locator("tr", has_text="Дата рождения").get_by_role("link").first.click()
     await page.get_by_label("Ввести другое значение").check()
     await page.get_by_label("Основание").fill("по паспорту")
@@ -167,8 +169,8 @@ async def test_missing_custom_value_preserves_other_input(room: Console) -> None
     await expect(page.get_by_label("Основание")).to_have_value("по паспорту")
 
 
-async def test_shortcuts_work_in_any_keyboard_layout(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts")
+async def test_shortcuts_work_in_any_keyboard_layout(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts")
     first = page.locator("main tbody th a").first
 
     async def press(key: str, code: str) -> None:
@@ -182,13 +184,13 @@ async def test_shortcuts_work_in_any_keyboard_layout(room: Console) -> None:
     await expect(first).to_be_focused()
     await press("п", "KeyG")
     await press("Щ", "KeyO")
-    await page.wait_for_url(room.here.url + "/")
+    await page.wait_for_url(console.env.url + "/")
     await press(".", "Slash")
     await expect(page.get_by_role("searchbox")).to_be_focused()
 
 
-async def test_dictionary_field_is_a_dropdown(room: Console) -> None:
-    page = await room.open_as("operator", "/conflicts")
+async def test_dictionary_field_is_a_dropdown(console: Console) -> None:
+    page = await console.open_as("operator", "/conflicts")
     await page.locator("tr", has_text="Вид полиса").get_by_role("link").first.click()
     await page.locator("select[name=value]").select_option("Полис ОМС единого образца")
     await page.get_by_role("button", name="Применить", exact=True).click()

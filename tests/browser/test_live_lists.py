@@ -11,8 +11,8 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, Watched, chromium
-from support.console.server import Office, office
+from browser.watched import MARKS, MonitoredBrowser, chromium
+from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
@@ -21,20 +21,20 @@ TIMEOUT_MS = 30_000  # allows for a busy machine
 
 @dataclass
 class Console:
-    here: Office
-    watched: Watched
+    env: ConsoleEnv
+    watched: MonitoredBrowser
 
     async def open(self, path: str) -> Page:
         """Open a page as an operator."""
-        token = await self.here.console.state.gate.sign_in("operator", PASSWORD)
+        token = await self.env.console.state.gate.sign_in("operator", PASSWORD)
         page = await self.watched.page(viewport={"width": 1280, "height": 900})
         page.set_default_timeout(TIMEOUT_MS)
-        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.here.url}])
-        await page.goto(self.here.url + path)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
+        await page.goto(self.env.url + path)
         return page
 
     async def conflict_ids(self) -> list[int]:
-        return [row["id"] for row in (await self.here.does("conflicts.page"))[1]["rows"]]
+        return [row["id"] for row in (await self.env.operate("conflicts.page"))[1]["rows"]]
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -44,47 +44,47 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def room(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
+async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
     expect.set_options(timeout=TIMEOUT_MS)
-    async with office(tmp_path_factory.mktemp("room")) as server, chromium() as watched:
-        await server.disagree(3)
-        yield Console(server, watched)
+    async with console_env(tmp_path_factory.mktemp("room")) as server, chromium() as browser:
+        await server.create_conflicts(3)
+        yield Console(server, browser)
 
 
-async def test_list_shows_decisions_of_other_users(room: Console) -> None:
-    first, second, third = await room.conflict_ids()
-    page = await room.open("/conflicts")
+async def test_list_shows_decisions_of_other_users(console: Console) -> None:
+    first, second, third = await console.conflict_ids()
+    page = await console.open("/conflicts")
     await page.locator(f"#conflict-{second} [name=id]").check()
-    await room.here.does("conflicts.resolve", id=first, take="emias", actor="boris")
+    await console.env.operate("conflicts.resolve", id=first, take="emias", actor="boris")
     await expect(page.locator(f"#conflict-{first}")).to_contain_text("выбрано значение ЕМИАС")
     await expect(page.locator("h1")).to_contain_text("2")
     await expect(page.locator(f"#conflict-{second} [name=id]")).to_be_checked()
-    await room.here.disagree(4)  # adds one conflict
-    new_id = next(id_ for id_ in await room.conflict_ids() if id_ not in (first, second, third))
+    await console.env.create_conflicts(4)  # adds one conflict
+    new_id = next(id_ for id_ in await console.conflict_ids() if id_ not in (first, second, third))
     await expect(page.locator("tbody tr").last).to_have_id(f"conflict-{new_id}")
     await page.locator(f"#conflict-{new_id}").get_by_role("button", name="Выбрать: ЕМИАС").click()
     await expect(page.locator(f"#conflict-{new_id}").get_by_role("status")).to_have_text(
         "выбрано значение ЕМИАС"
     )
-    assert room.watched.complaints == []
+    assert console.watched.errors == []
     await page.close()
 
 
-async def test_open_record_updates_live(room: Console) -> None:
-    (id_, *_) = await room.conflict_ids()
-    _, conflict = await room.here.does("conflicts.show", id=id_)
-    page = await room.open(f"/pairs/{conflict['pair']}")
+async def test_open_record_updates_live(console: Console) -> None:
+    (id_, *_) = await console.conflict_ids()
+    _, conflict = await console.env.operate("conflicts.show", id=id_)
+    page = await console.open(f"/pairs/{conflict['pair']}")
     await expect(page.locator("h1 .pill")).to_have_text("конфликт")
-    await room.here.does("conflicts.resolve", id=id_, take="emias", actor="boris")
-    await room.here.town.settles()
+    await console.env.operate("conflicts.resolve", id=id_, take="emias", actor="boris")
+    await console.env.backend.synchronize()
     await expect(page.locator("h1 .pill")).to_have_text("совпадает")
     await expect(page.locator(".story")).to_contain_text("boris")
-    assert room.watched.complaints == []
+    assert console.watched.errors == []
     await page.close()
 
 
-async def test_background_tab_holds_no_connection(room: Console) -> None:
-    page = await room.open("/conflicts")
+async def test_background_tab_holds_no_connection(console: Console) -> None:
+    page = await console.open("/conflicts")
     event_requests: list[str] = []
     page.on(
         "request", lambda request: event_requests.append(request.url) if "/events/" in request.url else None

@@ -12,7 +12,7 @@ import pytest_asyncio
 from aiohttp import web
 from playwright.async_api import expect
 
-from browser.watched import MARKS, Watched, chromium
+from browser.watched import MARKS, MonitoredBrowser, chromium
 from support.manual_searches import SEARCHES
 from support.paths import ROOT
 from support.ports import free_port
@@ -22,32 +22,32 @@ TIMEOUT_MS = 60_000
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def site(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[str, Watched]]:
+async def site(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[str, MonitoredBrowser]]:
     """Build and serve the site. Yield its URL and a browser that records errors and external requests."""
-    folder: Path = tmp_path_factory.mktemp("site")
+    directory: Path = tmp_path_factory.mktemp("site")
     build = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", folder, cwd=ROOT
+        sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", directory, cwd=ROOT
     )
     assert await build.wait() == 0
     server = web.Application()
-    server.router.add_static("/", folder)
+    server.router.add_static("/", directory)
     runner, port = web.AppRunner(server), free_port()
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", port).start()
     try:
-        async with chromium() as watched:
-            yield f"http://127.0.0.1:{port}", watched
+        async with chromium() as browser:
+            yield f"http://127.0.0.1:{port}", browser
     finally:
         await runner.cleanup()
 
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
-async def test_search_finds_the_right_page(site: tuple[str, Watched], lang: str) -> None:
-    url, watched = site
-    page = await watched.page(viewport={"width": 1400, "height": 900})
+async def test_search_finds_the_right_page(site: tuple[str, MonitoredBrowser], lang: str) -> None:
+    url, browser = site
+    page = await browser.page(viewport={"width": 1400, "height": 900})
     await page.goto(f"{url}/{lang}/glossary.html")
     field, results = page.locator("[name=query]"), page.locator(".md-search-result__item > a")
-    found = {}
+    hits = {}
     for query in SEARCHES[lang]:
         await field.click()
         await field.fill("")
@@ -55,16 +55,18 @@ async def test_search_finds_the_right_page(site: tuple[str, Watched], lang: str)
         await expect(results).to_have_count(0, timeout=TIMEOUT_MS)
         await field.fill(query)
         await field.press("End")
-        found[query] = await results.first.get_attribute("href", timeout=TIMEOUT_MS)
-    assert {query: (link or "").partition("#")[0] for query, link in found.items()} == {
+        hits[query] = await results.first.get_attribute("href", timeout=TIMEOUT_MS)
+    assert {query: (link or "").partition("#")[0] for query, link in hits.items()} == {
         query: f"{url}/{lang}/{name}.html" for query, name in SEARCHES[lang].items()
     }
-    assert watched.complaints == []
+    assert browser.errors == []
 
 
-async def test_language_switch_opens_the_same_page_with_its_own_sidebar(site: tuple[str, Watched]) -> None:
-    url, watched = site
-    page = await watched.page(viewport={"width": 1400, "height": 900})
+async def test_language_switch_opens_the_same_page_with_its_own_sidebar(
+    site: tuple[str, MonitoredBrowser],
+) -> None:
+    url, browser = site
+    page = await browser.page(viewport={"width": 1400, "height": 900})
     sidebar = page.locator(".md-sidebar--primary")
     await page.goto(f"{url}/en/errors.html")
     await expect(page.locator("html")).to_have_attribute("lang", "en")
@@ -76,4 +78,4 @@ async def test_language_switch_opens_the_same_page_with_its_own_sidebar(site: tu
     await expect(page.locator("html")).to_have_attribute("lang", "ru")
     await expect(sidebar.get_by_role("link", name="Быстрый старт")).to_be_visible()
     await expect(sidebar).not_to_contain_text("Quick start")
-    assert watched.complaints == []
+    assert browser.errors == []

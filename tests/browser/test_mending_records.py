@@ -7,16 +7,16 @@ from pathlib import Path
 import pytest
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, Watched, chromium, fits, shuts_out
+from browser.watched import MARKS, MonitoredBrowser, axe_violations, chromium, has_no_overflow
 from medmost.sync.engine.mapping_versions import check_mapping_versions
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
 
 
-async def open_as(server: Office, watched: Watched, role: str) -> Page:
-    page = await watched.page(viewport={"width": 1280, "height": 900})
+async def open_as(server: ConsoleEnv, browser: MonitoredBrowser, role: str) -> Page:
+    page = await browser.page(viewport={"width": 1280, "height": 900})
     token = await server.console.state.gate.sign_in(role, PASSWORD)
     await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
     return page
@@ -24,13 +24,13 @@ async def open_as(server: Office, watched: Watched, role: str) -> Page:
 
 async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as server, chromium() as watched:
-        await check_mapping_versions(server.town.context, server.town.database)
+    async with console_env(tmp_path) as server, chromium() as browser:
+        await check_mapping_versions(server.backend.context, server.backend.database)
         for number in range(3):
-            server.town.emias.put("policy", policy(number) | {"status": "PAUSED"})
-        server.town.emias.put("policy", policy(3) | {"birthDate": "31.02.1980"})
-        await server.town.settles()
-        page = await open_as(server, watched, "senior")
+            server.backend.emias.put("policy", policy(number) | {"status": "PAUSED"})
+        server.backend.emias.put("policy", policy(3) | {"birthDate": "31.02.1980"})
+        await server.backend.synchronize()
+        page = await open_as(server, browser, "senior")
         await page.goto(f"{server.url}/waiting?state=invalid")
         code, date = page.locator("[data-cause='1']"), page.locator("[data-cause='2']")
         await expect(code.locator("h2")).to_contain_text("PAUSED")
@@ -38,9 +38,9 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path
         await expect(date).to_contain_text("31.02.1980")
         await date.get_by_text("Сообщение для клиники").click()
         assert "«Дата рождения» заполнено неверно" in await date.locator("textarea").input_value()
-        assert await shuts_out(page) == []
+        assert await axe_violations(page) == []
         await page.set_viewport_size({"width": 390, "height": 800})
-        assert await fits(page)
+        assert await has_no_overflow(page)
         await code.get_by_role("button", name="Предложить").click()
         await expect(page.get_by_role("alert")).to_contain_text("Выберите соответствующий код")
         await code.get_by_label("или новое значение в этой системе").fill("Приостановлен")
@@ -48,45 +48,45 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path
         await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой")
         await expect(code).to_contain_text("«PAUSED» = Госуслуги: «Приостановлен»")
 
-        admin_page = await open_as(server, watched, "admin")
+        admin_page = await open_as(server, browser, "admin")
         await admin_page.goto(f"{server.url}/mappings")
         await expect(admin_page.locator("[data-waiting=policy]")).to_contain_text(
             "Статус: новый код: Госуслуги «Приостановлен» = ЕМИАС «PAUSED»"
         )
         await admin_page.get_by_role("button", name="Утвердить").click()
         await expect(admin_page.get_by_role("status")).to_be_visible()
-        await server.town.settles()
+        await server.backend.synchronize()
         await page.reload()
         await expect(page.locator("[data-cause]")).to_have_count(1)
-        gosuslugi = server.town.gosuslugi
+        gosuslugi = server.backend.gosuslugi
         assert [gosuslugi.doc("policy", ref)["Статус"] for ref in gosuslugi.refs("policy")] == [
             "Приостановлен"
         ] * 3
-        assert watched.complaints == []
+        assert browser.errors == []
 
 
 async def test_field_rename_is_accepted_and_approved_by_two_users(tmp_path: Path) -> None:
     """The held field is synchronized again without a restart."""
     expect.set_options(timeout=30_000)
-    async with office(tmp_path) as server, chromium() as watched:
-        emias = server.town.emias
+    async with console_env(tmp_path) as server, chromium() as browser:
+        emias = server.backend.emias
         refs = [emias.put("policy", policy(number) | {"phone": "+79160000000"}) for number in range(8)]
-        await server.town.settles()
-        await check_mapping_versions(server.town.context, server.town.database)
+        await server.backend.synchronize()
+        await check_mapping_versions(server.backend.context, server.backend.database)
         for ref in refs:
             emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
-        await server.town.settles()
-        page, admin_page = await open_as(server, watched, "senior"), await open_as(server, watched, "admin")
+        await server.backend.synchronize()
+        page, admin_page = await open_as(server, browser, "senior"), await open_as(server, browser, "admin")
         await page.goto(f"{server.url}/drift")
         await page.get_by_role("button", name="Принять исправление: Телефон").click()
         await expect(page.get_by_role("status")).to_contain_text("должен утвердить другой")
-        assert await shuts_out(page) == []
+        assert await axe_violations(page) == []
         await admin_page.goto(f"{server.url}/mappings")
         await admin_page.get_by_role("button", name="Утвердить").click()
         await expect(admin_page.get_by_role("status")).to_be_visible()
         emias.edit("policy", refs[0], phoneNumber="+79161112233")
-        await server.town.settles()
-        gosuslugi = server.town.gosuslugi
+        await server.backend.synchronize()
+        gosuslugi = server.backend.gosuslugi
         phones = sorted(gosuslugi.doc("policy", ref)["Телефон"] for ref in gosuslugi.refs("policy"))
         assert phones == ["+7(916)0000000"] * 7 + ["+7(916)1112233"]
-        assert watched.complaints == []
+        assert browser.errors == []

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from playwright.async_api import expect
 
-from browser.watched import MARKS, chromium, shuts_out
-from support.console.server import office
+from browser.watched import MARKS, axe_violations, chromium
+from support.console.server import console_env
 from support.console.users import PASSWORD
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
@@ -16,9 +16,9 @@ pytestmark = [pytest.mark.asyncio, *MARKS]
 
 async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(tmp_path: Path) -> None:
     expect.set_options(timeout=30_000)
-    async with office(tmp_path, undo_seconds=60) as server, chromium() as watched:
-        await server.disagree(4)
-        page = await watched.page(viewport={"width": 1280, "height": 900})
+    async with console_env(tmp_path, undo_seconds=60) as server, chromium() as browser:
+        await server.create_conflicts(4)
+        page = await browser.page(viewport={"width": 1280, "height": 900})
         token = await server.console.state.gate.sign_in("operator", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
         await page.goto(f"{server.url}/conflicts")
@@ -29,19 +29,19 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(tmp_p
         await page.keyboard.press("2")
         await expect(first).to_contain_text("Ещё не отправлено")
         await expect(counts).to_have_text(["3"] * 6)
-        assert await shuts_out(page) == []
+        assert await axe_violations(page) == []
         await first.get_by_role("button", name="Отменить").click()
         await expect(counts).to_have_text(["4"] * 8)
 
         await first.get_by_role("button", name="Во всех похожих").last.click()
         await expect(page.get_by_role("status")).to_have_text("Решение применено ко всем похожим конфликтам.")
         await expect(page.locator("h1")).to_contain_text("0")
-        await server.town.settles()
-        emias, gosuslugi = server.town.emias, server.town.gosuslugi
+        await server.backend.synchronize()
+        emias, gosuslugi = server.backend.emias, server.backend.gosuslugi
         assert {gosuslugi.doc("policy", ref)["Фамилия"] for ref in gosuslugi.refs("policy")} == {"Чижова"}
         await page.get_by_role("button", name="Отменить").click()
         await expect(page.get_by_role("status")).to_have_text("Отменено во всех записях.")
-        _, conflicts = await server.does("conflicts.page")
+        _, conflicts = await server.operate("conflicts.page")
         assert conflicts["count"] == 4
         assert {emias.doc("policy", ref)["lastName"] for ref in emias.refs("policy")} == {"Ежова"}
-        assert watched.complaints == []
+        assert browser.errors == []

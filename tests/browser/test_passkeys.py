@@ -9,23 +9,25 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, Watched, chromium
-from support.e2e.processes import ask, medmost, stand
+from browser.watched import MARKS, MonitoredBrowser, chromium
+from support.e2e.processes import medmost, run_operation, simulator_process
 
 PASSWORD = "Stand-pult-1"
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def browser(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[Watched, str]]:
+async def browser(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[MonitoredBrowser, str]]:
     """Yield a browser and the console's URL on `localhost`. Passkeys do not work with IP addresses."""
     expect.set_options(timeout=30_000)
-    async with stand(tmp_path_factory.mktemp("passkeys"), people=10) as systems:
+    async with simulator_process(tmp_path_factory.mktemp("passkeys"), people=10) as systems:
         address = systems.console.replace("127.0.0.1", "localhost")
-        async with medmost(systems, MEDMOST_CONSOLE__PUBLIC_URL=address), chromium() as watched:
+        async with medmost(systems, MEDMOST_CONSOLE__PUBLIC_URL=address), chromium() as recorder:
             for name in ("vera", "gleb"):
-                await ask(systems, "user.add", name=name, role="senior", password=PASSWORD, actor="test")
-            yield watched, address
+                await run_operation(
+                    systems, "user.add", name=name, role="senior", password=PASSWORD, actor="test"
+                )
+            yield recorder, address
 
 
 async def add_authenticator(page: Page) -> tuple[Any, str]:
@@ -52,9 +54,11 @@ async def sign_in(page: Page, address: str, username: str, button: str = "Вой
     await page.get_by_role("button", name=button, exact=True).click()
 
 
-async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(browser: tuple[Watched, str]) -> None:
-    watched, address = browser
-    page = await watched.page()
+async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(
+    browser: tuple[MonitoredBrowser, str],
+) -> None:
+    recorder, address = browser
+    page = await recorder.page()
     devtools, authenticator = await add_authenticator(page)
     await sign_in(page, address, "vera")
     await page.locator(".me a").click()
@@ -65,10 +69,10 @@ async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(browser: t
 
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()
-    assert watched.complaints == []
+    assert recorder.errors == []
     await sign_in(page, address, "vera")
     await expect(page.get_by_role("alert")).to_be_visible()  # a password is no longer enough
-    watched.complaints.clear()
+    recorder.errors.clear()
     await sign_in(page, address, "vera", "Ключ доступа")
     await expect(page.locator(".me")).to_contain_text("vera")
 
@@ -89,19 +93,19 @@ async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(browser: t
     await expect(page.get_by_label("Имя")).to_be_visible()
     await sign_in(page, address, "vera")
     await expect(page.locator(".me")).to_contain_text("vera")
-    assert watched.complaints == []
+    assert recorder.errors == []
 
 
-async def test_passkey_of_another_user_is_rejected(browser: tuple[Watched, str]) -> None:
-    watched, address = browser
-    page = await watched.page()
+async def test_passkey_of_another_user_is_rejected(browser: tuple[MonitoredBrowser, str]) -> None:
+    recorder, address = browser
+    page = await recorder.page()
     await add_authenticator(page)
     await sign_in(page, address, "gleb")
     await page.locator(".me a").click()
     await page.get_by_label("Название ключа").fill("Ключ")
     await page.get_by_role("button", name="Добавить ключ доступа").click()
     await expect(page.locator("main li code")).to_have_count(8)
-    other_page = await watched.page()
+    other_page = await recorder.page()
     await add_authenticator(other_page)
     await sign_in(other_page, address, "vera")
     await other_page.locator(".me a").click()

@@ -14,10 +14,10 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, Watched, chromium, fits, picture
-from support.e2e.acting import at_other, settled, webhooks_arrive
-from support.e2e.newcomer import ORGANIZATION, empty_stand, representative
-from support.e2e.processes import Body, Systems, command, link_everyone, medmost, stand, until
+from browser.watched import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
+from support.e2e.acting import find_record, wait_for_initial_sync, wait_for_webhooks
+from support.e2e.newcomer import ORGANIZATION, empty_simulator, representative
+from support.e2e.processes import Body, Systems, command, link_all_citizens, medmost, simulator_process, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
@@ -25,9 +25,9 @@ WITHIN = 20.0  # seconds, allowing for a busy machine; the target is 2
 
 
 @dataclass
-class Town:
+class ScreensEnv:
     systems: Systems
-    watched: Watched
+    watched: MonitoredBrowser
     linked: list[Body]
 
     @property
@@ -41,18 +41,20 @@ class Town:
     async def wait_for_record(self, system: str, collection: str, **fields: Any) -> Body:
         """Wait until `system` has a record with these field values, and return it."""
         return await until(
-            lambda: at_other(self.systems, system, collection, **fields), f"{collection} at {system}", WITHIN
+            lambda: find_record(self.systems, system, collection, **fields),
+            f"{collection} at {system}",
+            WITHIN,
         )
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
-    async with stand(tmp_path_factory.mktemp("town"), people=40, seed=11) as systems:
-        linked = [citizen for citizen in await link_everyone(systems) if not citizen["planted"]]
-        async with medmost(systems, poll=(3600, 3600)) as running, chromium() as watched:
-            await settled(running)
-            await webhooks_arrive(systems)
-            yield Town(systems, watched, linked)
+async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ScreensEnv]:
+    async with simulator_process(tmp_path_factory.mktemp("town"), people=40, seed=11) as systems:
+        linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
+        async with medmost(systems, poll=(3600, 3600)) as service, chromium() as browser:
+            await wait_for_initial_sync(service)
+            await wait_for_webhooks(systems)
+            yield ScreensEnv(systems, browser, linked)
 
 
 async def enter_esia(page: Page, url: str, citizen: Body) -> None:
@@ -72,21 +74,21 @@ async def enter_staff(page: Page, url: str, login: str) -> None:
     await page.get_by_role("button", name="Войти").click()
 
 
-async def test_citizen_booking_and_cancellation_reach_emias(town: Town) -> None:
+async def test_citizen_booking_and_cancellation_reach_emias(town: ScreensEnv) -> None:
     citizen = town.linked[0]
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet/health", citizen)
     await expect(page.get_by_role("heading", name="Моё здоровье")).to_be_visible()
-    assert await fits(page)
+    assert await has_no_overflow(page)
     await page.get_by_role("link", name="Записаться к врачу").click()
     await page.locator("ul.list a").first.click()
     await page.locator("ul.list a").first.click()
     await page.get_by_label("Сообщение врачу").fill("Прошу позвонить накануне")
-    assert await fits(page)
-    await picture(page, "stand-booking")
+    assert await has_no_overflow(page)
+    await save_screenshot(page, "stand-booking")
     await page.locator("ul.choice button").last.click()
     await expect(page.get_by_role("status")).to_contain_text("Вы записаны")
-    await picture(page, "stand-health")
+    await save_screenshot(page, "stand-health")
     visit_fields = {"Номер полиса": citizen["policy_number"], "Комментарий": "Прошу позвонить накануне"}
     visit = await town.wait_for_record("gosuslugi", "visits", **visit_fields)
     emias_visit = await town.wait_for_record(
@@ -104,17 +106,17 @@ async def test_citizen_booking_and_cancellation_reach_emias(town: Town) -> None:
     await expect(page.get_by_role("status")).to_contain_text("Запись отменена")
     canceled = await town.wait_for_record("emias", "visits", id=emias_visit["id"], status="CANCELLED")
     assert canceled["cancelReason"] == "Изменились планы"
-    assert town.watched.complaints == []
+    assert town.watched.errors == []
 
 
-async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: Town) -> None:
+async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: ScreensEnv) -> None:
     citizen = town.linked[1]
     clerk = await town.watched.page(viewport={"width": 1100, "height": 800})
     await enter_staff(clerk, f"{town.emias}/registry", "registrar")
     await clerk.get_by_label("Номер полиса или начало фамилии").fill(str(citizen["policy_number"]))
     await clerk.get_by_role("button", name="Найти").click()
     await clerk.locator("ul.list a").first.click()
-    await picture(clerk, "stand-registry")
+    await save_screenshot(clerk, "stand-registry")
     await clerk.get_by_role("link", name="Внести анализ").click()
     await clerk.get_by_label("Анализ или исследование").select_option(index=0)
     await clerk.get_by_role("button", name="Дальше").click()
@@ -122,12 +124,12 @@ async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: Town) -> Non
     await values.nth(0).fill("999,5")
     await values.nth(1).fill("1")
     await clerk.get_by_label("Заключение").fill("Внесено с экрана регистратуры")
-    await picture(clerk, "stand-result")
+    await save_screenshot(clerk, "stand-result")
     await clerk.get_by_role("button", name="Внести").click()
     await expect(clerk.get_by_role("status")).to_contain_text("Внесено:")
-    entered = await town.wait_for_record("emias", "results", conclusion="Внесено с экрана регистратуры")
+    created = await town.wait_for_record("emias", "results", conclusion="Внесено с экрана регистратуры")
     synchronized = await town.wait_for_record(
-        "gosuslugi", "results", **{"Номер документа": entered["documentId"]}
+        "gosuslugi", "results", **{"Номер документа": created["documentId"]}
     )
     assert synchronized["Показатели"][0]["Значение"] == "999,5"
     assert synchronized["Показатели"][0]["Отклонение"] == "Выше"
@@ -136,11 +138,11 @@ async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: Town) -> Non
     card = page.locator("article", has_text="Внесено с экрана регистратуры")
     await expect(card.get_by_text("999,5")).to_be_visible()
     await expect(card.get_by_text("Выше")).to_be_visible()
-    await expect(card.get_by_role("heading", name=entered["title"])).to_be_visible()
-    assert town.watched.complaints == []
+    await expect(card.get_by_role("heading", name=created["title"])).to_be_visible()
+    assert town.watched.errors == []
 
 
-async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: Town) -> None:
+async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: ScreensEnv) -> None:
     citizen = town.linked[2]
     number = citizen["policy_number"]
     clerk = await town.watched.page(**PHONE)
@@ -151,7 +153,7 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: Town) -> None:
     patient = clerk.url
     assert str(number) not in patient
     await clerk.get_by_role("link", name="Записать на приём").click()
-    assert await fits(clerk)
+    assert await has_no_overflow(clerk)
     await clerk.locator("ul.list a").first.click()
     await clerk.locator("ul.choice button").first.click()
     await expect(clerk.get_by_role("status")).to_contain_text("Записан на")
@@ -182,11 +184,11 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: Town) -> None:
     await town.wait_for_record(
         "gosuslugi", "vaccinations", **{"Номер полиса": number, "Инфекция": "Столбняк", "Вакцина": "АДС-М"}
     )
-    assert await fits(clerk)
-    assert town.watched.complaints == []
+    assert await has_no_overflow(clerk)
+    assert town.watched.errors == []
 
 
-async def test_pages_support_keyboard_navigation(town: Town) -> None:
+async def test_pages_support_keyboard_navigation(town: ScreensEnv) -> None:
     page = await town.watched.page(**PHONE)
     await enter_esia(page, f"{town.portal}/cabinet", town.linked[3])
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
@@ -202,11 +204,11 @@ async def test_pages_support_keyboard_navigation(town: Town) -> None:
     for path in ("/cabinet", "/cabinet/health", "/cabinet/orders", "/cabinet/booking"):
         await page.goto(town.portal + path)
         assert await page.evaluate(f"{unlabeled}.length") == 0
-        assert await fits(page)
+        assert await has_no_overflow(page)
 
 
 async def test_new_organization_registers_through_the_web_pages(tmp_path: Path) -> None:
-    async with empty_stand(tmp_path, people=20) as systems, chromium() as watched:
+    async with empty_simulator(tmp_path, people=20) as systems, chromium() as browser:
         port = systems.console.rpartition(":")[2]
         initial_settings = {f"organization.{name}": value for name, value in ORGANIZATION.items()}
         initial_settings |= {
@@ -214,7 +216,7 @@ async def test_new_organization_registers_through_the_web_pages(tmp_path: Path) 
             "emias.base_url": systems.urls["emias"],
         }
         await access(systems, **initial_settings, **{"gosuslugi.client": "OUR_MIS", "console.port": port})
-        page = await watched.page(viewport={"width": 1000, "height": 900})
+        page = await browser.page(viewport={"width": 1000, "height": 900})
         certificate, api_key = await register_at_gosuslugi(page, systems)
         client_secret, emias_key = await register_at_emias(page, systems)
         (tmp_path / "cert.pem").write_text(certificate)
@@ -232,7 +234,7 @@ async def test_new_organization_registers_through_the_web_pages(tmp_path: Path) 
         assert status["ready"]
         check_result = await command(systems, "check")
         assert check_result.code == 0, str(check_result)
-        assert watched.complaints == []
+        assert browser.errors == []
 
 
 async def access(systems: Systems, **settings: str) -> Body:
@@ -258,7 +260,7 @@ async def register_at_gosuslugi(page: Page, systems: Systems) -> tuple[str, str]
     await page.get_by_label("Сертификат подписи").fill(certificate)
     await page.get_by_role("button", name="Сохранить сертификат").click()
     await page.get_by_role("button", name="Новый ключ API").click()
-    await picture(page, "stand-developer")
+    await save_screenshot(page, "stand-developer")
     return certificate, await page.locator("[data-api-key]").inner_text()
 
 

@@ -13,11 +13,11 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 
 from browser.effort import Effort, counted
-from browser.watched import MARKS, Watched, chromium
+from browser.watched import MARKS, MonitoredBrowser, chromium
 from medmost.store.history import events
 from medmost.sync.engine.mapping_versions import check_mapping_versions
-from support.console.populated import something_everywhere
-from support.console.server import Office, office, policy
+from support.console.populated import populate_all_pages
+from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
 pytestmark = [
@@ -32,16 +32,16 @@ HOUR = 3600.0
 class Desk:
     """A console in which users perform tasks. Each task starts at the user's overview."""
 
-    here: Office
-    watched: Watched
+    env: ConsoleEnv
+    watched: MonitoredBrowser
     table: list[tuple[str, Effort]] = field(default_factory=list)
 
     async def perform(self, role: str, task: Callable[[Page], Awaitable[None]]) -> Effort:
         page = await self.watched.page(viewport={"width": 1280, "height": 900})
-        token = await self.here.console.state.gate.sign_in(role, PASSWORD)
-        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.here.url}])
+        token = await self.env.console.state.gate.sign_in(role, PASSWORD)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         counter = await counted(page)
-        await page.goto(self.here.url)
+        await page.goto(self.env.url)
         await counter.since_last()
         await task(page)
         effort = await counter.since_last()
@@ -57,54 +57,54 @@ async def expect_status(page: Page, text: str) -> None:
     await expect(page.get_by_role("status")).to_contain_text(text)
 
 
-async def set_up_incident(server: Office) -> None:
+async def set_up_incident(server: ConsoleEnv) -> None:
     """Set up the results of an overnight incident.
 
     EMIAS was down for hours, has since renamed a field, and returns invalid records. Two deliveries to
     Gosuslugi have failed for days.
     """
-    town = server.town
+    env = server.backend
     phone = {"phone": "+79160000000"}
-    renamed = [town.emias.put("policy", policy(number) | phone) for number in range(50, 58)]
-    await town.settles()
-    await check_mapping_versions(town.context, town.database)
+    renamed = [env.emias.put("policy", policy(number) | phone) for number in range(50, 58)]
+    await env.synchronize()
+    await check_mapping_versions(env.context, env.database)
     for ref in renamed:
-        town.emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
-    town.emias.put("policy", policy(70) | {"status": "PAUSED"})
-    town.emias.put("policy", policy(71) | {"birthDate": "31.02.1980"})
-    await server.disagree(11)
-    town.gosuslugi.goes_down()
+        env.emias.edit("policy", ref, phone=None, phoneNumber="+79160000000")
+    env.emias.put("policy", policy(70) | {"status": "PAUSED"})
+    env.emias.put("policy", policy(71) | {"birthDate": "31.02.1980"})
+    await server.create_conflicts(11)
+    env.gosuslugi.start_outage()
     for ref in renamed[:2]:
-        town.emias.edit("policy", ref, email="anna@example.ru")
-    await town.engine.poll_once(["policy"])
-    town.gosuslugi.comes_back()
-    await town.engine.poll_once(["policy"])
-    await town.database.write(
+        env.emias.edit("policy", ref, email="anna@example.ru")
+    await env.engine.poll_once(["policy"])
+    env.gosuslugi.end_outage()
+    await env.engine.poll_once(["policy"])
+    await env.database.write(
         lambda tx: tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
     )
-    now = town.context.clock.now()
+    now = env.context.clock.now()
     for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
         at = now - hours_ago * HOUR
-        await town.database.write(
+        await env.database.write(
             lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
         )
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def desk(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
+async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
     """Yield a console on the morning after an incident, and print the efforts at the end."""
     expect.set_options(timeout=30_000)  # allow for a busy machine
-    async with office(tmp_path_factory.mktemp("tasks")) as server, chromium() as watched:
-        await something_everywhere(server)
+    async with console_env(tmp_path_factory.mktemp("tasks")) as server, chromium() as browser:
+        await populate_all_pages(server)
         await set_up_incident(server)
-        instance = Desk(server, watched)
+        instance = Desk(server, browser)
         yield instance
         for name, effort in instance.table:
             print(  # noqa: T201  # the table is the purpose of these tests
                 f"{name:<34}{effort.clicks:>3} clicks {effort.keys:>3} keys {effort.fields:>2} fields "
                 f"{effort.pages:>2} pages {effort.seconds:5.1f} s"
             )
-        assert watched.complaints == []
+        assert browser.errors == []
 
 
 async def view_current_problems(page: Page) -> None:
@@ -197,7 +197,7 @@ async def verify_journal(page: Page) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "people", "most"),
+    ("name", "steps", "max_clicks"),
     [
         ("what is wrong now", [("operator", view_current_problems)], 0),
         ("what happened at night", [("operator", view_overnight_incidents)], 1),
@@ -215,10 +215,10 @@ async def verify_journal(page: Page) -> None:
     ids=lambda value: value.replace(" ", "-") if isinstance(value, str) else "",
 )
 async def test_task_needs_few_clicks_and_key_presses(
-    desk: Desk, name: str, people: list[tuple[str, Callable[[Page], Awaitable[None]]]], most: int
+    console: Desk, name: str, steps: list[tuple[str, Callable[[Page], Awaitable[None]]]], max_clicks: int
 ) -> None:
     effort = Effort(0, 0, 0, 0, 0.0)
-    for role, task in people:
-        effort += await desk.perform(role, task)
-    desk.table.append((name, effort))
-    assert effort.clicks + effort.keys <= most
+    for role, task in steps:
+        effort += await console.perform(role, task)
+    console.table.append((name, effort))
+    assert effort.clicks + effort.keys <= max_clicks

@@ -7,25 +7,27 @@ from pathlib import Path
 import pytest
 from playwright.async_api import expect
 
-from browser.watched import MARKS, chromium, shuts_out
-from support.console.server import office
+from browser.watched import MARKS, axe_violations, chromium
+from support.console.server import console_env
 
 pytestmark = [pytest.mark.asyncio, *MARKS]
 
 
 async def test_wall_display_needs_no_session(tmp_path: Path) -> None:
     expect.set_options(timeout=60_000)
-    async with office(tmp_path) as server, chromium() as watched:
-        await server.disagree(1)
-        page = await watched.page(viewport={"width": 1280, "height": 900})
+    async with console_env(tmp_path) as server, chromium() as browser:
+        await server.create_conflicts(1)
+        page = await browser.page(viewport={"width": 1280, "height": 900})
         await page.goto(f"{server.url}/wall")
         await expect(page.locator("[data-health]")).to_contain_text("есть задачи")
-        await server.does("pause", paused=True, reason="работы на линии", actor="anna")
+        await server.operate("pause", paused=True, reason="работы на линии", actor="anna")
         await expect(page.locator("[data-health]")).to_have_text("Синхронизация приостановлена")
         text = await page.locator("main").inner_text()
         assert "Полисы" in text
         assert [
-            word for word in ("Ежова", "Чижова", "77******", "anna", "работы на линии") if word in text
+            fragment
+            for fragment in ("Ежова", "Чижова", "77******", "anna", "работы на линии")
+            if fragment in text
         ] == []
-        assert await shuts_out(page) == []
-        assert watched.complaints == []
+        assert await axe_violations(page) == []
+        assert browser.errors == []

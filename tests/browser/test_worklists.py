@@ -11,15 +11,15 @@ from playwright.async_api import Page, expect
 
 from browser.watched import (
     MARKS,
-    Watched,
+    MonitoredBrowser,
+    accessibility_problems,
+    axe_violations,
     chromium,
-    fits,
-    shuts_out,
-    shuts_out_in_english,
-    shuts_out_somebody,
+    english_accessibility_problems,
+    has_no_overflow,
 )
 from medmost.config.settings import Notices
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 from support.documents.unsigned import CLINICS, three_documents
 from support.ports import free_port
@@ -34,31 +34,34 @@ TIMEOUT_MS = 60_000  # allows for a busy machine
 
 @dataclass
 class Console:
-    here: Office
-    watched: Watched
+    env: ConsoleEnv
+    watched: MonitoredBrowser
 
     async def open_as(self, username: str, path: str, **context: object) -> Page:
-        token = await self.here.console.state.gate.sign_in(username, PASSWORD)
+        token = await self.env.console.state.gate.sign_in(username, PASSWORD)
         page = await self.watched.page(**({"viewport": {"width": 1280, "height": 900}} | context))
         page.set_default_timeout(TIMEOUT_MS)
-        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.here.url}])
-        await page.goto(self.here.url + path)
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
+        await page.goto(self.env.url + path)
         return page
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def room(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
+async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
     expect.set_options(timeout=TIMEOUT_MS)
-    notices = Notices(mail=f"json://127.0.0.1:{free_port()}/{{to}}")
-    async with office(tmp_path_factory.mktemp("room"), notices=notices) as server, chromium() as watched:
-        await server.disagree(3)
-        yield Console(server, watched)
+    notification_settings = Notices(mail=f"json://127.0.0.1:{free_port()}/{{to}}")
+    async with (
+        console_env(tmp_path_factory.mktemp("room"), notices=notification_settings) as server,
+        chromium() as browser,
+    ):
+        await server.create_conflicts(3)
+        yield Console(server, browser)
 
 
-async def test_assigned_record_is_locked_for_other_users(room: Console) -> None:
+async def test_assigned_record_is_locked_for_other_users(console: Console) -> None:
     operator_page, senior_page = (
-        await room.open_as("operator", "/conflicts"),
-        await room.open_as("senior", "/conflicts"),
+        await console.open_as("operator", "/conflicts"),
+        await console.open_as("senior", "/conflicts"),
     )
     operator_row, senior_row = operator_page.locator("tbody tr").first, senior_page.locator("tbody tr").first
     await operator_row.get_by_role("button", name="Взять в работу").click()
@@ -66,19 +69,19 @@ async def test_assigned_record_is_locked_for_other_users(room: Console) -> None:
     await expect(senior_row).to_contain_text("В работе: operator, с")
     await expect(senior_row.get_by_role("button", name="Выбрать")).to_have_count(0)
     await operator_page.get_by_label("В работе").select_option("mine")
-    await expect(operator_page).to_have_url(f"{room.here.url}/conflicts?state=open&whose=mine")
+    await expect(operator_page).to_have_url(f"{console.env.url}/conflicts?state=open&whose=mine")
     await expect(operator_page.locator("tbody tr")).to_have_count(1)
     await senior_row.get_by_role("button", name="Назначить себе").click()
     await expect(senior_row.get_by_role("button", name="Выбрать").first).to_be_visible()
     await senior_page.goto(operator_page.url)
     await expect(senior_page.locator("tbody tr")).to_have_count(1)
-    assert room.watched.complaints == []
+    assert console.watched.errors == []
     for page in (operator_page, senior_page):
         await page.close()
 
 
-async def test_filtered_list_prints_in_portrait_and_landscape(room: Console) -> None:
-    page = await room.open_as("senior", "/conflicts?field=last_name")
+async def test_filtered_list_prints_in_portrait_and_landscape(console: Console) -> None:
+    page = await console.open_as("senior", "/conflicts?field=last_name")
     await page.get_by_role("link", name="Напечатать весь список").click()
     await expect(page.locator("tbody tr")).to_have_count(3)
     await expect(page.locator("main")).to_contain_text("Фамилия")
@@ -86,7 +89,7 @@ async def test_filtered_list_prints_in_portrait_and_landscape(room: Console) -> 
     await page.emulate_media(media="print")
     for width in (718, 1047):  # the printable width of A4 in portrait and landscape, at 96 dpi
         await page.set_viewport_size({"width": width, "height": 1000})
-        assert await fits(page), width
+        assert await has_no_overflow(page), width
         assert (
             await page.locator("thead").evaluate("head => getComputedStyle(head).display")
             == "table-header-group"
@@ -96,37 +99,37 @@ async def test_filtered_list_prints_in_portrait_and_landscape(room: Console) -> 
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-async def test_long_lists_fit_a_phone_and_are_accessible(room: Console, scheme: str) -> None:
-    page = await room.open_as(
+async def test_long_lists_fit_a_phone_and_are_accessible(console: Console, scheme: str) -> None:
+    page = await console.open_as(
         "senior", "/conflicts", viewport={"width": 390, "height": 800}, color_scheme=scheme
     )
     for path in ("/conflicts?field=last_name&whose=free&lang=en", "/waiting?lang=ru", "/dead"):
-        await page.goto(room.here.url + path)
-        assert await fits(page), path
-        assert await shuts_out(page) == [], path
+        await page.goto(console.env.url + path)
+        assert await has_no_overflow(page), path
+        assert await axe_violations(page) == [], path
     await page.close()
 
 
-async def test_documents_can_be_filtered_by_clinic_and_doctor(room: Console) -> None:
-    await three_documents(room.here)
-    page = await room.open_as("senior", "/documents")
+async def test_documents_can_be_filtered_by_clinic_and_doctor(console: Console) -> None:
+    await three_documents(console.env)
+    page = await console.open_as("senior", "/documents")
     rows = page.locator("[data-document]")
     await expect(rows).to_have_count(3)
     await page.get_by_label("Клиника").select_option(CLINICS[0])
     await page.get_by_label("Врач").select_option(label="Зверев Артём")
     await page.get_by_role("button", name="Показать").click()
     await expect(rows).to_have_count(1)
-    colleague = await room.open_as("viewer", page.url.removeprefix(room.here.url))
+    colleague = await console.open_as("viewer", page.url.removeprefix(console.env.url))
     await expect(colleague.locator("[data-document]")).to_have_count(1)
-    assert await shuts_out_somebody(page) == []
-    assert await shuts_out_in_english(page) == []
-    assert room.watched.complaints == []
+    assert await accessibility_problems(page) == []
+    assert await english_accessibility_problems(page) == []
+    assert console.watched.errors == []
     for window in (page, colleague):
         await window.close()
 
 
-async def test_invalid_email_is_explained_next_to_its_field(room: Console) -> None:
-    page = await room.open_as("senior", "/notices")
+async def test_invalid_email_is_explained_next_to_its_field(console: Console) -> None:
+    page = await console.open_as("senior", "/notices")
     await page.get_by_text("Добавить получателя").click()
     await page.get_by_label("Имя").fill("Анна")
     mail = page.get_by_label("Почта")
@@ -135,9 +138,9 @@ async def test_invalid_email_is_explained_next_to_its_field(room: Console) -> No
     await page.get_by_role("button", name="Добавить", exact=True).click()
     await expect(page.get_by_role("alert")).to_contain_text("нет знака @")
     await expect(mail).to_be_focused()
-    assert await shuts_out_somebody(page) == []
+    assert await accessibility_problems(page) == []
     await mail.fill("anna@example.ru")
     await page.get_by_role("button", name="Добавить", exact=True).click()
     await expect(page.locator('[data-contact="Анна"]')).to_contain_text("Почта")
-    room.watched.complaints.clear()  # the rejected form caused a 400 response
+    console.watched.errors.clear()  # the rejected form caused a 400 response
     await page.close()

@@ -85,11 +85,11 @@ MARKS = [
 
 
 @dataclass
-class Watched:
+class MonitoredBrowser:
     """A browser and the errors recorded in it."""
 
     browser: Browser
-    complaints: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
     async def page(self, **context: Any) -> Page:
         """Open a window with its own cookies."""
@@ -112,13 +112,13 @@ class Watched:
 
     async def close_windows(self) -> None:
         """Close all windows. An open page keeps polling and repainting, which slows down later tests."""
-        count = len(self.complaints)
+        count = len(self.errors)
         for context in self.browser.contexts:
             await context.close()
-        del self.complaints[count:]  # requests that were interrupted by closing
+        del self.errors[count:]  # requests that were interrupted by closing
 
     def _record(self, text: str) -> None:
-        self.complaints.append(text)
+        self.errors.append(text)
 
     def _on_request_failed(self, request: Request) -> None:
         """Record a failed request, unless the browser aborted it because the user left the page."""
@@ -131,14 +131,14 @@ class Watched:
 
 
 @asynccontextmanager
-async def chromium() -> AsyncIterator[Watched]:
+async def chromium() -> AsyncIterator[MonitoredBrowser]:
     async with async_playwright() as playwright:
         browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-        yield Watched(browser)
+        yield MonitoredBrowser(browser)
         await browser.close()
 
 
-async def shuts_out(page: Page, *rules: str, contrast: bool = True) -> list[tuple[str, list[str]]]:
+async def axe_violations(page: Page, *rules: str, contrast: bool = True) -> list[tuple[str, list[str]]]:
     """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements.
 
     If `rules` are given, only those rules are checked. If `contrast` is false, color contrast is not checked.
@@ -149,7 +149,7 @@ async def shuts_out(page: Page, *rules: str, contrast: bool = True) -> list[tupl
     return [(rule, elements) for rule, elements in await page.evaluate(AXE_SCRIPT, options)]
 
 
-async def shuts_out_somebody(page: Page, *, contrast: bool = True) -> list[tuple[object, ...]]:
+async def accessibility_problems(page: Page, *, contrast: bool = True) -> list[tuple[object, ...]]:
     """Return the page's accessibility problems at desktop and phone widths, in light and dark mode.
 
     Dark mode affects only colors, so all other rules are checked in light mode only.
@@ -158,18 +158,19 @@ async def shuts_out_somebody(page: Page, *, contrast: bool = True) -> list[tuple
     await page.emulate_media(color_scheme="light")
     for width, schemes in ((390, ("light", "dark")), (1280, ("dark", "light"))):  # the fewest repaints
         await page.set_viewport_size({"width": width, "height": 900})
-        problems += [] if await fits(page) else [(width, "wider than the window")]
+        problems += [] if await has_no_overflow(page) else [(width, "wider than the window")]
         problems += [(width, problem) for problem in await misplaced_controls(page)]
         for scheme in schemes if contrast else ("light",):
             await page.emulate_media(color_scheme=scheme)
             rules = ("color-contrast",) if scheme == "dark" else ()
-            violations = await shuts_out(page, *rules, contrast=contrast)
+            violations = await axe_violations(page, *rules, contrast=contrast)
             problems += [(width, scheme, *violation) for violation in violations]
     return problems
 
 
-async def shuts_out_in_english(page: Page) -> list[tuple[object, ...]]:
-    """Return the accessibility problems of the English version of a page that `shuts_out_somebody` checked.
+async def english_accessibility_problems(page: Page) -> list[tuple[object, ...]]:
+    """Return the accessibility problems of the English version of a page that `accessibility_problems`
+    checked.
 
     The page is reloaded in the same window, which avoids loading axe-core again. Color contrast is checked
     again only if the English version has text in a style that the Russian version does not use.
@@ -179,10 +180,10 @@ async def shuts_out_in_english(page: Page) -> list[tuple[object, ...]]:
     lang = await page.evaluate(RELOAD_SCRIPT)
     problems: list[tuple[object, ...]] = [] if lang == "en" else [("in place of English", lang)]
     new_styles = set((await page.evaluate(TEXT_STYLES_SCRIPT)).splitlines()) - checked_styles
-    return problems + await shuts_out_somebody(page, contrast=bool(new_styles))
+    return problems + await accessibility_problems(page, contrast=bool(new_styles))
 
 
-async def fits(page: Page) -> bool:
+async def has_no_overflow(page: Page) -> bool:
     """Return whether the page needs no horizontal scrolling after its fonts and layout are ready."""
     await page.evaluate("document.fonts.ready.then(() => new Promise(requestAnimationFrame))")
     return bool(await page.evaluate("document.documentElement.scrollWidth <= window.innerWidth"))
@@ -193,8 +194,8 @@ async def misplaced_controls(page: Page) -> list[str]:
     return list(await page.evaluate(MISPLACED_CONTROLS_SCRIPT))
 
 
-async def picture(page: Page, name: str) -> None:
+async def save_screenshot(page: Page, name: str) -> None:
     """Save a screenshot for the documentation if MEDMOST_PICTURES names a directory (`make pictures`)."""
-    folder = os.environ.get("MEDMOST_PICTURES")
-    if folder:
-        await page.screenshot(path=Path(folder) / f"{name}.png")
+    directory = os.environ.get("MEDMOST_PICTURES")
+    if directory:
+        await page.screenshot(path=Path(directory) / f"{name}.png")

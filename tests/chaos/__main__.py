@@ -18,7 +18,7 @@ from pathlib import Path
 from chaos.driver import run_chaos
 from chaos.servers import TOOL, engines
 from support.e2e import every_fault, kills
-from support.e2e.processes import stand
+from support.e2e.processes import simulator_process
 
 BROKERS = ("rabbitmq", "kafka")
 
@@ -26,7 +26,7 @@ BROKERS = ("rabbitmq", "kafka")
 async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> int:
     """Run the chaos test against one broker on dedicated servers, and return the exit code."""
     with tempfile.TemporaryDirectory(prefix="medmost-chaos-") as temp_dir:
-        folder, servers = Path(temp_dir), Path(temp_dir) / "servers"
+        directory, servers = Path(temp_dir), Path(temp_dir) / "servers"
         prefix = f"chaos-{secrets.token_hex(4)}"
         tool, folder_args = [sys.executable, str(TOOL)], ["--folder", str(servers)]
         try:
@@ -37,9 +37,9 @@ async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> i
                 return 2
             lines = dict(line.split("=", 1) for line in started.stdout.splitlines())
             state_url = lines["MEDMOST_POSTGRESQL_URL"]
-            (folder / "town").mkdir()
+            (directory / "town").mkdir()
             async with (
-                stand(folder / "town", people=args.people, seed=seed) as systems,
+                simulator_process(directory / "town", people=args.people, seed=seed) as systems,
                 engines(
                     broker, state_url, servers, dict.fromkeys(("postgresql", broker), servers), prefix
                 ) as backends,
@@ -52,10 +52,10 @@ async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> i
                 verdict = await run_chaos(systems, backends, seed=seed, **options)
         finally:
             subprocess.run([*tool, "stop", *folder_args], check=False, capture_output=True)
-    for line in [*verdict.trouble[:50], *verdict.waiting]:
+    for line in [*verdict.errors[:50], *verdict.waiting]:
         sys.stdout.write(f"  {line}\n")
     sys.stdout.write(f"{broker}: {verdict}\n")
-    return 1 if verdict.trouble else 0
+    return 1 if verdict.errors else 0
 
 
 def main() -> int:

@@ -11,7 +11,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from chaos.proxy import Mood
+from chaos.proxy import Mode
 from chaos.servers import Engines
 from support.e2e.processes import Process, Systems
 
@@ -23,18 +23,18 @@ LEASE_SECONDS = 15.0
 TRANSACTION_TIMEOUT, START_TIMEOUT = 8.0, 30.0
 """Seconds allowed for catching a worker inside a transaction, and for a worker to start."""
 STARTED_MESSAGE = b"a worker runs"
-MOODS: tuple[Mood, ...] = ("delay", "drop", "half-open")
+MOODS: tuple[Mode, ...] = ("delay", "drop", "half-open")
 
 
 @dataclass
-class Toll:
+class FaultCounts:
     """Counts of the injected faults, including the kills that hit a worker at a critical moment."""
 
     kills: int = 0
     in_transaction: int = 0
     unconfirmed: int = 0
     others: Counter[str] = field(default_factory=Counter)
-    trouble: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         others = ", ".join(f"{count} × {fault}" for fault, count in sorted(self.others.items()))
@@ -82,25 +82,27 @@ class Workers:
         ):
             await asyncio.sleep(0.1)
 
-    async def kill(self, worker: Process, toll: Toll) -> None:
+    async def kill(self, worker: Process, stats: FaultCounts) -> None:
         """Kill and restart a worker.
 
         Two out of three kills try to hit an uncommitted write, by repeatedly stopping and resuming the
         worker until it is inside a transaction. The third kill happens at an arbitrary moment.
         """
-        if toll.kills % 3:
+        if stats.kills % 3:
             await self._wait_until_started(worker)
-        deadline, inside = time.monotonic() + (TRANSACTION_TIMEOUT if toll.kills % 3 else 0.0), False
+        deadline, in_transaction = time.monotonic() + (TRANSACTION_TIMEOUT if stats.kills % 3 else 0.0), False
         while worker.running:
             os.kill(worker.pid, signal.SIGSTOP)
-            if (inside := await self.engines.in_transaction(worker.pid)) or time.monotonic() > deadline:
+            if (
+                in_transaction := await self.engines.in_transaction(worker.pid)
+            ) or time.monotonic() > deadline:
                 break
             os.kill(worker.pid, signal.SIGCONT)
             await asyncio.sleep(0.01)
-        toll.in_transaction += inside
-        toll.unconfirmed += not inside and await self.engines.unconfirmed()
+        stats.in_transaction += in_transaction
+        stats.unconfirmed += not in_transaction and await self.engines.unconfirmed()
         await worker.kill()
-        toll.kills += 1
+        stats.kills += 1
         await self._start(worker)
 
     async def freeze(self, worker: Process, seconds: float) -> None:
@@ -114,19 +116,19 @@ class Workers:
 
         self.stopped[worker] = asyncio.create_task(pause())
 
-    async def revive(self, toll: Toll) -> None:
+    async def revive(self, stats: FaultCounts) -> None:
         """Restart the workers that have exited, as a service manager would.
 
         A traceback, or an exit code other than 0 or 1, indicates a bug and is recorded as a failure.
         """
         for worker in self.all:
             if not worker.running:
-                toll.others["worker that ended by itself"] += 1
+                stats.others["worker that ended by itself"] += 1
                 if (
                     worker.code not in (0, 1)
                     or b"Traceback" in worker.log.read_bytes()[self._log_offsets[worker] :]
                 ):
-                    toll.trouble.append(f"{worker.name} ended with {worker.code}: {worker.tail(5)}")
+                    stats.errors.append(f"{worker.name} ended with {worker.code}: {worker.tail(5)}")
                 await self._start(worker)
 
     async def end(self) -> None:
@@ -141,27 +143,27 @@ class Workers:
                 await worker.kill()
 
 
-async def strike(workers: Workers, rng: random.Random, toll: Toll) -> None:
+async def inject_fault(workers: Workers, rng: random.Random, stats: FaultCounts) -> None:
     """Inject one random fault, usually a kill."""
     engines, roll = workers.engines, rng.random()
     available = [worker for worker in workers.all if worker not in workers.stopped and worker.running]
     if roll < 0.8 and available:
-        await workers.kill(rng.choice(available), toll)
+        await workers.kill(rng.choice(available), stats)
     elif roll < 0.84 and len(available) > 1:
-        toll.others["worker stopped for three leases"] += 1
+        stats.others["worker stopped for three leases"] += 1
         await workers.freeze(rng.choice(available), 3 * LEASE_SECONDS)
     elif roll < 0.93:
-        proxy, mood = rng.choice((engines.state, engines.queue)), rng.choice(MOODS)
-        toll.others[f"{'database' if proxy is engines.state else 'broker'} {mood}"] += 1
-        proxy.mood = mood
+        proxy, fault = rng.choice((engines.state, engines.queue)), rng.choice(MOODS)
+        stats.others[f"{'database' if proxy is engines.state else 'broker'} {fault}"] += 1
+        proxy.mode = fault
         await asyncio.sleep(rng.uniform(1, 5))
-        proxy.mood = "well"
+        proxy.mode = "well"
         proxy.reset()
     elif roll < 0.96:
         name = rng.choice(("postgresql", engines.broker))
-        toll.others[f"{name} killed"] += 1
+        stats.others[f"{name} killed"] += 1
         await engines.restart(name)
     else:
-        toll.others["broker wiped"] += 1
+        stats.others["broker wiped"] += 1
         await engines.wipe()
-    await workers.revive(toll)
+    await workers.revive(stats)

@@ -137,13 +137,13 @@ def _rules(text: str) -> list[tuple[tuple[str, str], str]]:
     """Return `((Gosuslugi name, EMIAS path), format)` for each field."""
     rules = []
     for rule in filter(None, (entry.strip() for entry in re.split("[;\n]", text))):
-        gosuslugi_name, _, rest = rule.partition("=")
-        emias_path, _, value_format = rest.partition(" ")
+        gosuslugi_name, _, remainder = rule.partition("=")
+        emias_path, _, value_format = remainder.partition(" ")
         rules.append(((gosuslugi_name, emias_path), value_format))
     return rules
 
 
-RULES = {collection: (_rules(key), _rules(rest)) for collection, (key, rest) in FIELDS.items()}
+RULES = {collection: (_rules(key), _rules(values)) for collection, (key, values) in FIELDS.items()}
 COLLECTIONS = [name for name in FIELDS if name != "observations"]
 
 
@@ -188,11 +188,11 @@ def read(collection: str, body: Body, side: int) -> tuple[tuple[Any, ...], tuple
     """
     if collection == "requests":
         return _request(body, side)
-    key, rest = (
+    key, values = (
         tuple(_parse_value(_get_path(body, names[side]), value_format, side) for names, value_format in part)
         for part in RULES[collection]
     )
-    return key, rest
+    return key, values
 
 
 # ---------------------------------------------------------------- system snapshots
@@ -221,9 +221,11 @@ class Snapshot:
 
     def expected_differences(self, collection: str) -> set[str]:
         """Return the IDs of the planted records that a correct sync leaves for an operator to review."""
-        sets = self.planted[collection]
+        planted = self.planted[collection]
         return {
-            str(ref) for name in ("conflict", "invalid", "foreign", "ambiguous") for ref in sets.get(name, ())
+            str(ref)
+            for name in ("conflict", "invalid", "foreign", "ambiguous")
+            for ref in planted.get(name, ())
         }
 
 
@@ -235,16 +237,16 @@ def _by_key(snapshot: Snapshot, collection: str) -> tuple[RecordsByKey, set[str]
     unreadable = set()
     for ref, body in snapshot.live(collection).items():
         try:
-            key, rest = read(collection, body, snapshot.side)
+            key, values = read(collection, body, snapshot.side)
         except (ValueError, TypeError, KeyError, ArithmeticError):  # the last is for an invalid number
             unreadable.add(ref)
         else:
-            by_key[key][ref] = rest
+            by_key[key][ref] = values
     return by_key, unreadable
 
 
 # ---------------------------------------------------------------- checks
-def apart(portal: Snapshot, clinic: Snapshot, linked: Collection[str]) -> list[str]:
+def find_differences(portal: Snapshot, clinic: Snapshot, linked: Collection[str]) -> list[str]:
     """Describe each record that exists in only one system or differs, unless it was planted that way."""
     problems = []
     for collection in COLLECTIONS:
@@ -259,14 +261,14 @@ def apart(portal: Snapshot, clinic: Snapshot, linked: Collection[str]) -> list[s
         ]
         for key in portal_records.keys() | clinic_records.keys():
             left, right = dict(portal_records.get(key, {})), dict(clinic_records.get(key, {}))
-            for ref, rest in list(left.items()):
-                match = next((other for other, other_rest in right.items() if other_rest == rest), None)
+            for ref, values in list(left.items()):
+                match = next((other for other, other_rest in right.items() if other_rest == values), None)
                 if match is not None:
                     del left[ref], right[match]
-            left = {ref: rest for ref, rest in left.items() if not _rejected(portal, collection, ref)}
+            left = {ref: values for ref, values in left.items() if not _is_rejected(portal, collection, ref)}
             right = {
-                ref: rest
-                for ref, rest in right.items()
+                ref: values
+                for ref, values in right.items()
                 if not _is_clinic_only(clinic, collection, ref, linked)
             }
             if not (left.keys() | right.keys()) & expected_differences:
@@ -288,7 +290,7 @@ def _patient(body: Body) -> str | None:
     return next((str(body[name]) for name in POLICY_FIELD.values() if body.get(name)), None)
 
 
-def _rejected(portal: Snapshot, collection: str, ref: str) -> bool:
+def _is_rejected(portal: Snapshot, collection: str, ref: str) -> bool:
     """Return whether the clinic rejected a visit. It then exists only in Gosuslugi, with the reason."""
     return collection == "visits" and portal.records[collection][ref].get("Статус записи") == "Отклонена"
 
@@ -301,7 +303,7 @@ def _is_clinic_only(clinic: Snapshot, collection: str, ref: str, linked: Collect
     )
 
 
-def doubled(snapshot: Snapshot) -> list[str]:
+def find_duplicates(snapshot: Snapshot) -> list[str]:
     """Describe each write that was applied twice.
 
     Duplicates are detected by idempotency key, by origin ID and by the natural key of created records.
@@ -341,7 +343,7 @@ def _is_cancelled(collection: str, body: Body) -> bool:
     return collection == "visits" and bool(statuses & {"Отменена", "Отклонена", "CANCELLED", "REJECTED"})
 
 
-def lost(portal: Snapshot, clinic: Snapshot, edits: Iterable[Body]) -> tuple[int, list[str]]:
+def find_lost(portal: Snapshot, clinic: Snapshot, edits: Iterable[Body]) -> tuple[int, list[str]]:
     """Return the number of edits checked, and a description of each value that is missing from a system."""
     latest_versions: dict[tuple[str, str], int] = {}
     for snapshot in (portal, clinic):
@@ -367,18 +369,18 @@ def lost(portal: Snapshot, clinic: Snapshot, edits: Iterable[Body]) -> tuple[int
     return checked, problems
 
 
-def judge(gosuslugi: str, emias: str, linked: Collection[str], edits: Iterable[Body] = ()) -> Body:
+def run_checks(gosuslugi: str, emias: str, linked: Collection[str], edits: Iterable[Body] = ()) -> Body:
     """Run all checks.
 
-    The result has lists of problems under `apart`, `doubled` and `lost`, the number of edits checked under
+    The result has lists of problems under `find_differences`, `find_duplicates` and `find_lost`, the number of edits checked under
     `followed`, and the number of medmost's writes under `writes`.
     """
     portal, clinic = Snapshot("gosuslugi", gosuslugi), Snapshot("emias", emias)
-    checked, missing = lost(portal, clinic, edits)
+    checked, missing = find_lost(portal, clinic, edits)
     writes = sum(effect["client"] != "person" for snapshot in (portal, clinic) for effect in snapshot.effects)
     return {
-        "apart": apart(portal, clinic, linked),
-        "doubled": doubled(portal) + doubled(clinic),
+        "apart": find_differences(portal, clinic, linked),
+        "doubled": find_duplicates(portal) + find_duplicates(clinic),
         "lost": missing,
         "followed": checked,
         "writes": writes,
@@ -395,7 +397,7 @@ def main() -> int:
     parser.add_argument("--acts", type=Path)
     args = parser.parse_args()
     edits = [json.loads(line) for line in args.acts.read_text().splitlines()] if args.acts else []
-    report = judge(args.gosuslugi, args.emias, set(args.linked.read_text().split()), edits)
+    report = run_checks(args.gosuslugi, args.emias, set(args.linked.read_text().split()), edits)
     sys.stdout.write(json.dumps(report, ensure_ascii=False, indent=1) + "\n")
     return 1 if report["apart"] or report["doubled"] or report["lost"] else 0
 

@@ -14,13 +14,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from chaos.blows import Toll, Workers, strike
-from chaos.checker import judge
+from chaos.blows import FaultCounts, Workers, inject_fault
+from chaos.checker import run_checks
 from chaos.servers import Engines
-from support.e2e.every_fault import call_off
-from support.e2e.kills import Witness, bear_witness, spoil
-from support.e2e.processes import SYSTEMS, Patience, Systems, command, link_everyone
-from support.leak_check import KnownPeople, Stream
+from support.e2e.every_fault import cancel_visits
+from support.e2e.kills import TrackedChange, inject_faults, make_tracked_changes
+from support.e2e.processes import SYSTEMS, ProgressTimeout, Systems, command, link_all_citizens
+from support.leak_check import PersonalData, Stream
 
 SYNC_TIMEOUT_SECONDS = 60.0
 REVIEW_AFTER_SECONDS = 20.0
@@ -30,24 +30,24 @@ DIAGNOSTIC_COMMANDS = (("pairs", "list"), ("conflicts", "list"), ("status", "--j
 
 @dataclass
 class Verdict:
-    """The result of a run. `told` is the checker's final report."""
+    """The result of a run. `report` is the checker's final report."""
 
-    toll: Toll = field(default_factory=Toll)
-    told: dict[str, Any] = field(default_factory=dict)
+    faults: FaultCounts = field(default_factory=FaultCounts)
+    report: dict[str, Any] = field(default_factory=dict)
     sync_seconds: float = 0.0
     seconds: float = 0.0
     waiting: list[str] = field(default_factory=list)  # medmost's own diagnostics for unsynchronized records
 
     @property
-    def trouble(self) -> list[str]:
-        return [*self.toll.trouble, *self.told["lost"], *self.told["doubled"], *self.told["apart"]]
+    def errors(self) -> list[str]:
+        return [*self.faults.errors, *self.report["lost"], *self.report["doubled"], *self.report["apart"]]
 
     def __str__(self) -> str:
-        lost, doubled, apart = (len(self.told[name]) for name in ("lost", "doubled", "apart"))
+        lost, doubled, differing = (len(self.report[name]) for name in ("lost", "doubled", "apart"))
         return (
-            f"{self.toll}; {self.told['writes']} writes, {self.told['followed']} acts followed by "
+            f"{self.faults}; {self.report['writes']} writes, {self.report['followed']} acts followed by "
             f"value; {lost} lost, "
-            f"{doubled} doubled, {apart} apart {self.sync_seconds:.0f} s after calm; "
+            f"{doubled} doubled, {differing} apart {self.sync_seconds:.0f} s after calm; "
             f"{self.seconds:.0f} s in all"
         )
 
@@ -60,32 +60,32 @@ async def run_chaos(
     kills: int,
     seconds: float,
     seed: int,
-    life: float = 5.0,
-    patience: float = SYNC_TIMEOUT_SECONDS,
+    activity_rate: float = 5.0,
+    timeout_seconds: float = SYNC_TIMEOUT_SECONDS,
 ) -> Verdict:
     """Inject faults for at least `kills` kills and `seconds` seconds, then check the result.
 
-    After the faults stop, synchronization may make no progress for at most `patience` seconds.
+    After the faults stop, synchronization may make no progress for at most `timeout_seconds` seconds.
     """
     started, verdict, rng = time.monotonic(), Verdict(), random.Random(seed)
-    people = KnownPeople(await systems.people())
-    streams = {"the database": Stream(people), "the broker": Stream(people)}
-    engines.state.hear, engines.queue.hear = (stream.hear for stream in streams.values())
+    known_people = PersonalData(await systems.citizens())
+    streams = {"the database": Stream(known_people), "the broker": Stream(known_people)}
+    engines.state.on_data, engines.queue.on_data = (stream.feed for stream in streams.values())
     systems.environ |= {"MEDMOST_STATE__URL": engines.state_url}  # commands bypass the proxy
-    linked = [str(person["policy_number"]) for person in await link_everyone(systems)]
-    edits: list[Witness] = []
+    linked = [str(person["policy_number"]) for person in await link_all_citizens(systems)]
+    edits: list[TrackedChange] = []
     pool = Workers(systems, engines, workers)
-    await spoil(systems, seed)
+    await inject_faults(systems, seed)
     for system in SYSTEMS:
-        await systems.life(system, life)
-    editor = asyncio.create_task(bear_witness(systems, linked, rng, edits))
+        await systems.life(system, activity_rate)
+    editor = asyncio.create_task(make_tracked_changes(systems, linked, rng, edits))
     await pool.start()
     try:
-        while not verdict.toll.trouble and (
-            verdict.toll.kills < kills or time.monotonic() - started < seconds
+        while not verdict.faults.errors and (
+            verdict.faults.kills < kills or time.monotonic() - started < seconds
         ):
             await asyncio.sleep(rng.uniform(0.5, 2.5))
-            await strike(pool, rng, verdict.toll)
+            await inject_fault(pool, rng, verdict.faults)
             if editor.done():
                 editor.result()
         editor.cancel()
@@ -94,11 +94,11 @@ async def run_chaos(
         for system in SYSTEMS:
             await systems.life(system, 0)
             await systems.faults(system)
-        await _wait_until_in_sync(systems, pool, linked, edits, verdict, patience)
+        await _wait_until_in_sync(systems, pool, linked, edits, verdict, timeout_seconds)
     finally:
         editor.cancel()
         await pool.end()
-    verdict.toll.trouble += [
+    verdict.faults.errors += [
         f"{stream.found} sent to {name}" for name, stream in streams.items() if stream.found
     ]
     verdict.seconds = time.monotonic() - started
@@ -109,39 +109,39 @@ async def _wait_until_in_sync(
     systems: Systems,
     pool: Workers,
     linked: list[str],
-    edits: list[Witness],
+    edits: list[TrackedChange],
     verdict: Verdict,
-    patience: float,
+    timeout_seconds: float,
 ) -> None:
-    """Wait until the systems are in sync, a write is duplicated, or progress stalls for `patience`."""
+    """Wait until the systems are in sync, a write is duplicated, or progress stalls for `timeout_seconds`."""
     started, checker_edits, timeout = (
         time.monotonic(),
         [_as_checker_edit(edit) for edit in edits],
-        Patience(patience),
+        ProgressTimeout(timeout_seconds),
     )
     while True:
-        await pool.revive(verdict.toll)
+        await pool.revive(verdict.faults)
         urls = (systems.urls["gosuslugi"], systems.urls["emias"])
-        verdict.told = await asyncio.to_thread(judge, *urls, set(linked), checker_edits)
+        verdict.report = await asyncio.to_thread(run_checks, *urls, set(linked), checker_edits)
         verdict.sync_seconds = time.monotonic() - started
-        remaining = len(verdict.told["apart"]) + len(verdict.told["lost"])
-        if not remaining or verdict.told["doubled"] or timeout.ends(remaining):
+        remaining = len(verdict.report["apart"]) + len(verdict.report["lost"])
+        if not remaining or verdict.report["doubled"] or timeout.expired(remaining):
             if remaining:
                 verdict.waiting = await _diagnostics(systems)
             return
         if verdict.sync_seconds > REVIEW_AFTER_SECONDS:
-            await _cancel_double_bookings(systems, verdict.toll)
+            await _cancel_double_bookings(systems, verdict.faults)
         await asyncio.sleep(1.0)
 
 
 async def _diagnostics(systems: Systems) -> list[str]:
     """Return medmost's report of pending work, plus the journal entries and remote writes of held pairs."""
     lines = [(await command(systems, *args)).out for args in DIAGNOSTIC_COMMANDS]
-    held = [pair for pair in json.loads(lines[0]) if pair["hold"]]
-    journal = (await command(systems, "journal", "export")).out.splitlines() if held else []
-    lines += [line for line in journal if any(f'"{pair["pair"]}"' in line for pair in held)]
+    held_pairs = [pair for pair in json.loads(lines[0]) if pair["hold"]]
+    journal = (await command(systems, "journal", "export")).out.splitlines() if held_pairs else []
+    lines += [line for line in journal if any(f'"{pair["pair"]}"' in line for pair in held_pairs)]
     for system in SYSTEMS:
-        refs = {pair[system]["ref"] for pair in held}
+        refs = {pair[system]["ref"] for pair in held_pairs}
         lines += [
             json.dumps(effect, ensure_ascii=False)
             for effect in await systems.effects(system)
@@ -150,21 +150,21 @@ async def _diagnostics(systems: Systems) -> list[str]:
     return lines
 
 
-async def _cancel_double_bookings(systems: Systems, toll: Toll) -> None:
+async def _cancel_double_bookings(systems: Systems, stats: FaultCounts) -> None:
     """Cancel the Gosuslugi booking if EMIAS moved a visit to a time that its patient had just booked.
 
     Only the patient can resolve this case, so medmost holds the pair.
     """
-    held = json.loads(
+    held_pairs = json.loads(
         (await command(systems, "pairs", "list", "--kind", "visit", "--state", "ambiguous")).out
     )
-    duplicates = [pair["gosuslugi"]["ref"] for pair in held if pair["emias"]["ref"] is None]
+    duplicates = [pair["gosuslugi"]["ref"] for pair in held_pairs if pair["emias"]["ref"] is None]
     if duplicates:
-        toll.others["visit booked twice and called off"] += len(duplicates)
-        await call_off(systems, duplicates)
+        stats.others["visit booked twice and called off"] += len(duplicates)
+        await cancel_visits(systems, duplicates)
 
 
-def _as_checker_edit(edit: Witness) -> dict[str, Any]:
+def _as_checker_edit(edit: TrackedChange) -> dict[str, Any]:
     return {
         "system": edit.system,
         "collection": edit.collection,

@@ -1,11 +1,11 @@
 """A TCP proxy that injects network faults between workers and their database or broker.
 
 async with Proxy(at=5433, to=5432) as proxy:
-    proxy.mood = "delay"        # Each chunk is delayed by 50–300 ms.
-    proxy.mood = "half-open"    # Connections stay open, but no data is forwarded in either direction.
-    proxy.mood = "drop"         # Existing and new connections are reset.
+    proxy.mode = "delay"        # Each chunk is delayed by 50–300 ms.
+    proxy.mode = "half-open"    # Connections stay open, but no data is forwarded in either direction.
+    proxy.mode = "drop"         # Existing and new connections are reset.
     proxy.reset()               # All connections are reset immediately (RST).
-    proxy.mood = "well"
+    proxy.mode = "well"
     async with proxy.away():    # Nothing listens on the port.
 """
 
@@ -20,31 +20,31 @@ from contextlib import asynccontextmanager, suppress
 from types import TracebackType
 from typing import Literal
 
-Mood = Literal["well", "delay", "drop", "half-open"]
+Mode = Literal["well", "delay", "drop", "half-open"]
 DELAY_SECONDS = (0.05, 0.3)
 
 
 class Proxy:
-    """A proxy that forwards one loopback port to another, with the fault that `mood` selects."""
+    """A proxy that forwards one loopback port to another, with the fault that `mode` selects."""
 
     def __init__(self, *, at: int, to: int, seed: int = 1) -> None:
         self.at, self.to = at, to
         self.passed = 0
         """The number of connections accepted so far."""
-        self.hear: Callable[[bytes], None] | None = None
+        self.on_data: Callable[[bytes], None] | None = None
         """A callback that receives every chunk of data, in both directions."""
         self.rng = random.Random(seed)
         self.endpoints: set[_Endpoint] = set()
-        self._mood: Mood = "well"
+        self._mode: Mode = "well"
         self._server: asyncio.Server | None = None
 
     @property
-    def mood(self) -> Mood:
-        return self._mood
+    def mode(self) -> Mode:
+        return self._mode
 
-    @mood.setter
-    def mood(self, mood: Mood) -> None:
-        self._mood = mood
+    @mode.setter
+    def mode(self, mood: Mode) -> None:
+        self._mode = mood
         if mood == "drop":
             self.reset()
         if mood != "half-open":
@@ -102,7 +102,7 @@ class _Endpoint(asyncio.Protocol):
         if self.other is not None:
             self.other.other = self
             self.other.flush()
-        elif self._proxy.mood == "drop":
+        elif self._proxy.mode == "drop":
             self.abort()
         else:
             self._proxy.passed += 1
@@ -117,17 +117,17 @@ class _Endpoint(asyncio.Protocol):
             self.abort()
 
     def data_received(self, data: bytes) -> None:
-        if self._proxy.hear is not None:
-            self._proxy.hear(data)
+        if self._proxy.on_data is not None:
+            self._proxy.on_data(data)
         self._buffer.append(data)
-        if self._proxy.mood == "delay":
+        if self._proxy.mode == "delay":
             asyncio.get_running_loop().call_later(self._proxy.rng.uniform(*DELAY_SECONDS), self.flush)
         else:
             self.flush()
 
     def flush(self) -> None:
         """Forward the buffered data, unless the proxy is half-open or the other side is not connected."""
-        if self.other is None or self.other._transport is None or self._proxy.mood == "half-open":
+        if self.other is None or self.other._transport is None or self._proxy.mode == "half-open":
             return
         chunks, self._buffer = self._buffer, []
         self.other._transport.writelines(chunks)

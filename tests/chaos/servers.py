@@ -130,15 +130,15 @@ def through(url: str, proxy: Proxy) -> str:
 
 @asynccontextmanager
 async def engines(
-    broker: str, state_url: str, noted: Path, own: Mapping[str, Path], prefix: str
+    broker: str, state_url: str, state_file: Path, directories: Mapping[str, Path], prefix: str
 ) -> AsyncIterator[Engines]:
-    """Start proxies for the database and the broker. `noted` is the broker's `services.py` directory."""
-    server = json.loads((noted / "state.json").read_text())[broker]
+    """Start proxies for the database and the broker. `state_file` is the broker's `services.py` directory."""
+    server = json.loads((state_file / "state.json").read_text())[broker]
     # Kafka advertises its address to clients, so it has a listener that advertises the proxy's address.
     ports = server.get("proxy") or {"at": free_port(), "to": server["port"]}
     database = Proxy(at=free_port(), to=urlsplit(state_url).port or 5432)
     async with database, Proxy(**ports) as queue:
-        backends = Engines(broker, state_url, server["url"], database, queue, own, prefix)
+        backends = Engines(broker, state_url, server["url"], database, queue, directories, prefix)
         yield backends
         if backends._monitor is not None:
             await backends._monitor.close()

@@ -19,8 +19,8 @@ import pytest
 
 from chaos.driver import run_chaos
 from chaos.servers import TOOL, engines
-from services.brokers import noted
-from support.e2e.processes import stand
+from services.brokers import state_directory
+from support.e2e.processes import simulator_process
 
 KILLS = 6
 pytestmark = pytest.mark.slow  # two minutes, mostly waiting; `make chaos` runs longer
@@ -32,13 +32,13 @@ def own_postgresql(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[s
 
     The shared server cannot be used, because other tests use it concurrently.
     """
-    folder = tmp_path_factory.mktemp("postgresql")
-    tool = [sys.executable, str(TOOL), "--folder", str(folder)]
+    directory = tmp_path_factory.mktemp("postgresql")
+    tool = [sys.executable, str(TOOL), "--folder", str(directory)]
     try:
         result = subprocess.run([*tool, "start", "postgresql"], capture_output=True, text=True, check=False)
         if result.returncode:
             (pytest.fail if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1" else pytest.skip)(result.stderr)
-        yield result.stdout.strip().partition("=")[2], folder
+        yield result.stdout.strip().partition("=")[2], directory
     finally:
         subprocess.run([*tool, "stop"], check=True, capture_output=True)
 
@@ -52,23 +52,34 @@ async def test_killed_workers_lose_and_duplicate_nothing(
 ) -> None:
     """Set MEDMOST_CHAOS_SEED to use different data. The timing of the kills varies in every run."""
     seed = int(os.environ.get("MEDMOST_CHAOS_SEED") or 547287)
-    url, folder = own_postgresql
+    url, directory = own_postgresql
     state_url = fresh_database(url, broker)
     async with (
-        stand(tmp_path, people=12, seed=seed) as systems,
+        simulator_process(tmp_path, people=12, seed=seed) as systems,
         engines(
-            broker, state_url, noted(broker), {"postgresql": folder}, f"chaos-{secrets.token_hex(4)}"
+            broker,
+            state_url,
+            state_directory(broker),
+            {"postgresql": directory},
+            f"chaos-{secrets.token_hex(4)}",
         ) as backends,
     ):
         versions = await backends.versions()
         verdict = await run_chaos(
-            systems, backends, workers=2, kills=KILLS, seconds=0, seed=seed, life=2, patience=180
+            systems,
+            backends,
+            workers=2,
+            kills=KILLS,
+            seconds=0,
+            seed=seed,
+            activity_rate=2,
+            timeout_seconds=180,
         )
     record_property(f"chaos over {versions}", f"seed {seed}: {verdict}")
-    assert verdict.trouble == [], "\n".join(verdict.waiting)
-    assert verdict.toll.kills >= KILLS
-    assert 3 * (verdict.toll.in_transaction + verdict.toll.unconfirmed) >= verdict.toll.kills
-    assert verdict.told["writes"] > 50
+    assert verdict.errors == [], "\n".join(verdict.waiting)
+    assert verdict.faults.kills >= KILLS
+    assert 3 * (verdict.faults.in_transaction + verdict.faults.unconfirmed) >= verdict.faults.kills
+    assert verdict.report["writes"] > 50
 
 
 def fresh_database(server: str, name: str) -> str:

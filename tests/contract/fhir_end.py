@@ -1,4 +1,4 @@
-"""A third-party FHIR server, wrapped in the methods of `End` that the contract tests use."""
+"""A third-party FHIR server, wrapped in the methods of `SystemHarness` that the contract tests use."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from medmost.systems.http.aiohttp_transport import AiohttpTransport
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import EmiasSettings
 from medmost_demo.fhir_clinic import FHIR_KINDS
-from services.brokers import alone_at
+from services.brokers import exclusive_server
 
 FILE = shipped("fhir-r4")
 RESOURCES = FILE.collections or {}
@@ -31,7 +31,7 @@ KINDS = {kind: mapping for kind, mapping in load_mappings(FHIR_KINDS).items() if
 OMS = "https://fhir.ru/ig/core/systems/oms"
 EACH = 9
 """The number of records of each kind, which exceeds the size of a small page."""
-MOST_ROWS = 50
+MAX_ROWS = 50
 
 
 class Wire(AiohttpTransport):
@@ -51,7 +51,7 @@ class Wire(AiohttpTransport):
         return response
 
 
-class FhirEnd:
+class FhirHarness:
     """HAPI FHIR in place of EMIAS. It creates its own records and leaves existing ones unchanged."""
 
     side = Side.EMIAS
@@ -60,7 +60,7 @@ class FhirEnd:
     quiet_calls = 2  # one for changes and one for deletes
     calls_for_parts: ClassVar = {"policy": 1, "result": 2}  # Coverage; changed and deleted Observations
     versioned_by_time = ("result",)
-    unkept = frozenset(
+    unsupported = frozenset(
         {
             "a second policy with the same number is refused",
             "a key that comes again with another record is refused",
@@ -73,19 +73,19 @@ class FhirEnd:
         self._first_number = 78 * 10**14 + randbelow(10**10) * 1000
         self._since = ""
         """The time at which this instance created its first record, by the server's clock."""
-        self._acts = 0
+        self._user_writes = 0
         """The number of policy writes that were not made through an adapter."""
 
     async def open(self) -> None:
         response = await self._make("policy")
         self._since = response["entry"][0]["response"]["lastModified"]
-        self._acts = EACH
+        self._user_writes = EACH
 
     async def close(self) -> None:
         """Delete the records written since `open` and close the transport."""
-        own = [(RESOURCES[kind], ref) for kind in KINDS for ref in await self.present(kind)]
-        if own:
-            await self._transact([("DELETE", f"{resource}/{ref}", None) for resource, ref in own])
+        existing = [(RESOURCES[kind], ref) for kind in KINDS for ref in await self.present(kind)]
+        if existing:
+            await self._transact([("DELETE", f"{resource}/{ref}", None) for resource, ref in existing])
         await self._wire.close()
 
     async def has_every_kind(self) -> None:
@@ -109,7 +109,7 @@ class FhirEnd:
     async def calls(self) -> int:
         return self._wire.calls
 
-    async def loses_answer(self, method: str) -> None:
+    async def drop_response(self, method: str) -> None:
         """Let the next request with this method take effect, but drop its response."""
         self._wire.loses = method
 
@@ -128,13 +128,13 @@ class FhirEnd:
 
     async def writes(self) -> int:
         """Return the number of policy writes made by medmost."""
-        return len(await self._history("policy")) - self._acts
+        return len(await self._history("policy")) - self._user_writes
 
     async def _history(self, kind: str) -> list[tuple[str, int, str]]:
         """Return the ref, version and method of every write since `open`."""
         rows: list[Doc] = []
-        while len(rows) % MOST_ROWS == 0:
-            query = f"_since={quote(self._since)}&_count={MOST_ROWS}&_offset={len(rows)}"
+        while len(rows) % MAX_ROWS == 0:
+            query = f"_since={quote(self._since)}&_count={MAX_ROWS}&_offset={len(rows)}"
             page = await self._call("GET", f"{RESOURCES[kind]}/_history?{query}")
             if not page.get("entry"):
                 break
@@ -157,7 +157,7 @@ class FhirEnd:
     async def person(self, method: str, collection: str, ref: str = "", body: Doc | None = None) -> None:
         """Write to the server as one of its users. Only policies are supported."""
         assert collection == "policies"
-        self._acts += 1
+        self._user_writes += 1
         await self._call(method, f"Patient/{ref}".rstrip("/"), body)
 
     async def spread_in_time(self) -> None:
@@ -168,7 +168,7 @@ class FhirEnd:
             policy = await self._call("GET", f"Patient/{ref}")
             await self.person("PUT", "policies", ref, self.with_phone(policy, number))
 
-    async def rests(self) -> None:
+    async def wait_out_overlap(self) -> None:
         """Wait until the existing records are outside a polling overlap of one second."""
         await asyncio.sleep(3)
 
@@ -180,7 +180,7 @@ class FhirEnd:
     def with_phone(self, doc: Doc, digits: int) -> Doc:
         return {**doc, "telecom": [{"system": "phone", "value": f"+7910{digits:07}"}]}
 
-    def spoilt(self, doc: Doc) -> tuple[Doc, str]:
+    def invalid_document(self, doc: Doc) -> tuple[Doc, str]:
         """Return a document that the server must reject, and a word expected in the reason."""
         return {**doc, "gender": "неважно"}, "gender"
 
@@ -212,14 +212,14 @@ class FhirEnd:
 
 
 @asynccontextmanager
-async def fhir_end() -> AsyncIterator[FhirEnd]:
+async def fhir_end() -> AsyncIterator[FhirHarness]:
     """Yield the test run's HAPI FHIR server for exclusive use."""
     headers = {"Content-Type": "application/fhir+json", "Cache-Control": "no-cache"}
-    with alone_at("hapi") as url:
+    with exclusive_server("hapi") as url:
         async with aiohttp.ClientSession(headers=headers) as session:
-            end = FhirEnd(url, session)
-            await end.open()
+            remote = FhirHarness(url, session)
+            await remote.open()
             try:
-                yield end
+                yield remote
             finally:
-                await end.close()
+                await remote.close()

@@ -1,7 +1,7 @@
 """Test harnesses for each queue backend, with methods that simulate broker and process failures.
 
-Open a harness with `line`, create deliveries with `owes` and process them inside `works`. Then wait with
-`level` and check that `twice` returns an empty list.
+Open a harness with `line`, create deliveries with `create_pending` and process them inside `works`. Then wait
+with `wait_until_in_sync` and check that `twice` returns an empty list.
 
 Methods that do not apply to the embedded queue do nothing there, and the outcome must be the same.
 """
@@ -38,7 +38,7 @@ from medmost.sync.outbound.broker_consumer import BrokerFeed
 from medmost.sync.outbound.broker_relay import Relay
 from medmost.sync.outbound.deliver import Deliverer
 from services.brokers import FOLDER, broker
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
 SIDE = Side.GOSUSLUGI
 TOPIC = f"deliver.{SIDE}"
@@ -85,25 +85,25 @@ class Dying:
         await self._queue.close()
 
 
-class Line:
+class QueueHarness:
     """The harness for the embedded queue, which uses only the delivery table."""
 
-    def __init__(self, here: Town, clock: Shifted) -> None:
-        self.here, self.clock = here, clock
+    def __init__(self, env: MemoryEnv, clock: Shifted) -> None:
+        self.env, self.clock = env, clock
         self.queue: Queue | None = None
         self.relays: list[Relay] = []
 
     # Running deliveries.
-    async def owes(self, count: int) -> None:
+    async def create_pending(self, count: int) -> None:
         """Create and ingest `count` EMIAS records that must be delivered to Gosuslugi."""
-        mapping, known = self.here.context.mappings[KIND], len(self.here.emias.refs(KIND))
+        mapping, known = self.env.context.mappings[KIND], len(self.env.emias.refs(KIND))
         for number in range(known, known + count):
             fields = {**EXAMPLE, "oid": f"1.2.643.5.1.13.13.12.2.77.{10000 + number}", "parent_oid": None}
-            self.here.emias.put(KIND, mapping.write(Side.EMIAS, fields, None))
-        await self.here.engine.poll_once()
+            self.env.emias.put(KIND, mapping.write(Side.EMIAS, fields, None))
+        await self.env.engine.poll_once()
 
     def relay(self, queue: Queue) -> Relay:
-        self.relays.append(Relay(self.here.context, self.here.database, queue, Wakeup()))
+        self.relays.append(Relay(self.env.context, self.env.database, queue, Wakeup()))
         return self.relays[-1]
 
     async def relays_once(self) -> None:
@@ -120,44 +120,44 @@ class Line:
     async def works(self, *, relays: bool = True) -> AsyncIterator[None]:
         """Run a relay and a deliverer, and stop them gracefully as SIGTERM does."""
         stop, wakeup = asyncio.Event(), Wakeup()
-        context, database, system = self.here.context, self.here.database, self.here.systems[SIDE]
+        context, database, system = self.env.context, self.env.database, self.env.systems[SIDE]
         feed = None if self.queue is None else BrokerFeed(context, self.queue, SIDE, wakeup)
-        running = [
+        tasks = [
             asyncio.create_task(
                 Deliverer(context, database, system, wakeup, in_flight=20, feed=feed).run(stop)
             )
         ]
         if self.queue is not None and relays:
             self.relays.append(Relay(context, database, self.queue, wakeup))
-            running.append(asyncio.create_task(self.relays[-1].run(stop)))
+            tasks.append(asyncio.create_task(self.relays[-1].run(stop)))
         try:
             yield
         finally:
             stop.set()
             wakeup.ring(TOPIC, "deliver.emias", "relay.emias")
-            await asyncio.gather(*running)
+            await asyncio.gather(*tasks)
 
-    def passes(self, seconds: float) -> None:
+    def advance_clock(self, seconds: float) -> None:
         self.clock.ahead += seconds
 
     # Results.
-    async def level(self, within: float = PATIENCE) -> None:
+    async def wait_until_in_sync(self, within: float = PATIENCE) -> None:
         deadline = time.monotonic() + within
-        while any((left := await self.here.database.read(deliveries.pending)).values()):
-            assert time.monotonic() < deadline, f"not level: {left}"
+        while any((pending := await self.env.database.read(deliveries.pending)).values()):
+            assert time.monotonic() < deadline, f"not level: {pending}"
             await asyncio.sleep(0.02)
 
     async def read_up(self) -> None:
         """Wait until every message has been acknowledged."""
         deadline = time.monotonic() + PATIENCE
-        while left := await self.left():
-            assert time.monotonic() < deadline, f"{left} messages are left"
+        while pending := await self.left():
+            assert time.monotonic() < deadline, f"{pending} messages are left"
             await asyncio.sleep(0.1)
 
     def twice(self) -> list[str]:
         """Return the refs written more than once, plus "none" for each record that was never written."""
-        written = Counter(effect.ref for effect in self.here.systems[SIDE].written(KIND))
-        expected_count = len(self.here.emias.refs(KIND))
+        written = Counter(effect.ref for effect in self.env.systems[SIDE].written(KIND))
+        expected_count = len(self.env.emias.refs(KIND))
         return [ref for ref, times in written.items() if times != 1] + ["none"] * (
             expected_count - len(written)
         )
@@ -167,14 +167,14 @@ class Line:
 
     async def poisoned(self) -> None: ...
 
-    async def buried(self) -> int:
+    async def dead_letter_count(self) -> int:
         """Return the number of dead letters."""
         return 0
 
     async def replayed(self) -> None:
         """Publish every previous reference again."""
         if self.queue is not None:
-            await self.queue.publish(TOPIC, list(range(1, 1 + len(self.here.emias.refs(KIND)))))
+            await self.queue.publish(TOPIC, list(range(1, 1 + len(self.env.emias.refs(KIND)))))
 
     async def left(self) -> int:
         """Return the number of unacknowledged messages."""
@@ -198,9 +198,9 @@ class Line:
         yield
 
 
-class RabbitLine(Line):
-    def __init__(self, here: Town, clock: Shifted) -> None:
-        super().__init__(here, clock)
+class RabbitHarness(QueueHarness):
+    def __init__(self, env: MemoryEnv, clock: Shifted) -> None:
+        super().__init__(env, clock)
         self.url, self.prefix = broker("rabbitmq"), f"t{token_hex(4)}"
         self.queue = RabbitMQ(self.url, prefix=self.prefix, deadline=TIMEOUT_SECONDS)
 
@@ -230,7 +230,7 @@ class RabbitLine(Line):
             queue = await channel.declare_queue(name, passive=True)
             return int(queue.declaration_result.message_count or 0)
 
-    async def buried(self) -> int:
+    async def dead_letter_count(self) -> int:
         return await self._count(f"{self.prefix}.dead")
 
     async def left(self) -> int:
@@ -252,9 +252,9 @@ class RabbitLine(Line):
             yield
 
 
-class KafkaLine(Line):
-    def __init__(self, here: Town, clock: Shifted) -> None:
-        super().__init__(here, clock)
+class KafkaHarness(QueueHarness):
+    def __init__(self, env: MemoryEnv, clock: Shifted) -> None:
+        super().__init__(env, clock)
         self.url, self.prefix = broker("kafka"), f"t{token_hex(4)}"
         self.hosts = self.url.partition("://")[2]
         self.queue = Kafka(self.url, prefix=self.prefix, partitions=3, deadline=TIMEOUT_SECONDS)
@@ -283,7 +283,7 @@ class KafkaLine(Line):
         finally:
             await producer.stop()
 
-    async def buried(self) -> int:
+    async def dead_letter_count(self) -> int:
         consumer = AIOKafkaConsumer(f"{self.prefix}.dead", bootstrap_servers=self.hosts)
         await consumer.start()
         try:
@@ -296,7 +296,7 @@ class KafkaLine(Line):
         consumer = AIOKafkaConsumer(topic, bootstrap_servers=self.hosts)
         await consumer.start()
         try:
-            ends = await consumer.end_offsets(list(consumer.assignment()))
+            end_offsets = await consumer.end_offsets(list(consumer.assignment()))
         finally:
             await consumer.stop()
         async with self._admin() as admin:
@@ -305,8 +305,8 @@ class KafkaLine(Line):
             except GroupCoordinatorNotAvailableError:  # the broker has just started, so nothing is committed
                 committed = {}
         return sum(
-            end - (committed[partition].offset if partition in committed else 0)
-            for partition, end in ends.items()
+            end_offset - (committed[partition].offset if partition in committed else 0)
+            for partition, end_offset in end_offsets.items()
         )
 
     def full(self) -> Queue:
@@ -344,10 +344,10 @@ class Small(Kafka):
 @asynccontextmanager
 async def _stopped(name: str) -> AsyncIterator[None]:
     """Suspend the process group of a broker that this test run started."""
-    noted = Path(os.environ[FOLDER]) / "state.json"
-    if not noted.exists():
+    state_file = Path(os.environ[FOLDER]) / "state.json"
+    if not state_file.exists():
         pytest.skip("a server of somebody else is never frozen")
-    group = json.loads(noted.read_text())[name]["processes"][0]["pid"]
+    group = json.loads(state_file.read_text())[name]["processes"][0]["pid"]
     os.killpg(group, signal.SIGSTOP)
     try:
         yield
@@ -355,13 +355,13 @@ async def _stopped(name: str) -> AsyncIterator[None]:
         os.killpg(group, signal.SIGCONT)
 
 
-LINES = {"embedded": Line, "rabbitmq": RabbitLine, "kafka": KafkaLine}
+LINES = {"embedded": QueueHarness, "rabbitmq": RabbitHarness, "kafka": KafkaHarness}
 
 
 @asynccontextmanager
-async def line(name: str, folder: Path) -> AsyncIterator[Line]:
+async def line(name: str, folder: Path) -> AsyncIterator[QueueHarness]:
     clock = Shifted()
-    async with town(folder, clock=clock) as env:
+    async with memory_env(folder, clock=clock) as env:
         harness = LINES[name](env, clock)
         try:
             yield harness

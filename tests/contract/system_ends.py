@@ -55,16 +55,16 @@ def phone(side: Side, digits: int) -> str:
 
 
 @dataclass
-class End:
+class SystemHarness:
     """One running simulated system and the adapters connected to it."""
 
     side: Side
-    stand: Stand
+    simulator: Stand
     session: aiohttp.ClientSession
     vault: MemoryVault = field(default_factory=MemoryVault)
     adapters: list[System] = field(default_factory=list)
 
-    unkept: ClassVar[frozenset[str]] = frozenset()
+    unsupported: ClassVar[frozenset[str]] = frozenset()
     """Descriptions of the contract guarantees that the system does not provide."""
     quiet_calls: ClassVar[int] = 1
     calls_for_parts: ClassVar[dict[str, int]] = {}
@@ -79,11 +79,11 @@ class End:
 
     @property
     def address(self) -> str:
-        return self.stand.addresses[self.side.value]
+        return self.simulator.addresses[self.side.value]
 
     def adapter(self, known: KnownRecords = no_records, **changes: Any) -> Any:
         """Return a new adapter. `changes` overrides settings, and `known` simulates stored records."""
-        keys, clock = self.stand.credentials, MachineClock()
+        keys, clock = self.simulator.credentials, MachineClock()
         shared = (
             {"base_url": self.address, "environment": "stand", "in_flight": 16}
             | {"collections": COLLECTIONS}
@@ -91,7 +91,7 @@ class End:
         )
         connector: System
         if self.side is Side.GOSUSLUGI:
-            own = {
+            credentials = {
                 "api_key": keys.gosuslugi_api_key,
                 "webhook_secret": keys.gosuslugi_webhook,
                 "signer": keys.signer,
@@ -99,16 +99,16 @@ class End:
                 "certificate": keys.gosuslugi_certificate,
             }
             connector = connect_gosuslugi(
-                msgspec.convert(own | shared, GosuslugiSettings), self.vault, clock, known=known
+                msgspec.convert(credentials | shared, GosuslugiSettings), self.vault, clock, known=known
             )
         else:
-            own = {
+            credentials = {
                 "client_id": "medmost",
                 "client_secret": keys.emias_client_secret,
                 "api_key": keys.emias_api_key,
                 "webhook_secret": keys.emias_webhook,
             }
-            connector = connect_emias(msgspec.convert(own | shared, EmiasSettings), self.vault, clock)
+            connector = connect_emias(msgspec.convert(credentials | shared, EmiasSettings), self.vault, clock)
         self.adapters.append(connector)
         return connector
 
@@ -144,14 +144,14 @@ class End:
         async with self.session.put(self.address + "/stand/faults", json={"rules": list(rules)}) as response:
             assert response.status == 200, await response.text()
 
-    async def loses_answer(self, method: str) -> None:
+    async def drop_response(self, method: str) -> None:
         """Let the next request with this method take effect, but drop its response."""
         await self.faults({"method": method, "collection": "policies", "effect": "answer-lost", "count": 1})
 
     async def has_every_kind(self) -> None:
         """Do nothing, because the simulator always has every kind."""
 
-    async def rests(self) -> None:
+    async def wait_out_overlap(self) -> None:
         """Do nothing, because the simulator's records are already old."""
 
     async def calls(self) -> int:
@@ -164,11 +164,13 @@ class End:
             rows = orjson.loads(await response.read())["calls"]
         return sum(row["count"] for row in rows if row["path"].startswith(path))
 
-    async def tokens(self, life: int | None = None) -> list[Any]:
-        """Return the tokens issued so far. If set, `life` is the lifetime of new tokens in seconds."""
+    async def tokens(self, lifetime: int | None = None) -> list[Any]:
+        """Return the tokens issued so far. If set, `lifetime` is the lifetime of new tokens in seconds."""
         url = self.address + "/stand/tokens"
         request = (
-            self.session.get(url) if life is None else self.session.put(url, json={"life_seconds": life})
+            self.session.get(url)
+            if lifetime is None
+            else self.session.put(url, json={"life_seconds": lifetime})
         )
         async with request as response:
             assert response.status == 200, await response.text()
@@ -182,25 +184,25 @@ class End:
 
     async def some_policy(self) -> Observation:
         """Return a policy that was not seeded as conflicting, invalid or foreign."""
-        planted = self.stand.ends[self.side.value].state.population.planted["policies"]
-        odd = {ref for name in ("conflict", "invalid", "foreign") for ref in planted.get(name, [])}
-        refs = [ref for ref in await self.export() if ref not in odd]
-        found = await self.adapter().read("policy", refs[0])
-        assert found is not None
-        return found
+        planted = self.simulator.ends[self.side.value].state.population.planted["policies"]
+        planted_refs = {ref for name in ("conflict", "invalid", "foreign") for ref in planted.get(name, [])}
+        refs = [ref for ref in await self.export() if ref not in planted_refs]
+        observation = await self.adapter().read("policy", refs[0])
+        assert observation is not None
+        return observation
 
     def copy_of(self, policy: Observation, number: int) -> Doc:
         """Return a copy of the policy with another number and without server-assigned members."""
         assert policy.doc is not None
-        own = ("id", VERSION[self.side], STAMP[self.side], ORIGIN[self.side])
-        copy = {name: value for name, value in policy.doc.items() if name not in own}
+        server_fields = ("id", VERSION[self.side], STAMP[self.side], ORIGIN[self.side])
+        copy = {name: value for name, value in policy.doc.items() if name not in server_fields}
         copy[NUMBER[self.side]] = f"77{number:014}"
         return copy
 
     def with_phone(self, doc: Doc, digits: int) -> Doc:
         return {**doc, PHONE[self.side]: phone(self.side, digits)}
 
-    def spoilt(self, doc: Doc) -> tuple[Doc, str]:
+    def invalid_document(self, doc: Doc) -> tuple[Doc, str]:
         """Return a document that the system must reject, and a word expected in the reason."""
         return {**doc, PHONE[self.side]: "позвоните маме"}, PHONE[self.side]
 
@@ -213,13 +215,13 @@ class End:
             return [orjson.loads(line) for line in (await response.read()).splitlines() if line]
 
 
-def change(end: Any, policy: Observation, digits: int, *, key: str = "k1") -> Write:
+def change(remote: Any, policy: Observation, digits: int, *, key: str = "k1") -> Write:
     """Return a write that changes the phone number, conditional on the version that was read."""
     assert policy.doc is not None
     return Write(
         kind="policy",
         ref=policy.ref,
-        doc=end.with_phone(policy.doc, digits),
+        doc=remote.with_phone(policy.doc, digits),
         base=policy.doc,
         expected=policy.version,
         key=key,
@@ -227,32 +229,32 @@ def change(end: Any, policy: Observation, digits: int, *, key: str = "k1") -> Wr
     )
 
 
-def creation(end: Any, policy: Observation, number: int, *, key: str = "c1") -> Write:
+def creation(remote: Any, policy: Observation, number: int, *, key: str = "c1") -> Write:
     """Return a write that creates another policy with an origin ID."""
-    doc = end.copy_of(policy, number)
+    doc = remote.copy_of(policy, number)
     return Write(kind="policy", ref=None, doc=doc, base=None, expected=-1, key=key, origin=f"mm-{number}")
 
 
 @asynccontextmanager
 async def running(
     side: Side, world: Callable[[], World] | None = None, **settings: Any
-) -> AsyncIterator[End]:
+) -> AsyncIterator[SystemHarness]:
     """Run one simulated system on a free port, with 40 patients unless `world` is passed."""
     world_factory = world or (lambda: build_world(40, 7, TODAY))
-    stand = Stand(
+    simulator = Stand(
         Settings(ports={"gosuslugi": 0, "emias": 0}, only=side.value, world=world_factory, **settings)
     )
-    await stand.start()
+    await simulator.start()
     try:
         async with aiohttp.ClientSession() as session:
-            end = End(side, stand, session)
+            remote = SystemHarness(side, simulator, session)
             try:
-                yield end
+                yield remote
             finally:
-                for adapter in end.adapters:
+                for adapter in remote.adapters:
                     await adapter.close()
     finally:
-        await stand.stop()
+        await simulator.stop()
 
 
 async def read_all(pages: AsyncIterator[Page]) -> tuple[dict[str, int], Page]:
@@ -269,14 +271,14 @@ async def read_all(pages: AsyncIterator[Page]) -> tuple[dict[str, int], Page]:
     return latest_versions, last
 
 
-def connected(folder: Path, text: str, end: Transport, **settings: Any) -> DescribedSystem:
-    """Return a connector for the system file `text` that uses the transport `end`.
+def connected(folder: Path, text: str, transport: Transport, **settings: Any) -> DescribedSystem:
+    """Return a connector for the system file `text` that uses the transport `transport`.
 
     Credentials are empty unless `settings` overrides them.
     """
     (folder / "system.yaml").write_text(text, encoding="utf-8")
     file = load_system(folder / "system.yaml")
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
-    usual = {"base_url": "http://127.0.0.1:9", "environment": "stand", "collections": file.collections}
-    full_settings = msgspec.convert({**empty, **usual, **settings}, EmiasSettings)
-    return connect_emias(full_settings, MemoryVault(), MachineClock(), end, system=file)
+    defaults = {"base_url": "http://127.0.0.1:9", "environment": "stand", "collections": file.collections}
+    full_settings = msgspec.convert({**empty, **defaults, **settings}, EmiasSettings)
+    return connect_emias(full_settings, MemoryVault(), MachineClock(), transport, system=file)

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import msgspec
 import pytest
 
-from contract.system_ends import End, change, creation, running
+from contract.system_ends import SystemHarness, change, creation, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.systems.contract import Write
@@ -15,7 +15,7 @@ BULK = {Side.GOSUSLUGI: "/api/exchange/v1/policies/batch", Side.EMIAS: "/api/v1/
 
 
 @pytest.fixture(params=list(Side))
-async def end(request: pytest.FixtureRequest) -> AsyncIterator[End]:
+async def remote(request: pytest.FixtureRequest) -> AsyncIterator[SystemHarness]:
     async with running(request.param) as harness:
         yield harness
 
@@ -25,81 +25,81 @@ async def together(system, *writes):
     return await asyncio.gather(*map(system.write, writes), return_exceptions=True)
 
 
-async def test_each_write_in_bulk_request_has_own_result(end: End) -> None:
-    policy, system = await end.some_policy(), end.adapter()
-    wrong, _ = end.spoilt(end.copy_of(policy, 502))
+async def test_each_write_in_bulk_request_has_own_result(remote: SystemHarness) -> None:
+    policy, system = await remote.some_policy(), remote.adapter()
+    invalid, _ = remote.invalid_document(remote.copy_of(policy, 502))
     invalid_writes = [
-        msgspec.structs.replace(creation(end, policy, 502, key=key), doc=wrong) for key in ("c2", "c3")
+        msgspec.structs.replace(creation(remote, policy, 502, key=key), doc=invalid) for key in ("c2", "c3")
     ]
-    changed, stale, created, refused = await together(
+    changed, stale, created, rejected = await together(
         system,
-        change(end, policy, 7654321),
-        change(end, policy, 1111111, key="k2"),
-        creation(end, policy, 501),
+        change(remote, policy, 7654321),
+        change(remote, policy, 1111111, key="k2"),
+        creation(remote, policy, 501),
         invalid_writes[0],
     )
     assert (changed.ref, changed.version) == (policy.ref, policy.version + 1)
-    assert changed.doc == end.with_phone(changed.doc, 7654321)
+    assert changed.doc == remote.with_phone(changed.doc, 7654321)
     assert isinstance(stale, Stale)
     assert created.origin == "mm-501"
-    assert isinstance(refused, Refused)
-    assert refused.said == await refusal_of(end, invalid_writes[1])
-    assert await end.calls_to(BULK[end.side]) == 1
-    assert [effect["key"] for effect in await end.effects()] == ["k1", "c1"]
+    assert isinstance(rejected, Refused)
+    assert rejected.said == await rejection_code(remote, invalid_writes[1])
+    assert await remote.calls_to(BULK[remote.side]) == 1
+    assert [effect["key"] for effect in await remote.effects()] == ["k1", "c1"]
 
 
-async def refusal_of(end: End, write: Write) -> str:
+async def rejection_code(remote: SystemHarness, write: Write) -> str:
     """Return the code with which the system rejects the write if it is sent individually."""
     with pytest.raises(Refused) as caught:
-        await end.adapter().write(write)
+        await remote.adapter().write(write)
     return caught.value.said
 
 
-async def test_single_write_is_not_sent_in_bulk(end: End) -> None:
-    policy = await end.some_policy()
-    await end.adapter().write(change(end, policy, 7654321))
-    assert await end.calls_to(BULK[end.side]) == 0
+async def test_single_write_is_not_sent_in_bulk(remote: SystemHarness) -> None:
+    policy = await remote.some_policy()
+    await remote.adapter().write(change(remote, policy, 7654321))
+    assert await remote.calls_to(BULK[remote.side]) == 0
 
 
-async def test_creates_retried_after_lost_bulk_response_are_not_duplicated(end: End) -> None:
-    policy, system = await end.some_policy(), end.adapter()
-    writes = [creation(end, policy, number, key=f"c{number}") for number in (501, 502, 503)]
-    await end.faults({"method": "POST", "effect": "answer-lost", "count": 1})
+async def test_creates_retried_after_lost_bulk_response_are_not_duplicated(remote: SystemHarness) -> None:
+    policy, system = await remote.some_policy(), remote.adapter()
+    writes = [creation(remote, policy, number, key=f"c{number}") for number in (501, 502, 503)]
+    await remote.faults({"method": "POST", "effect": "answer-lost", "count": 1})
     lost = await together(system, *writes)
     assert all(isinstance(outcome, Transient) and outcome.arrived for outcome in lost)
-    again = [await system.write(write) for write in writes]
-    assert [observation.origin for observation in again] == ["mm-501", "mm-502", "mm-503"]
-    assert len(await end.effects()) == len(writes)
+    repeated = [await system.write(write) for write in writes]
+    assert [observation.origin for observation in repeated] == ["mm-501", "mm-502", "mm-503"]
+    assert len(await remote.effects()) == len(writes)
 
 
-async def test_unfinished_bulk_writes_count_as_possibly_arrived(end: End) -> None:
-    policy, system = await end.some_policy(), end.adapter()
-    await end.faults({"effect": "bulk-partial", "done": 0.5})
-    writes = [creation(end, policy, number, key=f"c{number}") for number in range(501, 505)]
-    answers = await together(system, *writes)
-    undone = [outcome for outcome in answers if isinstance(outcome, Transient)]
-    assert len(undone) == len(await end.effects()) == 2
+async def test_unfinished_bulk_writes_count_as_possibly_arrived(remote: SystemHarness) -> None:
+    policy, system = await remote.some_policy(), remote.adapter()
+    await remote.faults({"effect": "bulk-partial", "done": 0.5})
+    writes = [creation(remote, policy, number, key=f"c{number}") for number in range(501, 505)]
+    results = await together(system, *writes)
+    undone = [outcome for outcome in results if isinstance(outcome, Transient)]
+    assert len(undone) == len(await remote.effects()) == 2
     assert all(outcome.arrived for outcome in undone)
 
 
-async def test_writes_are_sent_individually_if_bulk_is_unsupported(end: End) -> None:
-    policy, system = await end.some_policy(), end.adapter()
-    await end.faults({"path": BULK[end.side], "effect": "status", "code": 404})
+async def test_writes_are_sent_individually_if_bulk_is_unsupported(remote: SystemHarness) -> None:
+    policy, system = await remote.some_policy(), remote.adapter()
+    await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 404})
     for first in (501, 601):
-        writes = [creation(end, policy, number, key=f"c{number}") for number in (first, first + 1)]
+        writes = [creation(remote, policy, number, key=f"c{number}") for number in (first, first + 1)]
         assert [observation.origin for observation in await together(system, *writes)] == [
             sent_write.origin for sent_write in writes
         ]
-    assert await end.calls_to(BULK[end.side]) == 1
+    assert await remote.calls_to(BULK[remote.side]) == 1
 
 
-async def test_writes_are_sent_individually_after_bulk_failure(end: End) -> None:
+async def test_writes_are_sent_individually_after_bulk_failure(remote: SystemHarness) -> None:
     """A single record may have caused the entire request to fail."""
-    policy, system = await end.some_policy(), end.adapter()
-    await end.faults({"path": BULK[end.side], "effect": "status", "code": 500})
-    lost = await together(system, creation(end, policy, 501), creation(end, policy, 502, key="c2"))
+    policy, system = await remote.some_policy(), remote.adapter()
+    await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 500})
+    lost = await together(system, creation(remote, policy, 501), creation(remote, policy, 502, key="c2"))
     assert all(isinstance(outcome, Transient) for outcome in lost)
     created = await together(
-        system, creation(end, policy, 503, key="c3"), creation(end, policy, 504, key="c4")
+        system, creation(remote, policy, 503, key="c3"), creation(remote, policy, 504, key="c4")
     )
     assert [observation.origin for observation in created] == ["mm-503", "mm-504"]

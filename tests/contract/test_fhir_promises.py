@@ -30,7 +30,7 @@ OMS = "https://fhir.ru/ig/core/systems/oms"
 PATIENT = {"resourceType": "Patient", "identifier": [{"system": OMS, "value": "7756410834123459"}]}
 
 
-def connected(server: FhirServer, page_size: int = 1000, system: SystemFile = FHIR) -> DescribedSystem:
+def connect(server: FhirServer, page_size: int = 1000, system: SystemFile = FHIR) -> DescribedSystem:
     settings = EmiasSettings(
         base_url=BASE,
         webhook_secret="whsec_x",
@@ -47,11 +47,17 @@ def creation(origin: str = "mm-1") -> Write:
     return Write(kind="policy", ref=None, doc=PATIENT, base=None, expected=-1, key="k", origin=origin)
 
 
-def change(seen: Observation, **members: Any) -> Write:
-    assert seen.doc is not None
-    doc = {**seen.doc, **members}
+def change(observation: Observation, **members: Any) -> Write:
+    assert observation.doc is not None
+    doc = {**observation.doc, **members}
     return Write(
-        kind="policy", ref=seen.ref, doc=doc, base=seen.doc, expected=seen.version, key="k2", origin=None
+        kind="policy",
+        ref=observation.ref,
+        doc=doc,
+        base=observation.doc,
+        expected=observation.version,
+        key="k2",
+        origin=None,
     )
 
 
@@ -60,13 +66,13 @@ async def test_records_with_same_timestamp_are_all_read(page_size: int) -> None:
     """One transaction created the records, and the server returns fewer rows than requested."""
     server = FhirServer()
     refs = {server.put(PATIENT)["id"] for _ in range(450)}
-    pages = [page async for page in connected(server, page_size).changes("policy", None)]
+    pages = [page async for page in connect(server, page_size).changes("policy", None)]
     assert {observation.ref for page in pages for observation in page.observations} == refs
 
 
 async def test_repeated_create_makes_one_record_that_keeps_origin_id() -> None:
     server = FhirServer()
-    system = connected(server)
+    system = connect(server)
     first, second = await system.write(creation()), await system.write(creation())
     assert isinstance(first, Observation)
     assert first == second
@@ -79,17 +85,17 @@ async def test_repeated_create_makes_one_record_that_keeps_origin_id() -> None:
 
 async def test_delete_checks_version_although_server_does_not() -> None:
     server = FhirServer()
-    system = connected(server)
+    system = connect(server)
     created = await system.write(creation())
     assert isinstance(created, Observation)
     await system.write(change(created, gender="male"))
     with pytest.raises(Stale):
         await system.delete("policy", created.ref, created.version, "d")
-    gone = await system.delete("policy", created.ref, 2, "d")
-    assert (gone.gone, gone.version) == (True, 3)
-    assert await system.read("policy", created.ref) == gone
+    tombstone = await system.delete("policy", created.ref, 2, "d")
+    assert (tombstone.gone, tombstone.version) == (True, 3)
+    assert await system.read("policy", created.ref) == tombstone
     pages = [page async for page in system.changes("policy", None)]
-    assert [observation for page in pages for observation in page.observations] == [gone]
+    assert [observation for page in pages for observation in page.observations] == [tombstone]
 
 
 async def test_ignored_search_does_not_match_unrelated_record() -> None:
@@ -97,18 +103,18 @@ async def test_ignored_search_does_not_match_unrelated_record() -> None:
     server.put(PATIENT)
     server.ignores.add("search")
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        await connected(server).find("policy", origin="mm-1")
+        await connect(server).find("policy", origin="mm-1")
 
 
 async def test_create_without_body_follows_location_on_same_host_only() -> None:
     server = FhirServer()
     server.silent = True
-    created = await connected(server).write(creation())
+    created = await connect(server).write(creation())
     assert isinstance(created, Observation)
     assert created.origin == "mm-1"
     server.foreign = True
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        await connected(server).write(creation("mm-2"))
+        await connect(server).write(creation("mm-2"))
     assert server.hosts == {"127.0.0.1:1"}
 
 
@@ -120,7 +126,7 @@ async def test_patient_reference_resolves_to_policy_number() -> None:
         {"actor": {"reference": "http://else.invalid/Patient/1"}},
     ]
     visit = server.put({"resourceType": "Appointment", "participant": actors})
-    system = connected(server)
+    system = connect(server)
     observation = await system.read("visit", visit["id"])
     assert observation is not None
     assert observation.doc is not None
@@ -133,7 +139,7 @@ async def test_patient_reference_resolves_to_policy_number() -> None:
 async def test_delete_of_referenced_record_is_not_stale() -> None:
     """The server returns 409 in both cases. Treating this one as stale would retry forever."""
     server = FhirServer()
-    system = connected(server)
+    system = connect(server)
     created = await system.write(creation())
     assert isinstance(created, Observation)
     server.referenced = True
@@ -144,7 +150,7 @@ async def test_delete_of_referenced_record_is_not_stale() -> None:
 async def test_search_before_retried_create_bypasses_cache() -> None:
     """Servers cache search results for a minute unless every request disables caching."""
     server = FhirServer()
-    system = connected(server)
+    system = connect(server)
     assert await system.find("policy", origin="mm-1") == []
     created = await system.write(creation())
     assert await system.find("policy", origin="mm-1") == [created]
@@ -154,7 +160,7 @@ async def test_search_before_retried_create_bypasses_cache() -> None:
 async def test_informational_entries_are_not_records() -> None:
     server = FhirServer()
     server.put(PATIENT)
-    pages = [page async for page in connected(server).changes("policy", None)]
+    pages = [page async for page in connect(server).changes("policy", None)]
     assert [len(page.observations) for page in pages] == [1]
 
 
@@ -168,7 +174,7 @@ async def test_repeated_deletes_return_latest_version() -> None:
         }
         server.deleted.setdefault("Patient", []).append(row)
     del server.records["Patient"][created["id"]]
-    pages = [page async for page in connected(server).changes("policy", None)]
+    pages = [page async for page in connect(server).changes("policy", None)]
     assert [
         (observation.version, observation.gone) for page in pages for observation in page.observations
     ] == [(5, True)]
@@ -179,7 +185,7 @@ async def test_first_poll_returns_all_deletes_despite_cached_count() -> None:
     refs = {server.put(PATIENT)["id"] for _ in range(120)}
     history = f"{BASE}/Patient/_history?_count=1000"
     await server(HttpRequest(method="GET", url=history, headers={}, body=None, timeout=1))
-    system = connected(server)
+    system = connect(server)
     for ref in refs:
         await system.delete("policy", ref, 1, "d")
     pages = [page async for page in system.changes("policy", None)]
@@ -203,32 +209,32 @@ async def test_server_without_policies_is_probed_with_supported_kind() -> None:
     health = await system.probe()
     await system.subscribe("http://127.0.0.1:1/hooks/emias", "whsec_x", ["Slot"])
     assert health.reachable
-    assert [urlsplit(url).path for url in server.asked] == ["/fhir/Slot"]
+    assert [urlsplit(url).path for url in server.requested_urls] == ["/fhir/Slot"]
 
 
 async def test_webhook_record_with_references_is_only_hint() -> None:
     server = FhirServer()
     created = server.put(PATIENT)
-    assert connected(server).from_webhook("policy", created) is None
+    assert connect(server).from_webhook("policy", created) is None
 
 
 async def test_shared_server_is_filtered_by_tag() -> None:
     """`_tag` in `list.ask` keeps unrelated patients out of every page."""
-    ask = {**FHIR.list.ask, "_tag": "urn:clinic|ours"}
-    system = msgspec.structs.replace(FHIR, list=msgspec.structs.replace(FHIR.list, ask=ask))
+    query = {**FHIR.list.ask, "_tag": "urn:clinic|ours"}
+    system = msgspec.structs.replace(FHIR, list=msgspec.structs.replace(FHIR.list, ask=query))
     server = FhirServer()
     server.put(PATIENT)
-    async for _ in connected(server, system=system).changes("policy", None):
+    async for _ in connect(server, system=system).changes("policy", None):
         continue
-    (search,) = [url for url in server.asked if "/Patient?" in url]
+    (search,) = [url for url in server.requested_urls if "/Patient?" in url]
     assert "_tag=urn%3Aclinic%7Cours" in search
 
 
 @pytest.mark.parametrize(
-    ("address", "shown"), [("http://127.0.0.1:1/fhir", "stand"), ("https://fhir.invalid", None)]
+    ("address", "environment"), [("http://127.0.0.1:1/fhir", "stand"), ("https://fhir.invalid", None)]
 )
 def test_server_without_environment_header_is_simulator_only_on_localhost(
-    address: str, shown: str | None
+    address: str, environment: str | None
 ) -> None:
     settings = EmiasSettings(
         base_url=address,
@@ -237,16 +243,16 @@ def test_server_without_environment_header_is_simulator_only_on_localhost(
         client_secret="",
         api_key="",
         collections={"policy": "Patient"},
-        environment="stand" if shown else "production",
+        environment="stand" if environment else "production",
     )
     assert (
         connect_emias(settings, MemoryVault(), MachineClock(), FhirServer(), system=FHIR).health().environment
-        == shown
+        == environment
     )
 
 
 @pytest.mark.parametrize(
-    ("ignored", "told"),
+    ("ignored", "expected_text"),
     [
         (None, None),
         ("condition", "an update of an outdated version is rejected"),
@@ -256,14 +262,16 @@ def test_server_without_environment_header_is_simulator_only_on_localhost(
         ("pages", "the pages of a list follow one another"),
     ],
 )
-async def test_trial_reports_guarantee_that_server_ignores(ignored: str | None, told: str | None) -> None:
+async def test_trial_reports_guarantee_that_server_ignores(
+    ignored: str | None, expected_text: str | None
+) -> None:
     server = FhirServer()
     now, server.now = server.now, server.now - timedelta(days=1)
     for number in range(FEW + 2):
         server.put({**PATIENT, "identifier": [{"system": OMS, "value": str(number)}]})
     server.now = now
     server.ignores |= {ignored} if ignored else set()
-    small = connected(server, FEW)
-    trial = SystemTrial(connected(server), KINDS["policy"], file=FHIR, in_small_pages=small, now=now)
+    small = connect(server, FEW)
+    trial = SystemTrial(connect(server), KINDS["policy"], file=FHIR, in_small_pages=small, now=now)
     await trial.whole()
-    assert next((step.en for step in trial.steps if step.broken), None) == told
+    assert next((step.en for step in trial.steps if step.broken), None) == expected_text

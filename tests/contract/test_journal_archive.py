@@ -29,12 +29,12 @@ from medmost.store.sizes import sizes
 from medmost.sync.pairs.context import RetentionPeriods
 from support.console.server import CONFIG, app_of
 from support.databases import FreshDatabase
-from support.memory.app import HandClock, town
+from support.memory.app import ManualClock, memory_env
 
 MONTHS = [Month(2090, 11), Month(2090, 12), Month(2091, 1)]
 
 
-async def write_months(app: App, clock: HandClock) -> None:
+async def write_months(app: App, clock: ManualClock) -> None:
     """Write three entries of each of two writers, and a signed checkpoint, in each month."""
     for month in MONTHS:
         for day, writer in enumerate(("main", "main-2") * 3):
@@ -49,7 +49,7 @@ async def write_months(app: App, clock: HandClock) -> None:
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 async def app(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[App]:
-    on_server, clock = request.param == "postgresql", HandClock()
+    on_server, clock = request.param == "postgresql", ManualClock()
     database = (
         await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open() if on_server else None
     )
@@ -59,7 +59,9 @@ async def app(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[A
     config = msgspec.structs.replace(
         CONFIG, journal=Journal(key=key.decode()), references={"journal.key": "file:journal.pem"}
     )
-    async with town(tmp_path, database=database, clock=clock, keep=RetentionPeriods(journal=30)) as here:
+    async with memory_env(
+        tmp_path, database=database, clock=clock, keep=RetentionPeriods(journal=30)
+    ) as here:
         application = app_of(here, tmp_path, config)
         await write_months(application, clock)
         yield application
@@ -111,8 +113,8 @@ async def test_each_month_gets_a_partition_until_retention_empties_it(
 
     url = fresh_postgresql()
     with psycopg.connect(url, autocommit=True) as connection:
-        async with town(tmp_path, database=await PostgresqlDatabase(url).open()) as here:
-            database, cipher = here.database, here.context.cipher
+        async with memory_env(tmp_path, database=await PostgresqlDatabase(url).open()) as env:
+            database, cipher = env.database, env.context.cipher
             assert exists(Month.containing(database.now()).next())
             postgresql_partitions.maintain(connection, MONTHS[0].start)
             for month in MONTHS:

@@ -28,34 +28,34 @@ DATE = "Wed, 23 Dec 2026 10:00:00 GMT"
 
 
 class Lister:
-    """A server with two records per page, whose responses are built by `tell`."""
+    """A server with two records per page, whose responses are built by `build_response`."""
 
-    def __init__(self, tell: Any) -> None:
-        self.tell = tell
-        self.asked: list[str] = []
+    def __init__(self, respond: Any) -> None:
+        self.build_response = respond
+        self.requests: list[str] = []
         self.date = DATE
 
     async def close(self) -> None: ...
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         url = urlsplit(request.url)
-        self.asked.append(f"{url.netloc}{url.path}?{url.query}")
+        self.requests.append(f"{url.netloc}{url.path}?{url.query}")
         start = int(parse_qs(url.query).get("at", ["0"])[0])
         rows, after = RECORDS[start : start + 2], start + 2 if start + 2 < len(RECORDS) else None
-        body, headers = self.tell(rows, after)
+        body, headers = self.build_response(rows, after)
         return HttpResponse(
             200, {"Content-Type": "application/json", "Date": self.date, **headers}, orjson.dumps(body)
         )
 
 
 def connected(
-    lister: Lister, page_size: int = 1000, file: dict[str, Any] | None = None, **words: Any
+    lister: Lister, page_size: int = 1000, file: dict[str, Any] | None = None, **keywords: Any
 ) -> DescribedSystem:
     """Return a connector for `file`, or for EMIAS without a login and with these list keywords."""
     if file is None:
         file = msgspec.to_builtins(shipped("emias"))
         file["login"] = {"by": "none"}
-        file["list"] = {"ask": {"since": "{since}", "size": "{size}"}, **words}
+        file["list"] = {"ask": {"since": "{since}", "size": "{size}"}, **keywords}
     system = msgspec.convert(file, type(shipped("emias")))
     settings = EmiasSettings(
         base_url=BASE,
@@ -75,7 +75,7 @@ def link(after: int | None) -> dict[str, str]:
 
 
 @pytest.mark.parametrize(
-    ("words", "tell"),
+    ("keywords", "respond"),
     [
         (
             {"items": ".", "pages": {"by": "link", "at": "header Link"}},
@@ -100,11 +100,11 @@ def link(after: int | None) -> dict[str, str]:
     ],
     ids=["header", "address", "number and a flag", "empty word"],
 )
-async def test_every_page_is_read(words: dict[str, Any], tell: Any) -> None:
-    lister = Lister(tell)
-    latest_versions, last = await read_all(connected(lister, **words).changes("policy", None))
+async def test_every_page_is_read(keywords: dict[str, Any], respond: Any) -> None:
+    lister = Lister(respond)
+    latest_versions, last = await read_all(connected(lister, **keywords).changes("policy", None))
     assert len(latest_versions) == len(RECORDS)
-    assert len(lister.asked) == 4
+    assert len(lister.requests) == 4
     assert set(last.cursor) == {"since"}
 
 
@@ -116,7 +116,7 @@ async def test_link_to_another_host_is_not_followed() -> None:
         await read_all(
             connected(lister, items="rows", pages={"by": "link", "at": "next"}).changes("policy", None)
         )
-    assert len(lister.asked) == 1
+    assert len(lister.requests) == 1
 
 
 async def test_delete_during_unsorted_listing_skips_no_row() -> None:
@@ -133,8 +133,12 @@ async def test_delete_during_unsorted_listing_skips_no_row() -> None:
             headers = {"Content-Type": "application/json", "Date": DATE}
             return HttpResponse(200, headers, orjson.dumps({"rows": rows}))
 
-    words = {"ask": {"since": "{since}", "size": "{size}", "at": "{offset}"}, "items": "rows", "order": "any"}
-    system = connected(Shifting(None), 2, **words, pages={"by": "border"})
+    keywords = {
+        "ask": {"since": "{since}", "size": "{size}", "at": "{offset}"},
+        "items": "rows",
+        "order": "any",
+    }
+    system = connected(Shifting(None), 2, **keywords, pages={"by": "border"})
     latest_versions, _ = await read_all(system.changes("policy", None))
     assert set(latest_versions) == {record["id"] for record in RECORDS}
 
@@ -158,11 +162,11 @@ async def test_next_poll_overlaps_start_of_previous_poll(pages: dict[str, Any]) 
     lister = Lister(lambda rows, after: ({"rows": rows, "next": after}, {}))
     system = connected(lister, items="rows", **pages)
     _, last = await read_all(system.changes("policy", None))
-    lister.asked.clear()
-    lister.tell = lambda _rows, _after: ({"rows": []}, {})
+    lister.requests.clear()
+    lister.build_response = lambda _rows, _after: ({"rows": []}, {})
     lister.date = "Wed, 23 Dec 2026 11:00:00 GMT"
     await read_all(system.changes("policy", last.cursor))
-    since = parse_qs(urlsplit(lister.asked[0]).query)["since"][0]
+    since = parse_qs(urlsplit(lister.requests[0]).query)["since"][0]
     started_at = datetime(2026, 12, 23, 10, tzinfo=UTC)
     assert started_at - datetime.fromisoformat(since) == timedelta(seconds=120)
 
@@ -180,9 +184,9 @@ async def test_times_are_requested_in_system_format(form: str, zone: str, fracti
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             query = parse_qs(urlsplit(request.url).query)
             start, size = int(query["at"][0]), int(query["size"][0])
-            found = [row for row in rows if row["updatedAt"] >= query.get("since", [""])[0]]
+            matching = [row for row in rows if row["updatedAt"] >= query.get("since", [""])[0]]
             headers = {"Content-Type": "application/json", "Date": DATE}
-            return HttpResponse(200, headers, orjson.dumps({"rows": found[start : start + size]}))
+            return HttpResponse(200, headers, orjson.dumps({"rows": matching[start : start + size]}))
 
     file = msgspec.to_builtins(shipped("emias"))
     file["login"] = {"by": "none"}

@@ -39,7 +39,7 @@ class Clinic:
 
 
 @pytest.mark.parametrize(
-    ("login", "sent", "carried"),
+    ("login", "sent", "expected_headers"),
     [
         (
             {"headers": BY_HEADERS, "token": "header X-Key", "header": "X-Key"},
@@ -63,7 +63,7 @@ class Clinic:
     ],
 )
 async def test_session_is_requested_and_sent(
-    login: dict[str, Any], sent: dict[str, str] | None, carried: dict[str, str]
+    login: dict[str, Any], sent: dict[str, str] | None, expected_headers: dict[str, str]
 ) -> None:
     file = msgspec.to_builtins(shipped("emias"))
     file["login"] = login if "by" in login else {"by": "session", "at": "/login", **login}
@@ -84,7 +84,7 @@ async def test_session_is_requested_and_sent(
         system=msgspec.convert(file, type(shipped("emias"))),
     )
     await system.probe()
-    *before, asked = clinic.requests
+    *before, last_request = clinic.requests
     assert [request.url for request in before] == ([] if sent is None else ["http://127.0.0.1:1/login"])
     assert all(sent.items() <= request.headers.items() for request in before)
-    assert carried.items() <= asked.headers.items()
+    assert expected_headers.items() <= last_request.headers.items()

@@ -25,7 +25,7 @@ CLINICS = {"register": Register, "cabinet": Cabinet, "journal": Journal, "archiv
 ALL = 18
 
 
-def joined(name: str, address: str, **changes: object) -> DescribedSystem:
+def connect(name: str, address: str, **changes: object) -> DescribedSystem:
     system = load_system(FILES / f"{name}.yaml")
     settings = {
         "base_url": address, "client_id": NAME, "client_secret": PASSWORD, "api_key": "",
@@ -46,7 +46,7 @@ async def test_clinic_passes_system_trial(name: str, steps: int) -> None:
     mappings = load_mappings(KindFolders(own=None, of_systems=(FILES / name / "kinds",), kept=None))
     clinic = CLINICS[name]()
     async with serving(clinic) as address:
-        system = joined(name, address)
+        system = connect(name, address)
         trial = SystemTrial(system, mappings["policy"], file=load_system(file))
         await trial.whole()
         await system.close()
@@ -59,12 +59,12 @@ async def test_clinic_passes_system_trial(name: str, steps: int) -> None:
 async def test_pagination_reads_every_record(name: str) -> None:
     """Use small pages in any order. A later poll returns changes and, if supported, deletes."""
     clinic = CLINICS[name]()
-    numbers = [clinic.keep(n, {"lastName": str(n)}) for n in (1007, 1003, 1005, 1001, 1002, 1006, 1004)]
+    numbers = [clinic.store(n, {"lastName": str(n)}) for n in (1007, 1003, 1005, 1001, 1002, 1006, 1004)]
     async with serving(clinic) as address:
-        system = joined(name, address, page_size=2, overlap=0)
+        system = connect(name, address, page_size=2, overlap=0)
         latest_versions, last = await read_all(system.changes("policy", None))
         assert set(latest_versions) == set(map(str, numbers))
-        clinic.keep(1003, {"lastName": "changed"})
+        clinic.store(1003, {"lastName": "changed"})
         clinic.delete(1005)
         later, _ = await read_all(system.changes("policy", last.cursor))
         assert later["1003"] > latest_versions["1003"]
@@ -75,8 +75,8 @@ async def test_pagination_reads_every_record(name: str) -> None:
 async def test_update_contains_only_changed_members() -> None:
     clinic = Cabinet()
     async with serving(clinic) as address:
-        system = joined("cabinet", address)
-        number = clinic.keep(
+        system = connect("cabinet", address)
+        number = clinic.store(
             1001, {"lastName": "Иванова", "insurer": {"code": "1", "name": "А"}, "ext": "mm-1"}
         )
         observation = await system.read("policy", str(number))
@@ -106,16 +106,16 @@ async def test_edit_before_read_back_is_detected(name: str) -> None:
     """Neither clinic returns the record in an update response, so it is read afterward."""
     clinic = CLINICS[name]()
     async with serving(clinic) as address:
-        system = joined(name, address)
-        clinic.keep(1001, {"lastName": "Иванова"})
+        system = connect(name, address)
+        clinic.store(1001, {"lastName": "Иванова"})
         quiet = await changed_name(system, "Петрова")
-        keep = clinic.keep
+        original_store = clinic.store
 
-        def keep_and_edit(number: int, row: dict[str, object]) -> int:
-            keep(number, row)
-            return keep(number, {**row, "lastName": "Сидорова"})
+        def store_and_edit(number: int, row: dict[str, object]) -> int:
+            original_store(number, row)
+            return original_store(number, {**row, "lastName": "Сидорова"})
 
-        clinic.keep = keep_and_edit  # type: ignore[method-assign]  # simulate an immediate edit by a user
+        clinic.store = store_and_edit  # type: ignore[method-assign]  # simulate an immediate edit by a user
         edited = await changed_name(system, "Орлова")
         await system.close()
     assert (quiet.read_back, edited.read_back) == (False, True)
@@ -126,8 +126,8 @@ async def test_write_with_failed_read_back_counts_as_arrived(create: bool) -> No
     """A local rate limit blocks the read-back. Treating the write as unsent would repeat it."""
     clinic = Cabinet()
     async with serving(clinic) as address:
-        system = joined("cabinet", address)
-        clinic.keep(1001, {"lastName": "Иванова"})
+        system = connect("cabinet", address)
+        clinic.store(1001, {"lastName": "Иванова"})
         observation = await system.read("policy", "1001")
         assert observation is not None
         assert observation.doc is not None
@@ -163,7 +163,7 @@ async def test_expired_session_is_reopened() -> None:
     for name in ("register", "cabinet"):
         clinic = CLINICS[name]()
         async with serving(clinic) as address:
-            system = joined(name, address)
+            system = connect(name, address)
             for _ in range(2):
                 assert await system.read("policy", "5") is None
                 clinic.sessions.clear()

@@ -24,8 +24,8 @@ DOCS = ROOT / "docs"
 SYSTEM, KIND = re.findall(r"```yaml\n(.*?)```", (DOCS / "en" / "systems.md").read_text("utf-8"), re.DOTALL)
 
 
-def joined(folder: Path, address: str) -> DescribedSystem:
-    file = folder / "clinic.yaml"
+def connect(directory: Path, address: str) -> DescribedSystem:
+    file = directory / "clinic.yaml"
     file.write_text(SYSTEM, encoding="utf-8")
     settings = {
         "base_url": address, "client_id": NAME, "client_secret": PASSWORD, "api_key": "",
@@ -51,7 +51,7 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
     (kinds / "policy.yaml").write_text(KIND, encoding="utf-8")
     mapping = load_mappings(KindFolders(own=None, of_systems=(kinds,), kept=None))["policy"]
     async with clinic_server() as (clinic, address):
-        system = joined(tmp_path, address)
+        system = connect(tmp_path, address)
         trial = SystemTrial(system, mapping)
         await trial.whole()
         await system.close()
@@ -63,7 +63,7 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
 
 async def test_expired_session_is_renewed(tmp_path: Path) -> None:
     async with clinic_server() as (clinic, address):
-        system = joined(tmp_path, address)
+        system = connect(tmp_path, address)
         assert await system.find("policy", origin="nobody") == []
         clinic.sessions.clear()
         assert await system.find("policy", origin="nobody") == []
@@ -74,7 +74,7 @@ async def test_expired_session_is_renewed(tmp_path: Path) -> None:
 @pytest.mark.parametrize("side", [Side.EMIAS])
 async def test_wrong_credentials_are_reported(side: Side, tmp_path: Path) -> None:
     async with clinic_server() as (clinic, address):
-        system = joined(tmp_path, address)
+        system = connect(tmp_path, address)
         clinic.login = lambda _body: {"session": None}  # type: ignore[method-assign]
         health = await system.probe()
         await system.close()

@@ -24,19 +24,19 @@ from medmost.sync.engine import housekeeping
 from medmost.sync.engine.roles import ALL
 from support import query_plans
 from support.console.server import app_of
-from support.memory.app import Town, town
-from unit.features.erasure.test_erasure import ANNA, settle_down
+from support.memory.app import MemoryEnv, memory_env
+from unit.features.erasure.test_erasure import ANNA, populate_patients
 
 
 class Large(NamedTuple):
     """An installation with a long history, and a function that returns the scans since its previous call."""
 
-    town: Town
+    backend: MemoryEnv
     app: App
     statements: dict[str, Any]
     scans: Callable[[], dict[str, str]]
 
-    async def does(self, name: str, /, **args: Any) -> Any:
+    async def operate(self, name: str, /, **args: Any) -> Any:
         return (await operate(self.app, name, args, lambda *_: None))[1]
 
 
@@ -46,8 +46,8 @@ async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
     if request.param == "postgresql":
         url = request.getfixturevalue("fresh_postgresql")()
         database, find = await PostgresqlDatabase(url).open(), partial(query_plans.postgresql_scans, url)
-    async with town(tmp_path, people=True, database=database) as here:
-        await settle_down(here)
+    async with memory_env(tmp_path, patient_keys=True, database=database) as here:
+        await populate_patients(here)
         leader = here.engine.leaders.leader_for("schedule")
         assert await leader.leads()
         await housekeeping.run_housekeeping(here.context, here.database, leader)  # finishes one-time upgrades
@@ -88,24 +88,26 @@ async def run_background_jobs(large: Large) -> None:
 
 
 async def test_routine_work_scans_no_growing_table(large: Large) -> None:
-    found = {}
-    await large.does("sync")
-    found["idle cycle"] = large.scans()
+    scans_by_job = {}
+    await large.operate("sync")
+    scans_by_job["idle cycle"] = large.scans()
     await run_background_jobs(large)
-    found["background jobs"] = large.scans()
+    scans_by_job["background jobs"] = large.scans()
     for name in ("status", "counts", "shift.show"):
-        await large.does(name)
-    found["status"] = large.scans()
+        await large.operate(name)
+    scans_by_job["status"] = large.scans()
     for filters in ({}, {"act": "link.add"}, {"actor": "officer"}, {"way": "0a1b"}, {"by_people": True}):
-        await large.does("journal.page", **filters)
-    found["journal"] = large.scans()
-    await large.does("person.erase", policy=ANNA, actor="officer")
-    found["erasure"] = large.scans()
+        await large.operate("journal.page", **filters)
+    scans_by_job["journal"] = large.scans()
+    await large.operate("person.erase", policy=ANNA, actor="officer")
+    scans_by_job["erasure"] = large.scans()
     row = {"oid": "1000000001", "policy_number": ANNA, "consent": {"text": "на бумаге"}}
-    await large.does("link.import", rows=[row], deliver=True)
+    await large.operate("link.import", rows=[row], deliver=True)
     assert any("DELETE FROM pending_read" in query for query in large.statements)
-    found["relinking"] = large.scans()
-    report = [f"{work}: {query} -> {plan}" for work, scans in found.items() for query, plan in scans.items()]
+    scans_by_job["relinking"] = large.scans()
+    report = [
+        f"{job}: {query} -> {plan}" for job, scans in scans_by_job.items() for query, plan in scans.items()
+    ]
     assert not report, "\n".join(report)
 
 
@@ -113,7 +115,7 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
     large: Large, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(reindex, "BATCH_SIZE", 20)
-    cipher, database = large.town.context.cipher, large.town.database
+    cipher, database = large.backend.context.cipher, large.backend.database
     author = rotation.RotationAuthor("officer", "main", time.time())
     await database.write(lambda tx: rotation.start_rotation(tx, cipher, ["policy"], [cipher.outside], author))
     assert 0 < await database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 0.1
@@ -121,7 +123,7 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
 
 
 async def test_pruning_scans_no_growing_table(large: Large) -> None:
-    context, database = large.town.context, large.town.database
+    context, database = large.backend.context, large.backend.database
     context = replace(context, horizons=horizons_of({"result": 30}, context.mappings))
     query = "SELECT id FROM pair WHERE kind = 'result' AND state = 'level' AND id > 0"
     ids = await database.read(lambda tx: [id_ for (id_,) in tx.execute(query)])
@@ -140,5 +142,5 @@ async def test_scans_are_detected_with_and_without_an_index(large: Large) -> Non
         "DELETE FROM document WHERE edition = 'none'",
     }
     for query in (*queries, "SELECT kind FROM pair WHERE id = 7"):
-        await large.town.database.write(lambda tx, query=query: tx.execute(query).rowcount)
+        await large.backend.database.write(lambda tx, query=query: tx.execute(query).rowcount)
     assert large.scans().keys() == queries

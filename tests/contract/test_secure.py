@@ -82,9 +82,9 @@ async def test_broker_with_untrusted_certificate_is_rejected(name: str, sasl: st
 async def test_revoked_password_is_reported(name: str, sasl: str) -> None:
     url, ca = secure(name)
     broker_queue = queue(url.replace("://medmost:", "://medmost:x"), ca, sasl)
-    with pytest.raises(Transient, match="MM-QUEUE-ACCESS") as refused:
+    with pytest.raises(Transient, match="MM-QUEUE-ACCESS") as exc_info:
         await broker_queue.prepare()
-    assert url.partition("@")[0].rpartition(":")[2] not in refused.value.ru
+    assert url.partition("@")[0].rpartition(":")[2] not in exc_info.value.ru
     await broker_queue.close()
 
 
@@ -109,12 +109,12 @@ async def test_database_connection_uses_tls(tmp_path: Path) -> None:
         await database.write(lambda tx: settings.set_setting(tx, "one", "1"))
         await database.close()
         (tmp_path / "none.pem").touch()
-        stranger = PostgresqlDatabase(
+        untrusted = PostgresqlDatabase(
             url.partition("&sslrootcert=")[0] + f"&sslrootcert={tmp_path}/none.pem", patience=0
         )
         with pytest.raises(Unusable, match="MM-STATE-SERVER"):
-            await stranger.open()
-        await stranger.close()
+            await untrusted.open()
+        await untrusted.close()
     finally:
         with psycopg.connect(url.replace("/secured?", "/medmost?"), autocommit=True) as connection:
             connection.execute("DROP DATABASE secured WITH (FORCE)")

@@ -63,14 +63,14 @@ async def state(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
     await database.close()
 
 
-def row(id_: int, key: bytes | None, **more: object) -> PairRow:
-    return PairRow(Pair(id=id_, kind="policy"), key_index=key, key_live=True, **more)  # type: ignore[arg-type]  # test data
+def row(id_: int, key: bytes | None, **overrides: object) -> PairRow:
+    return PairRow(Pair(id=id_, kind="policy"), key_index=key, key_live=True, **overrides)  # type: ignore[arg-type]  # test data
 
 
-def due(pair: int, side: Side = Side.EMIAS, rank: int = 0, **more: object) -> Delivery:
+def due(pair: int, side: Side = Side.EMIAS, rank: int = 0, **overrides: object) -> Delivery:
     defaults = {"kind": "policy", "rank": rank, "state": "due", "token": 0, "attempts": 0, "first_at": 0.0,
             "not_before": 0.0, "lease_until": None, "reason": "", "correlation": ""}  # fmt: skip
-    return Delivery(pair=pair, side=side.value, **{**defaults, **more})  # type: ignore[arg-type]  # test data
+    return Delivery(pair=pair, side=side.value, **{**defaults, **overrides})  # type: ignore[arg-type]  # test data
 
 
 # Transactions.
@@ -87,9 +87,9 @@ async def test_failure_with_open_cursor_does_not_make_later_reads_stale(state: D
         raise CutOffError
 
     await state.write(lambda tx: [settings.set_setting(tx, f"name {number}", "") for number in range(9)])
-    for number, work in enumerate((state.read, state.write)):
+    for number, run in enumerate((state.read, state.write)):
         with pytest.raises(CutOffError) as caught:
-            await work(read_a_little_and_fail)
+            await run(read_a_little_and_fail)
         await state.write(lambda tx, name=f"later {number}": settings.set_setting(tx, name, "here"))  # type: ignore[misc]  # a default
         assert await state.read(lambda tx, name=f"later {number}": settings.setting(tx, name)) == "here"  # type: ignore[misc]
         del caught
@@ -147,8 +147,8 @@ async def test_pair_round_trips(state: Database) -> None:
     )  # fmt: skip
     saved = PairRow(pair, b"key", False, b"patient", 17, "conflict", "G", 5.0, 4, {"emias": 2.0})
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
-    found = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [7, 8]))
-    assert found == {7: saved}
+    loaded = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [7, 8]))
+    assert loaded == {7: saved}
 
 
 async def test_postgresql_stores_full_bodies_for_previous_release(state: Database) -> None:
@@ -159,14 +159,14 @@ async def test_postgresql_stores_full_bodies_for_previous_release(state: Databas
     saved.pair.emias = SideState(ref="e1", version=1, presence="here", now={"f": "a"}, settled={"f": "a"})
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
 
-    def settled(tx: Transaction) -> Any:
+    def read_baseline(tx: Transaction) -> Any:
         (body,) = tx.execute("SELECT e_body FROM pair").fetchone()
         return msgspec.msgpack.decode(CIPHER.open("pair.e", 1, None, body))["settled"]
 
     on_server = isinstance(state, PostgresqlDatabase)
-    assert await state.read(settled) == ({"f": "a"} if on_server else None)
-    found = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])[1])
-    assert found.pair.emias.settled == {"f": "a"}
+    assert await state.read(read_baseline) == ({"f": "a"} if on_server else None)
+    loaded = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])[1])
+    assert loaded.pair.emias.settled == {"f": "a"}
 
 
 async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
@@ -177,15 +177,15 @@ async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
     async def change(value: str, patient: bytes) -> set[str]:
         """Save the change and return the names of the bodies that were rewritten."""
 
-        def work(tx: Transaction) -> None:
-            found = pairs.by_ids(tx, CIPHER, [1])[1]
-            found.pair.emias.now, found.patient_index = {"f": value}, patient
-            pairs.save(tx, CIPHER, [found])
+        def update(tx: Transaction) -> None:
+            loaded = pairs.by_ids(tx, CIPHER, [1])[1]
+            loaded.pair.emias.now, loaded.patient_index = {"f": value}, patient
+            pairs.save(tx, CIPHER, [loaded])
 
         before = await state.read(_bodies)
-        await state.write(work)
-        found = (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair
-        assert (found.gosuslugi.now, found.emias.now) == ({"f": "a"}, {"f": value})
+        await state.write(update)
+        loaded = (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair
+        assert (loaded.gosuslugi.now, loaded.emias.now) == ({"f": "a"}, {"f": value})
         return {name for name, blob in (await state.read(_bodies)).items() if blob != before[name]}
 
     assert await change("b", b"patient") == {"e"}
@@ -199,16 +199,16 @@ def _bodies(tx: Transaction) -> dict[str, bytes]:
 
 
 async def test_reverted_change_is_written(state: Database) -> None:
-    def there_and_back(tx: Transaction) -> None:
-        found = pairs.by_ids(tx, CIPHER, [1])[1]
+    def change_and_revert(tx: Transaction) -> None:
+        loaded = pairs.by_ids(tx, CIPHER, [1])[1]
         for value in ("b", "a"):
-            found.pair.emias.now = {"f": value}
-            pairs.save(tx, CIPHER, [found])
+            loaded.pair.emias.now = {"f": value}
+            pairs.save(tx, CIPHER, [loaded])
 
     saved = row(1, b"a")
     saved.pair.emias.now = {"f": "a"}
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
-    await state.write(there_and_back)
+    await state.write(change_and_revert)
     assert (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair.emias.now == {"f": "a"}
 
 
@@ -226,35 +226,35 @@ async def test_cached_pair_is_reloaded_only_if_changed(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, saved.values()))
     await state.write(lambda tx: change(tx, {2: {"row_version": 5, "state": "conflict"}}))
     await state.write(lambda tx: pairs.delete(tx, [3]))
-    found = await state.write(lambda tx: pairs.query_by_ids(tx, CIPHER, [1, 2, 3], saved)())
-    assert found[1] is saved[1]
-    assert (found[2].row_version, found[2].state) == (5, "conflict")
-    assert sorted(found) == [1, 2]
+    loaded = await state.write(lambda tx: pairs.query_by_ids(tx, CIPHER, [1, 2, 3], saved)())
+    assert loaded[1] is saved[1]
+    assert (loaded[2].row_version, loaded[2].state) == (5, "conflict")
+    assert sorted(loaded) == [1, 2]
 
 
 async def test_deleted_batch_does_not_end_read(state: Database) -> None:
     """Pairs are read in batches, and an entire batch may have been deleted."""
-    many = range(1, 2 * pairs.READ_BATCH_SIZE + 2)
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(id_, None) for id_ in many]))
-    await state.write(lambda tx: pairs.delete(tx, many[: pairs.READ_BATCH_SIZE]))
-    found = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, many))
-    assert list(found) == list(many[pairs.READ_BATCH_SIZE :])
+    ids = range(1, 2 * pairs.READ_BATCH_SIZE + 2)
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(id_, None) for id_ in ids]))
+    await state.write(lambda tx: pairs.delete(tx, ids[: pairs.READ_BATCH_SIZE]))
+    loaded = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, ids))
+    assert list(loaded) == list(ids[pairs.READ_BATCH_SIZE :])
 
 
 async def test_keys_can_be_swapped_in_one_save(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), row(2, b"b"), row(3, b"c")]))
-    taken = {1: {"key_index": b"b"}, 2: {"key_index": b"c"}, 3: {"key_index": b"a"}}
-    await state.write(lambda tx: change(tx, taken))
-    found = await state.read(lambda tx: pairs.ids_by_keys(tx, "policy", [b"a", b"b", b"c"]))
-    assert found == {b"a": [3], b"b": [1], b"c": [2]}
+    new_keys = {1: {"key_index": b"b"}, 2: {"key_index": b"c"}, 3: {"key_index": b"a"}}
+    await state.write(lambda tx: change(tx, new_keys))
+    ids_by_key = await state.read(lambda tx: pairs.ids_by_keys(tx, "policy", [b"a", b"b", b"c"]))
+    assert ids_by_key == {b"a": [3], b"b": [1], b"c": [2]}
 
 
 async def test_two_live_pairs_cannot_share_a_key(state: Database) -> None:
     with pytest.raises((sqlite3.IntegrityError, psycopg.errors.UniqueViolation)):
         await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), row(2, b"a")]))
-    held = row(2, b"a")
-    held.key_live = False
-    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), held]))
+    held_row = row(2, b"a")
+    held_row.key_live = False
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, b"a"), held_row]))
 
 
 async def test_id_is_never_reused(state: Database) -> None:
@@ -284,15 +284,15 @@ async def test_process_exit_does_not_count_as_failed_attempt(
 
 
 async def test_deleting_pair_removes_related_rows(state: Database) -> None:
-    def fill_and_forget(tx: Transaction) -> None:
+    def fill_and_delete(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(1, b"a")])
         refs.save(tx, [("slot", "emias", "e1", 1, None)])
         deliveries.save(tx, [due(1)])
         pairs.delete(tx, [1])
 
-    await state.write(fill_and_forget)
-    counted = await state.read(_counts)
-    assert (counted["pair"], counted["alias"], counted["delivery"]) == (0, 0, 0)
+    await state.write(fill_and_delete)
+    counts = await state.read(_counts)
+    assert (counts["pair"], counts["alias"], counts["delivery"]) == (0, 0, 0)
 
 
 # Deliveries.
@@ -322,8 +322,8 @@ async def test_existing_pair_is_saved_after_any_change(state: Database, changes:
         return known[1]
 
     changed = await state.write(change)
-    (found,) = (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1]))).values()
-    assert found == changed
+    (loaded,) = (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1]))).values()
+    assert loaded == changed
 
 
 async def test_counters_track_rows(state: Database) -> None:
@@ -332,7 +332,7 @@ async def test_counters_track_rows(state: Database) -> None:
         deliveries.save(tx, [due(1), due(3, state="dead")])
         conflicts.record(tx, CIPHER, [conflicts.DetectedConflict(2, "policy", "f", "a", "b", 1, 1)], 1.0)
 
-    def turn(tx: Transaction) -> None:
+    def advance(tx: Transaction) -> None:
         (known,) = pairs.by_ids(tx, CIPHER, [2]).values()
         known.state = PairState.LEVEL
         pairs.save(tx, CIPHER, [known])
@@ -341,12 +341,12 @@ async def test_counters_track_rows(state: Database) -> None:
 
     await state.write(come)
     assert await state.read(lambda tx: counts.by_kind(tx, "pair")) == {"policy": {"level": 2, "conflict": 1}}
-    standing = {"due": 1, "in_flight": 0, "waiting": 0, "awaiting_answer": 0, "dead": 1}
-    assert await state.read(deliveries.pending) == standing
-    await state.write(turn)
+    state_counts = {"due": 1, "in_flight": 0, "waiting": 0, "awaiting_answer": 0, "dead": 1}
+    assert await state.read(deliveries.pending) == state_counts
+    await state.write(advance)
     assert await state.read(lambda tx: counts.by_kind(tx, "pair")) == {"policy": {"level": 2}}
     assert await state.read(lambda tx: counts.by_kind(tx, "conflict")) == {"policy": {"void": 1}}
-    assert await state.read(deliveries.pending) == standing | {"dead": 0}
+    assert await state.read(deliveries.pending) == state_counts | {"dead": 0}
 
 
 async def test_parents_are_claimed_before_their_children(state: Database) -> None:
@@ -499,7 +499,7 @@ async def test_previous_number_shares_link(state: Database) -> None:
             tx, CIPHER, account=account, policy_number=policy, consent={}, consent_hash="h", at=1.0
         )
 
-    def play(tx: Transaction) -> None:
+    def scenario(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row])
         link_id = add(tx, "1", "old")
         assert link_id is not None
@@ -513,14 +513,14 @@ async def test_previous_number_shares_link(state: Database) -> None:
         assert add(tx, "1", "new") is not None
         assert add(tx, "3", "old") is None  # also rejected in reverse
 
-    await state.write(play)
+    await state.write(scenario)
 
 
 # Related policies, double entry and other queries.
 async def test_policies_of_one_person_share_their_numbers(state: Database) -> None:
     numbers = {id_: f"number {id_}".encode() for id_ in (1, 2, 3, 4)}
 
-    def play(tx: Transaction) -> None:
+    def scenario(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [row(id_, None, patient_index=number) for id_, number in numbers.items()])
         patients.relate(tx, 2, 1, "same")
         patients.relate(tx, 4, 1, "another")
@@ -532,30 +532,30 @@ async def test_policies_of_one_person_share_their_numbers(state: Database) -> No
         tx.execute("UPDATE pair SET state = 'closed' WHERE id = 1")
         assert numbers[3] in patients.group(tx, numbers[1]), "a deleted policy must remain in its group"
 
-    await state.write(play)
+    await state.write(scenario)
 
 
-def compared(pair: int, verdict: str, **more: object) -> Comparison:
+def make_comparison(pair: int, verdict: str, **overrides: object) -> Comparison:
     defaults = {"kind": "policy", "round": 1, "source": Side.EMIAS, "operation": "create", "fields": ("phone",
             "sex"),
             "organization": "1.2.643", "patient_index": b"p%d" % pair, "opened_at": 1.0, "due_at": 5.0,
             "closed_at": None if verdict == "waiting" else 86400.0, "lag": float(pair)}  # fmt: skip
-    return Comparison(pair=pair, verdict=verdict, **{**defaults, **more})  # type: ignore[arg-type]  # test data
+    return Comparison(pair=pair, verdict=verdict, **{**defaults, **overrides})  # type: ignore[arg-type]  # test data
 
 
 async def test_statistics_follow_comparison_updates(state: Database) -> None:
     def enter(tx: Transaction) -> None:
-        comparisons.save(tx, compared(1, "equal"))
-        found = comparisons.save(tx, compared(2, "undecided", differing=("sex",)))
-        comparisons.store_values(tx, CIPHER, found, comparisons.Values(expected={"sex": "male"}))
-        comparisons.save(tx, compared(3, "waiting"))
-        judged = comparisons.save(tx, replace(found, verdict="emias", judged_at=2.0), found)
-        assert comparisons.values_of(tx, CIPHER, judged).expected == {"sex": "male"}
-        assert comparisons.by_id(tx, judged.id) == judged
+        comparisons.save(tx, make_comparison(1, "equal"))
+        previous = comparisons.save(tx, make_comparison(2, "undecided", differing=("sex",)))
+        comparisons.store_values(tx, CIPHER, previous, comparisons.Values(expected={"sex": "male"}))
+        comparisons.save(tx, make_comparison(3, "waiting"))
+        reviewed = comparisons.save(tx, replace(previous, verdict="emias", judged_at=2.0), previous)
+        assert comparisons.values_of(tx, CIPHER, reviewed).expected == {"sex": "male"}
+        assert comparisons.by_id(tx, reviewed.id) == reviewed
 
     await state.write(enter)
 
-    def look(tx: Transaction) -> None:
+    def check(tx: Transaction) -> None:
         (totals,) = comparisons.sum_counters(tx, ["policy"], ("operation",), round_=1)
         assert {name: totals[name] for name in ("compared", "undecided", "emias")} == {
             "compared": 2, "undecided": 0, "emias": 1,
@@ -582,11 +582,11 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
         ] == [2]
         assert comparisons.without_counterpart(tx, "policy", Side.EMIAS)[0].pair == 3
 
-    await state.read(look)
-    (judged,) = (
+    await state.read(check)
+    (reviewed,) = (
         retention_rule for retention_rule in retention.SIMPLE if retention_rule.name == "judged_values"
     )
-    assert await state.write(lambda tx: retention.purge(tx, judged, 3.0)) == 1
+    assert await state.write(lambda tx: retention.purge(tx, reviewed, 3.0)) == 1
 
 
 async def test_trials_and_proposals_round_trip(state: Database) -> None:
@@ -600,20 +600,20 @@ async def test_trials_and_proposals_round_trip(state: Database) -> None:
         digest="d",
         stage_at=1.5,
     )
-    wanted = trials.Proposal(kind="policy", stage="full", proposed_by="anna", proposed_at=2.5)
+    proposal = trials.Proposal(kind="policy", stage="full", proposed_by="anna", proposed_at=2.5)
 
-    def keep(tx: Transaction) -> None:
+    def store(tx: Transaction) -> None:
         trials.save(tx, trial)
         trials.count_never_event(tx, "policy")
         trials.count_outage(tx, Side.EMIAS)
         trials.set_sampled(tx, "policy", 3.5)
-        trials.propose(tx, replace(wanted, stage="roll-out:1"))
-        trials.propose(tx, wanted)
+        trials.propose(tx, replace(proposal, stage="roll-out:1"))
+        trials.propose(tx, proposal)
 
-    await state.write(keep)
-    found, proposed = await state.read(lambda tx: (trials.all_trials(tx), trials.proposals(tx)))
-    assert found == {"policy": replace(trial, never=1, outages_e=1, sampled_at=3.5)}
-    assert proposed == {"policy": wanted}
+    await state.write(store)
+    stored_trials, proposed = await state.read(lambda tx: (trials.all_trials(tx), trials.proposals(tx)))
+    assert stored_trials == {"policy": replace(trial, never=1, outages_e=1, sampled_at=3.5)}
+    assert proposed == {"policy": proposal}
 
 
 async def test_documents_are_counted_and_purged(state: Database) -> None:
@@ -627,28 +627,28 @@ async def test_documents_are_counted_and_purged(state: Database) -> None:
 
     await state.write(fill)
     assert await state.read(documents.count_withheld) == 0  # no pair is missing consent
-    gone = 0
+    deleted = 0
     for retention_rule in retention.SIMPLE:
         if retention_rule.table == "document":
-            gone += await state.write(partial(retention.purge, one=retention_rule, before=2.0))
-    assert (gone, await state.read(documents.count)) == (2, {"signed": 1})
+            deleted += await state.write(partial(retention.purge, one=retention_rule, before=2.0))
+    assert (deleted, await state.read(documents.count)) == (2, {"signed": 1})
 
 
 async def test_lists_are_filtered_and_sorted(state: Database) -> None:
     def fill(tx: Transaction) -> None:
         for pair, field in ((1, "phone"), (2, "last_name"), (3, "last_name")):
-            found = conflicts.DetectedConflict(pair, "policy", field, "a", "b", 1, 1)
-            conflicts.record(tx, CIPHER, [found], float(pair))
+            detected = conflicts.DetectedConflict(pair, "policy", field, "a", "b", 1, 1)
+            conflicts.record(tx, CIPHER, [detected], float(pair))
         clinics.save(tx, [(1, "1.2.1"), (2, "1.2.2"), (3, "1.2.2")])
         assignments.save(tx, assignments.Assignment(2, "anna", 10.0, 100.0))
 
     def fields(tx: Transaction, after: int | None = None, **choice: object) -> list[int]:
-        chosen = conflicts.ConflictFilter(state="open", kinds=["policy", "visit"], **choice)
-        rows = conflicts.page(tx, CIPHER, chosen, after, 10)
-        assert after is not None or len(rows) == conflicts.count_matching(tx, chosen)
+        conflict_filter = conflicts.ConflictFilter(state="open", kinds=["policy", "visit"], **choice)
+        rows = conflicts.page(tx, CIPHER, conflict_filter, after, 10)
+        assert after is not None or len(rows) == conflicts.count_matching(tx, conflict_filter)
         return [row.pair for row in rows]
 
-    def look(tx: Transaction) -> None:
+    def check(tx: Transaction) -> None:
         assert fields(tx, order="newest") == [3, 2, 1]
         assert fields(tx, order="field") == [2, 3, 1]
         (second,) = conflicts.page(tx, CIPHER, conflicts.ConflictFilter(state="open"), None, 10)[1:2]
@@ -664,32 +664,32 @@ async def test_lists_are_filtered_and_sorted(state: Database) -> None:
         assert deliveries.list_dead(tx, kinds=["policy"], record_filter=RecordFilter(clinic="1.2.2")) == []
 
     await state.write(fill)
-    await state.read(look)
+    await state.read(check)
 
 
 async def test_unchanged_refs_are_found_with_covering_index_on_sqlite(
     state: Database,
 ) -> None:
-    def shown(id_: int, presence: str, standing: str, ref: str = "") -> PairRow:
+    def make_row(id_: int, presence: str, status: str, ref: str = "") -> PairRow:
         side = SideState(ref=ref or f"e{id_}", version=id_ * 10, presence=Presence(presence))
-        pair_row = row(id_, bytes([id_]), state=PairState(standing))
+        pair_row = row(id_, bytes([id_]), state=PairState(status))
         pair_row.pair.emias = side
         return pair_row
 
-    rows = [shown(1, "here", "level"), shown(2, "here", "behind"), shown(3, "here", "no_consent")]
-    rows += [shown(4, "gone", "level"), shown(5, "here", "level")]
-    rows += [shown(6, "here", "level", 'e"6\\'), shown(7, "here", "level", "е7")]
+    rows = [make_row(1, "here", "level"), make_row(2, "here", "behind"), make_row(3, "here", "no_consent")]
+    rows += [make_row(4, "gone", "level"), make_row(5, "here", "level")]
+    rows += [make_row(6, "here", "level", 'e"6\\'), make_row(7, "here", "level", "е7")]
     known = [("policy", "emias", str(delivery.pair.emias.ref), delivery.pair.id, None) for delivery in rows]
     await state.write(lambda tx: (pairs.save(tx, CIPHER, rows), refs.save(tx, known)))
     versions = {"e1": 10, "e2": 20, "e3": 30, "e4": 40, "e5": 51, "unknown": 1, 'e"6\\': 60, "е7": 70}
 
-    def held(tx: Transaction, unlinked: bool) -> set[str]:
+    def held_refs(tx: Transaction, unlinked: bool) -> set[str]:
         return refs.unchanged_refs(tx, "policy", "emias", versions, unlinked=unlinked)
 
-    assert await state.read(partial(held, unlinked=False)) == {"e1", 'e"6\\', "е7"}
-    assert await state.read(partial(held, unlinked=True)) == {"e1", "e3", 'e"6\\', "е7"}
+    assert await state.read(partial(held_refs, unlinked=False)) == {"e1", 'e"6\\', "е7"}
+    assert await state.read(partial(held_refs, unlinked=True)) == {"e1", "e3", 'e"6\\', "е7"}
     for unlinked in (False, True) if isinstance(state, SqliteDatabase) else ():
-        plan = await state.read(partial(plans, work=partial(held, unlinked=unlinked)))
+        plan = await state.read(partial(plans, work=partial(held_refs, unlinked=unlinked)))
         assert "COVERING INDEX pair_e_held" in plan, plan
 
 
@@ -721,21 +721,21 @@ async def test_pairs_without_body_are_found_by_state(state: Database) -> None:
     assert await state.read(pairs.ids_unread) == [1, 3]
 
 
-class Noting:
+class RecordingTransaction:
     """A transaction wrapper that records its queries."""
 
     def __init__(self, tx: Transaction) -> None:
-        self._tx, self.asked = tx, []
+        self._tx, self.queries = tx, []
 
     def execute(self, query: str, values: Sequence[object] = ()) -> Rows:
-        self.asked.append((query, values))
+        self.queries.append((query, values))
         return self._tx.execute(query, values)
 
 
 def plans(tx: Transaction, work: Callable[[Transaction], object]) -> str:
     """Return SQLite's query plans for the queries that `work` runs."""
-    noting = Noting(tx)
-    work(noting)  # type: ignore[arg-type]  # it only asks
+    recorder = RecordingTransaction(tx)
+    work(recorder)  # type: ignore[arg-type]  # it only asks
     return str(
-        [tx.execute(f"EXPLAIN QUERY PLAN {query}", values).fetchall() for query, values in noting.asked]
+        [tx.execute(f"EXPLAIN QUERY PLAN {query}", values).fetchall() for query, values in recorder.queries]
     )

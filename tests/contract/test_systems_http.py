@@ -53,10 +53,10 @@ class Script:
 
     def __init__(self, *lines: HttpResponse | NoResponse | Callable[[HttpRequest], HttpResponse]) -> None:
         self.lines = list(lines)
-        self.asked: list[HttpRequest] = []
+        self.requests: list[HttpRequest] = []
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        self.asked.append(request)
+        self.requests.append(request)
         line = self.lines.pop(0) if len(self.lines) > 1 else self.lines[0]
         await asyncio.sleep(0)
         if isinstance(line, NoResponse):
@@ -67,12 +67,14 @@ class Script:
         return None
 
 
-def answer(status: int = 200, body: Any = None, **headers: str) -> HttpResponse:
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
-    return HttpResponse(status, {"Content-Type": "application/json", **named}, orjson.dumps(body or {}))
+def make_response(status: int = 200, body: Any = None, **headers: str) -> HttpResponse:
+    header_values = {name.replace("_", "-"): value for name, value in headers.items()}
+    return HttpResponse(
+        status, {"Content-Type": "application/json", **header_values}, orjson.dumps(body or {})
+    )
 
 
-def said(side: Side, code: str) -> Any:
+def error_body(side: Side, code: str) -> Any:
     if side is Side.EMIAS:
         return {"error": {"code": code, "description": "Время занято", "field": "startTime"}}
     return {"code": code, "message": "Время занято"}
@@ -89,7 +91,7 @@ def call(**changes: Any) -> Call:
     return Call(**(defaults | changes))
 
 
-async def error_of(http: HttpClient, **changes: Any) -> MedmostError:
+async def capture_error(http: HttpClient, **changes: Any) -> MedmostError:
     with pytest.raises(MedmostError) as caught:
         await http.call(call(**changes))
     return caught.value
@@ -118,7 +120,7 @@ def side(request: pytest.FixtureRequest) -> Side:
     ],
 )
 async def test_rejection_is_parsed_in_system_format(side, status, code, kind) -> None:
-    error = await error_of(system(side, Script(answer(status, said(side, code)))))
+    error = await capture_error(system(side, Script(make_response(status, error_body(side, code)))))
     assert type(error) is kind
     if isinstance(error, Refused):
         assert (error.said, error.reason) == (code, "Время занято")
@@ -126,28 +128,30 @@ async def test_rejection_is_parsed_in_system_format(side, status, code, kind) ->
 
 
 async def test_rejection_with_a_truncated_body_is_retried_first(side) -> None:
-    response = answer(409, said(side, "slot_taken"))
-    error = await error_of(system(side, Script(msgspec.structs.replace(response, body=response.body[:-5]))))
+    response = make_response(409, error_body(side, "slot_taken"))
+    error = await capture_error(
+        system(side, Script(msgspec.structs.replace(response, body=response.body[:-5])))
+    )
     assert isinstance(error, Transient)
     assert isinstance(error.refusal, Refused)
 
 
 @pytest.mark.parametrize("status", [500, 502, 503, 504, 408])
 async def test_server_error_is_transient(side, status) -> None:
-    error = await error_of(system(side, Script(answer(status, Retry_After="7"))))
+    error = await capture_error(system(side, Script(make_response(status, Retry_After="7"))))
     assert isinstance(error, Transient)
     assert (error.code, error.retry_after, error.arrived) == ("MM-SYS-DOWN", 7, True)
 
 
 async def test_rate_limit_delays_next_request(side) -> None:
-    clock, script = HandClock(), Script(answer(429, Retry_After="30"), answer())
+    clock, script = HandClock(), Script(make_response(429, Retry_After="30"), make_response())
     http = system(side, script, clock)
-    error = await error_of(http)
+    error = await capture_error(http)
     assert isinstance(error, Transient)
     assert (error.code, error.retry_after, error.arrived) == ("MM-SYS-LIMIT", 30, False)
     clock.seconds = 10
-    assert (await error_of(http, until=99.0)).retry_after == 20  # type: ignore[attr-defined]  # Transient, as above
-    assert len(script.asked) == 1
+    assert (await capture_error(http, until=99.0)).retry_after == 20  # type: ignore[attr-defined]  # Transient, as above
+    assert len(script.requests) == 1
     clock.seconds = 31
     assert (await http.call(call(until=99.0))).status == 200
 
@@ -185,7 +189,7 @@ def test_clock_skew_does_not_extend_retry_after() -> None:
 )
 async def test_missing_response_reports_whether_request_arrived(side, none, code, arrived) -> None:
     http = system(side, Script(none))
-    error = await error_of(http)
+    error = await capture_error(http)
     assert isinstance(error, Transient)
     assert (error.code, error.arrived) == (code, arrived)
     assert not http.reachable
@@ -202,9 +206,9 @@ async def test_missing_response_reports_whether_request_arrived(side, none, code
     ],
 )
 async def test_non_object_response_is_page_error(side, response) -> None:
-    got = await system(side, Script(response)).call(call())
+    result = await system(side, Script(response)).call(call())
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        got.object()
+        result.object()
 
 
 @pytest.mark.parametrize("kind", ["text/plain; charset=utf-8", "", "application/problem+json"])
@@ -215,9 +219,9 @@ async def test_json_is_parsed_despite_content_type_and_bom(side, kind) -> None:
 
 
 async def test_redirect_is_not_followed(side) -> None:
-    script = Script(answer(302, Location="http://169.254.169.254/"))
-    assert (await error_of(system(side, script))).code == "MM-SYS-PAGE"
-    assert len(script.asked) == 1
+    script = Script(make_response(302, Location="http://169.254.169.254/"))
+    assert (await capture_error(system(side, script))).code == "MM-SYS-PAGE"
+    assert len(script.requests) == 1
 
 
 class Tokens:
@@ -241,45 +245,45 @@ def bearer(request: HttpRequest) -> str:
 
 
 async def test_rejected_token_is_renewed_and_repeated_once(side) -> None:
-    script = Script(answer(401), answer(200, {"ok": 1}))
+    script = Script(make_response(401), make_response(200, {"ok": 1}))
     http = system(side, script)
     tokens = Tokens(HandClock())
     http.set_token_source(tokens.keeper)
     assert (await http.call(call())).object() == {"ok": 1}
-    assert [bearer(request) for request in script.asked] == ["t1", "t2"]
+    assert [bearer(request) for request in script.requests] == ["t1", "t2"]
 
 
 async def test_second_token_rejection_is_transient_and_not_arrived(side) -> None:
-    script = Script(answer(401))
+    script = Script(make_response(401))
     http = system(side, script)
     tokens = Tokens(HandClock())
     http.set_token_source(tokens.keeper)
-    error = await error_of(http)
+    error = await capture_error(http)
     assert isinstance(error, Transient)
-    assert (error.code, error.arrived, len(script.asked), tokens.issued) == ("MM-SYS-TOKEN", False, 2, 2)
+    assert (error.code, error.arrived, len(script.requests), tokens.issued) == ("MM-SYS-TOKEN", False, 2, 2)
 
 
 async def test_concurrent_token_rejections_renew_once(side) -> None:
-    script = Script(lambda request: answer(401 if bearer(request) == "t1" else 200))
+    script = Script(lambda request: make_response(401 if bearer(request) == "t1" else 200))
     http = system(side, script, in_flight=32)
     tokens = Tokens(HandClock())
     http.set_token_source(tokens.keeper)
-    answers = await asyncio.gather(*(http.call(call()) for _ in range(30)))
-    assert {outcome.status for outcome in answers} == {200}
+    responses = await asyncio.gather(*(http.call(call()) for _ in range(30)))
+    assert {outcome.status for outcome in responses} == {200}
     assert tokens.issued == 2
 
 
 async def test_lost_token_response_is_not_lost_write(side) -> None:
-    http = system(side, Script(answer()))
+    http = system(side, Script(make_response()))
 
     async def lost() -> Grant:
         raise error_mapping.lost_response_error(side, "x")
 
-    async def nothing(*_: bytes | None) -> None:
+    async def no_op(*_: bytes | None) -> None:
         return None
 
-    http.set_token_source(TokenManager(lost, nothing, nothing, HandClock()))
-    error = await error_of(http)
+    http.set_token_source(TokenManager(lost, no_op, no_op, HandClock()))
+    error = await capture_error(http)
     assert isinstance(error, Transient)
     assert not error.arrived
 
@@ -288,11 +292,11 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
     clock, script = HandClock(), Script(NoResponse("x", arrived=False))
     http = system(side, script, clock, rules=BreakerRules())
     for _ in range(10):
-        assert (await error_of(http)).code == "MM-SYS-UNREACHABLE"
-    error = await error_of(http)
+        assert (await capture_error(http)).code == "MM-SYS-UNREACHABLE"
+    error = await capture_error(http)
     assert isinstance(error, Transient)
     assert (error.code, error.arrived, error.retry_after) == ("MM-SYS-BREAKER", False, 5)
-    assert len(script.asked) == 10
+    assert len(script.requests) == 10
     assert http.gate.state() == "open"
 
 
@@ -301,30 +305,30 @@ async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
     http = system(side, script, clock)
     for operation in ("read", "write"):
         for _ in range(10):
-            await error_of(http, operation=operation)
+            await capture_error(http, operation=operation)
         clock.seconds += 4
-    script.lines = [answer()]
+    script.lines = [make_response()]
     clock.seconds = 6
-    assert (await error_of(http, operation="write")).code == "MM-SYS-BREAKER"
+    assert (await capture_error(http, operation="write")).code == "MM-SYS-BREAKER"
     await http.call(call(operation="read", until=99))
     await http.call(call(operation="write", until=99))
     assert http.gate.state() == "closed"
 
 
 async def test_rejections_leave_breaker_closed(side) -> None:
-    script = Script(answer(422, said(side, "SIM_INVALID_FIELD")))
+    script = Script(make_response(422, error_body(side, "SIM_INVALID_FIELD")))
     http = system(side, script)
     for _ in range(50):
-        assert isinstance(await error_of(http), Refused)
+        assert isinstance(await capture_error(http), Refused)
     assert http.gate.state() == "closed"
 
 
 async def test_limit_waits_within_the_deadline(side) -> None:
-    clock, script = HandClock(), Script(answer())
+    clock, script = HandClock(), Script(make_response())
     http = system(side, script, clock, per_minute=4)
     for _ in range(3):  # the fourth is reserved for interactive requests
         await http.call(call())
-    error = await error_of(http, until=clock.seconds + 20)
+    error = await capture_error(http, until=clock.seconds + 20)
     assert isinstance(error, Transient)
     assert (error.code, error.arrived) == ("MM-SYS-BUSY", False)
     await http.call(call(until=clock.seconds + 90))
@@ -338,7 +342,7 @@ async def test_request_waiting_for_operation_limit_does_not_block_others(side) -
             await super().sleep(seconds)
 
     minute_over, clock = asyncio.Event(), Stopped()
-    http = system(side, Script(answer()), clock, in_flight=1, per_operation={"orders": 1})
+    http = system(side, Script(make_response()), clock, in_flight=1, per_operation={"orders": 1})
     await http.call(call(operation="orders"))
     waiting = asyncio.create_task(http.call(call(operation="orders", until=90)))
     await asyncio.sleep(0)
@@ -349,7 +353,7 @@ async def test_request_waiting_for_operation_limit_does_not_block_others(side) -
 
 
 async def test_order_list_longer_than_rate_limit_completes() -> None:
-    clock, script = HandClock(), Script(answer(body={"order": "{}"}))
+    clock, script = HandClock(), Script(make_response(body={"order": "{}"}))
     http = system(Side.GOSUSLUGI, script, clock, per_operation={"orders": 2})
     settings = GosuslugiSettings(
         base_url="http://127.0.0.1:1", webhook_secret="", api_key="", certificate="", orders_in_flight=1
@@ -361,39 +365,39 @@ async def test_order_list_longer_than_rate_limit_completes() -> None:
 
 
 async def test_interactive_request_passes_when_sync_quota_is_exhausted(side) -> None:
-    http = system(side, Script(answer()), HandClock(), per_minute=4)
+    http = system(side, Script(make_response()), HandClock(), per_minute=4)
     for _ in range(3):
         await http.call(call())
-    assert isinstance(await error_of(http, until=20), Transient)
+    assert isinstance(await capture_error(http, until=20), Transient)
     with request_purpose("interactive"):
         await http.call(call())
 
 
 async def test_nothing_is_sent_after_caller_deadline(side) -> None:
-    clock, script = HandClock(), Script(answer())
+    clock, script = HandClock(), Script(make_response())
     http = system(side, script, clock)
     with request_deadline(clock.seconds + 5):
         await http.call(call(until=clock.seconds + 20))
-        assert script.asked[0].timeout == 5
+        assert script.requests[0].timeout == 5
         clock.seconds += 6
-        error = await error_of(http, until=clock.seconds + 20)
+        error = await capture_error(http, until=clock.seconds + 20)
     assert isinstance(error, Transient)
-    assert (error.arrived, len(script.asked)) == (False, 1)
+    assert (error.arrived, len(script.requests)) == (False, 1)
 
 
 async def test_retries_stay_within_budget_during_failures(side) -> None:
-    clock, script = HandClock(), Script(*[answer(500), answer(), answer()] * 200)
+    clock, script = HandClock(), Script(*[make_response(500), make_response(), make_response()] * 200)
     http = system(side, script, clock, per_minute=60_000)
     sent = {"sync": 0, "retry": 0}
     for _ in range(300):
         clock.seconds += 0.05
         for purpose in ("sync", "retry"):
             with request_purpose(purpose):
-                before = len(script.asked)
+                before = len(script.requests)
                 # The request count distinguishes remote failures from local throttling.
                 with contextlib.suppress(Transient):
                     await http.call(call(until=clock.seconds + 1))
-                sent[purpose] += len(script.asked) - before
+                sent[purpose] += len(script.requests) - before
     assert sent["retry"] <= 0.1 * sum(sent.values()) + 10
     assert sent["sync"] > 200
     assert http.gate.traffic.held_back > 0
@@ -401,13 +405,24 @@ async def test_retries_stay_within_budget_during_failures(side) -> None:
 
 async def test_rate_limit_without_retry_after_doubles_delay(side) -> None:
     clock = HandClock()
-    http = system(side, Script(answer(429), answer(429), answer(429), answer(), answer(429), answer()), clock)
+    http = system(
+        side,
+        Script(
+            make_response(429),
+            make_response(429),
+            make_response(429),
+            make_response(),
+            make_response(429),
+            make_response(),
+        ),
+        clock,
+    )
     pauses = []
     for _ in range(4):
         if len(pauses) == 3:
             await http.call(call(until=clock.seconds + 30))
-        assert await error_of(http, until=clock.seconds + 30)
-        waiting = await error_of(http, until=clock.seconds + 30)
+        assert await capture_error(http, until=clock.seconds + 30)
+        waiting = await capture_error(http, until=clock.seconds + 30)
         assert isinstance(waiting, Transient)
         pauses.append(waiting.retry_after)
         clock.seconds += waiting.retry_after or 0
@@ -415,38 +430,41 @@ async def test_rate_limit_without_retry_after_doubles_delay(side) -> None:
 
 
 async def test_queued_request_honors_new_retry_after(side) -> None:
-    script = Script(answer(429, Retry_After="30"))
+    script = Script(make_response(429, Retry_After="30"))
     http = system(side, script, in_flight=1)
-    errors = await asyncio.gather(*(error_of(http) for _ in range(3)))
+    errors = await asyncio.gather(*(capture_error(http) for _ in range(3)))
     assert [error.code for error in errors] == ["MM-SYS-LIMIT"] * 3
-    assert len(script.asked) == 1
+    assert len(script.requests) == 1
 
 
 async def test_a_shorter_wait_does_not_cut_a_longer_one(side) -> None:
-    clock, script = HandClock(), Script(answer(429, Retry_After="30"), answer(429, Retry_After="1"), answer())
+    clock, script = (
+        HandClock(),
+        Script(make_response(429, Retry_After="30"), make_response(429, Retry_After="1"), make_response()),
+    )
     http = system(side, script, clock)
-    await asyncio.gather(error_of(http, until=90.0), error_of(http, until=90.0))
+    await asyncio.gather(capture_error(http, until=90.0), capture_error(http, until=90.0))
     clock.seconds += 29
-    assert isinstance(await error_of(http, until=90.0), Transient)
+    assert isinstance(await capture_error(http, until=90.0), Transient)
     clock.seconds += 1
     await http.call(call(until=90.0))
-    assert len(script.asked) == 3
+    assert len(script.requests) == 3
 
 
 @pytest.mark.parametrize(
-    ("told", "seconds"),
+    ("header", "seconds"),
     [("30", 30), ("0", 0), ("999999999999", 3600), ("Fri, 01 Jan 2100 00:00:00 GMT", 3600),
      ("Mon, 01 Jan 2001 00:00:00 GMT", 0), ("soon", None), ("-5", None)],
 )  # fmt: skip
-async def test_retry_after_is_validated_and_clamped(side, told: str, seconds: float | None) -> None:
-    error = await error_of(system(side, Script(answer(503, Retry_After=told))))
+async def test_retry_after_is_validated_and_clamped(side, header: str, seconds: float | None) -> None:
+    error = await capture_error(system(side, Script(make_response(503, Retry_After=header))))
     assert isinstance(error, Transient)
     assert error.retry_after == seconds
 
 
 async def test_logs_contain_route_but_no_request_data(side, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.DEBUG, "medmost.systems"), structlog.testing.capture_logs() as logs:
-        await system(side, Script(answer(200, {"x": "secret"}))).call(
+        await system(side, Script(make_response(200, {"x": "secret"}))).call(
             call(path="/x/secret?origin=secret", body=b'{"x":"secret"}', headers={"X-Key": "secret"})
         )
     assert len(logs) == 1
@@ -487,8 +505,8 @@ async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.Monk
     assert (caught.value.code, caught.value.arrived) == ("MM-SYS-SIZE", True)
 
 
-@pytest.mark.parametrize(("body", "shown"), [(None, None), (b"{}", "application/json")])
-async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | None) -> None:
+@pytest.mark.parametrize(("body", "expected"), [(None, None), (b"{}", "application/json")])
+async def test_only_a_body_has_a_content_type(body: bytes | None, expected: str | None) -> None:
     """A server may respond with 415 to a POST that has a content type but no body."""
     received: list[str | None] = []
 
@@ -508,7 +526,7 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, shown: str | N
     await http.call(call(method="POST", body=body))
     await http.close()
     await runner.cleanup()
-    assert received == [shown]
+    assert received == [expected]
 
 
 async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None:

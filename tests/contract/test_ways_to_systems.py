@@ -38,32 +38,34 @@ NOW = datetime.now(UTC)
 PEM, PLAIN = serialization.Encoding.PEM, serialization.NoEncryption()
 
 
-def named(name: str) -> x509.Name:
+def x509_name(name: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
 
 
-class Centre:
+class Authority:
     """A certificate authority that is not in the system trust store, like the ministry's."""
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.key = folder, ec.generate_private_key(ec.SECP256R1())
-        builder = self._made(named("Centre"), self.key.public_key(), NOW + timedelta(days=30))
+        builder = self._builder(x509_name("Centre"), self.key.public_key(), NOW + timedelta(days=30))
         self.certificate = builder.add_extension(x509.BasicConstraints(True, None), True).sign(
             self.key, hashes.SHA256()
         )
         self.file = folder / "centre.cer"
         self.file.write_bytes(self.certificate.public_bytes(serialization.Encoding.DER))
 
-    def _made(
+    def _builder(
         self, name: x509.Name, key: ec.EllipticCurvePublicKey, ends: datetime
     ) -> x509.CertificateBuilder:
-        begins = ends - timedelta(days=60)
-        return x509.CertificateBuilder(named("Centre"), name, key, x509.random_serial_number(), begins, ends)
+        valid_from = ends - timedelta(days=60)
+        return x509.CertificateBuilder(
+            x509_name("Centre"), name, key, x509.random_serial_number(), valid_from, ends
+        )
 
     def serving(self, address: str = "127.0.0.1", ends: datetime = NOW + timedelta(days=3)) -> ssl.SSLContext:
         key = ec.generate_private_key(ec.SECP256R1())
         names = x509.SubjectAlternativeName([x509.IPAddress(IPv4Address(address))])
-        builder = self._made(named("server"), key.public_key(), ends).add_extension(names, False)
+        builder = self._builder(x509_name("server"), key.public_key(), ends).add_extension(names, False)
         certificate = builder.sign(self.key, hashes.SHA256())
         file = self.folder / "server.pem"
         private = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, PLAIN)
@@ -74,8 +76,8 @@ class Centre:
 
 
 @pytest.fixture
-def centre(tmp_path: Path) -> Centre:
-    return Centre(tmp_path)
+def authority(tmp_path: Path) -> Authority:
+    return Authority(tmp_path)
 
 
 @asynccontextmanager
@@ -91,7 +93,7 @@ async def server(context: ssl.SSLContext | None) -> AsyncIterator[int]:
     await runner.cleanup()
 
 
-async def asked(port: int, *, proxy: str = "", password: str = "", ca: str = "") -> int:
+async def fetch_status(port: int, *, proxy: str = "", password: str = "", ca: str = "") -> int:
     transport = AiohttpTransport(connections=1, connect=3, way=connection_options(proxy, password, ca))
     request = HttpRequest(method="GET", url=f"https://127.0.0.1:{port}/", headers={}, body=None, timeout=5)
     try:
@@ -100,34 +102,34 @@ async def asked(port: int, *, proxy: str = "", password: str = "", ca: str = "")
         await transport.close()
 
 
-async def test_unknown_issuer_is_reported_and_can_be_trusted(centre: Centre) -> None:
-    async with server(centre.serving()) as port:
-        with pytest.raises(NoResponse) as met:
-            await asked(port)
-        assert await asked(port, ca=str(centre.file)) == 200
-    assert met.value.obstacle is not None
-    error = met.value.obstacle.error(Side.GOSUSLUGI)
+async def test_unknown_issuer_is_reported_and_can_be_trusted(authority: Authority) -> None:
+    async with server(authority.serving()) as port:
+        with pytest.raises(NoResponse) as exc_info:
+            await fetch_status(port)
+        assert await fetch_status(port, ca=str(authority.file)) == 200
+    assert exc_info.value.obstacle is not None
+    error = exc_info.value.obstacle.error(Side.GOSUSLUGI)
     assert (error.code, error.arrived) == ("MM-SYS-CERTIFICATE", False)
     assert "does not trust the issuer" in error.en
 
 
 @pytest.mark.parametrize(
-    ("wrong", "said"),
+    ("make_context", "message"),
     [
-        (lambda centre: centre.serving("127.0.0.9"), "different hostname"),
-        (lambda centre: centre.serving(ends=NOW - timedelta(days=1)), "expired"),
+        (lambda authority: authority.serving("127.0.0.9"), "different hostname"),
+        (lambda authority: authority.serving(ends=NOW - timedelta(days=1)), "expired"),
         (lambda _: None, "does not support https"),
     ],
 )
 async def test_tls_problem_is_explained(
-    centre: Centre, wrong: Callable[[Centre], ssl.SSLContext | None], said: str
+    authority: Authority, make_context: Callable[[Authority], ssl.SSLContext | None], message: str
 ) -> None:
-    async with server(wrong(centre)) as port:
-        with pytest.raises(NoResponse) as met:
-            await asked(port, ca=str(centre.file))
-    assert not met.value.arrived
-    assert met.value.obstacle is not None
-    assert said in met.value.obstacle.en
+    async with server(make_context(authority)) as port:
+        with pytest.raises(NoResponse) as exc_info:
+            await fetch_status(port, ca=str(authority.file))
+    assert not exc_info.value.arrived
+    assert exc_info.value.obstacle is not None
+    assert message in exc_info.value.obstacle.en
 
 
 def test_invalid_ca_file_is_reported(tmp_path: Path) -> None:
@@ -139,50 +141,50 @@ def test_invalid_ca_file_is_reported(tmp_path: Path) -> None:
 
 # Proxies.
 @asynccontextmanager
-async def proxy(credentials: str, seen: list[str]) -> AsyncIterator[int]:
-    """Run a CONNECT proxy that requires `credentials` and records each target in `seen`."""
+async def proxy(credentials: str, requests: list[str]) -> AsyncIterator[int]:
+    """Run a CONNECT proxy that requires `credentials` and records each target in `requests`."""
 
-    async def carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def pipe(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(65536):
             writer.write(data)
         writer.close()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         request_head = (await reader.readuntil(b"\r\n\r\n")).decode()
-        seen.append(request_head.split()[1])
+        requests.append(request_head.split()[1])
         if base64.b64encode(credentials.encode()).decode() not in request_head:
             writer.write(b"HTTP/1.1 407 Proxy Authentication Required\r\nContent-Length: 0\r\n\r\n")
             writer.close()
             return
-        host, _, port = seen[-1].rpartition(":")
+        host, _, port = requests[-1].rpartition(":")
         upstream, out = await asyncio.open_connection(host, int(port))
         writer.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
-        await asyncio.gather(carry(reader, out), carry(upstream, writer), return_exceptions=True)
+        await asyncio.gather(pipe(reader, out), pipe(upstream, writer), return_exceptions=True)
 
     listening = await asyncio.start_server(serve, "127.0.0.1", 0)
     yield listening.sockets[0].getsockname()[1]
     listening.close()
 
 
-async def test_a_system_is_reached_through_a_proxy(centre: Centre) -> None:
+async def test_a_system_is_reached_through_a_proxy(authority: Authority) -> None:
     received: list[str] = []
-    async with server(centre.serving()) as port, proxy("clinic:p@ss/слово", received) as way:
-        address = f"http://clinic@127.0.0.1:{way}"
-        assert await asked(port, proxy=address, password="p@ss/слово", ca=str(centre.file)) == 200
-        with pytest.raises(NoResponse) as met:
-            await asked(port, proxy=address, password="wrong", ca=str(centre.file))
+    async with server(authority.serving()) as port, proxy("clinic:p@ss/слово", received) as proxy_port:
+        address = f"http://clinic@127.0.0.1:{proxy_port}"
+        assert await fetch_status(port, proxy=address, password="p@ss/слово", ca=str(authority.file)) == 200
+        with pytest.raises(NoResponse) as exc_info:
+            await fetch_status(port, proxy=address, password="wrong", ca=str(authority.file))
     assert received == [f"127.0.0.1:{port}"] * 2
-    assert not met.value.arrived
-    assert met.value.obstacle is not None
-    assert met.value.obstacle.code == "MM-SYS-PROXY"
-    assert "password" in met.value.obstacle.en
+    assert not exc_info.value.arrived
+    assert exc_info.value.obstacle is not None
+    assert exc_info.value.obstacle.code == "MM-SYS-PROXY"
+    assert "password" in exc_info.value.obstacle.en
 
 
 async def test_unreachable_proxy_is_distinguished_from_unreachable_system() -> None:
-    with pytest.raises(NoResponse) as met:
-        await asked(1, proxy="http://127.0.0.1:1")
-    assert met.value.obstacle is not None
-    assert "proxy is not responding" in met.value.obstacle.en
+    with pytest.raises(NoResponse) as exc_info:
+        await fetch_status(1, proxy="http://127.0.0.1:1")
+    assert exc_info.value.obstacle is not None
+    assert "proxy is not responding" in exc_info.value.obstacle.en
 
 
 # Login providers.
@@ -220,21 +222,21 @@ async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
     assert ("code_verifier" in bodies[0]) == pkce
 
 
-async def test_openid_unknown_issuer_is_reported_and_can_be_trusted(centre: Centre) -> None:
-    async with server(centre.serving()) as port:
-        for ca, message in (("", "does not trust the issuer"), (str(centre.file), "is unavailable")):
-            ours = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
+async def test_openid_unknown_issuer_is_reported_and_can_be_trusted(authority: Authority) -> None:
+    async with server(authority.serving()) as port:
+        for ca, message in (("", "does not trust the issuer"), (str(authority.file), "is unavailable")):
+            settings = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
             with pytest.raises(MedmostError, match=message):  # with the CA, it connects but returns {}
-                await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
+                await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
 
 
-async def test_the_openid_provider_is_reached_through_a_proxy(centre: Centre) -> None:
+async def test_the_openid_provider_is_reached_through_a_proxy(authority: Authority) -> None:
     received: list[str] = []
-    async with server(centre.serving()) as port, proxy("clinic:secret", received) as way:
-        ours = OpenId(
-            issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=str(centre.file),
-            proxy=f"http://clinic@127.0.0.1:{way}", proxy_password="secret",
+    async with server(authority.serving()) as port, proxy("clinic:secret", received) as proxy_port:
+        settings = OpenId(
+            issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=str(authority.file),
+            proxy=f"http://clinic@127.0.0.1:{proxy_port}", proxy_password="secret",
         )  # fmt: skip
         with pytest.raises(MedmostError, match="is unavailable"):  # it connects but returns {}
-            await Provider(ours, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
+            await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
     assert f"127.0.0.1:{port}" in received

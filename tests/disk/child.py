@@ -33,7 +33,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.history import journal
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.records import TickingClock
 from support.memory.systems import MemorySystem
 
@@ -52,17 +52,17 @@ class PersistentSystem(MemorySystem):
         super()._log(*args, **kwargs)
         path = self.folder / f"{self.side}.kept"
         path.with_suffix(".new").write_bytes(
-            pickle.dumps((self._records, self.effects, self._answers_now(), self._seq))
+            pickle.dumps((self._records, self.effects, self._current_responses(), self._seq))
         )
         path.with_suffix(".new").replace(path)
 
-    def _answers_now(self) -> dict[str, Any]:
-        return self._answers
+    def _current_responses(self) -> dict[str, Any]:
+        return self._responses
 
     def restore(self) -> None:
         path = self.folder / f"{self.side}.kept"
         if path.exists():
-            self._records, self.effects, self._answers, self._seq = pickle.loads(path.read_bytes())  # noqa: S301  # written by this class
+            self._records, self.effects, self._responses, self._seq = pickle.loads(path.read_bytes())  # noqa: S301  # written by this class
             self._ids = 1000 + self._seq  # do not reuse references from before the restart
 
 
@@ -107,13 +107,13 @@ async def run_workload(folder: Path, mark: Callable[[], None]) -> None:
         for number in range(3):
             app.emias.put("policy", emias_policy(number))
         app.gosuslugi.put("policy", gosuslugi_policy(7))
-        await app.settles()
+        await app.synchronize()
         refs = app.emias.refs("policy")
         app.emias.edit("policy", refs[0], status="CLOSED")
         app.gosuslugi.edit("policy", app.gosuslugi.refs("policy")[1], Телефон="+7(910)2206499")
-        await app.settles()
+        await app.synchronize()
         app.emias.remove("policy", refs[1])
-        await app.settles()
+        await app.synchronize()
         mark()
 
 
@@ -150,7 +150,7 @@ async def open_town(folder: Path) -> Any:
     PersistentSystem.folder, AcknowledgedDatabase.log_path = folder, folder / "acknowledged"
     app_module.MemorySystem, app_module.SqliteDatabase = PersistentSystem, AcknowledgedDatabase  # type: ignore[misc]
     app_module.load_mappings = lambda: POLICY  # type: ignore[assignment]
-    async with town(folder) as app:
+    async with memory_env(folder) as app:
         for side in BOTH:
             system = app.systems[side]
             system.now = TickingClock()
@@ -173,7 +173,7 @@ async def inspect(folder: Path) -> list[str]:
     if problems:
         return problems
     async with open_town(folder) as app:
-        await app.settles(8)
+        await app.synchronize(8)
         problems += await app.database.read(lambda tx: journal.verify(tx, app.context.cipher))
         problems += check_in_sync(app)
     return problems
@@ -195,7 +195,7 @@ def check_acknowledged(folder: Path, digest: str) -> list[str]:
     )
 
 
-def check_in_sync(app: Town) -> list[str]:
+def check_in_sync(app: MemoryEnv) -> list[str]:
     """Check that both systems contain the same policies and that no write was applied twice."""
     policies: dict[Side, dict[str, Any]] = {}
     mapping = app.context.mappings["policy"]

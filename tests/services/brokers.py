@@ -33,7 +33,7 @@ Each has its own state directory, because servers that share a directory wait fo
 """
 
 
-def announce() -> None:
+def choose_state_directory() -> None:
     """Choose the state directory. The main process calls this before workers inherit its environment."""
     os.environ.setdefault(FOLDER, str(Path(tempfile.gettempdir()) / f"medmost-test-services-{os.getpid()}"))
 
@@ -59,7 +59,7 @@ def _start(name: str, folder: Path) -> str:
 
 
 @contextmanager
-def alone_at(name: str) -> Iterator[str]:
+def exclusive_server(name: str) -> Iterator[str]:
     """Yield the server's URL under a lock that excludes other callers in this run.
 
     Use this for records that another test would otherwise synchronize or count.
@@ -79,7 +79,7 @@ def exclusive(name: str) -> Iterator[None]:
         yield
 
 
-def noted(name: str) -> Path:
+def state_directory(name: str) -> Path:
     """Return the state directory that records the processes and TLS URL of the server from `broker`."""
     url = broker(name)
     for folder in (Path(os.environ[FOLDER]), ROOT / ".services"):
@@ -97,7 +97,7 @@ def secure(name: str) -> tuple[str, str]:
 
 def entry_of(name: str) -> dict[str, Any]:
     """Return the recorded state of a server."""
-    return dict(json.loads((noted(name) / "state.json").read_text())[name])
+    return dict(json.loads((state_directory(name) / "state.json").read_text())[name])
 
 
 def end() -> None:

@@ -24,10 +24,10 @@ from medmost.sync.guards import schema_drift
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.databases import FreshDatabase
-from support.memory.app import Town, mappings, town
+from support.memory.app import MemoryEnv, mappings, memory_env
 
 pytestmark = pytest.mark.slow
-Workers = tuple[Town, Town]
+Workers = tuple[MemoryEnv, MemoryEnv]
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
@@ -39,8 +39,8 @@ def url(fresh_postgresql: FreshDatabase) -> str:
 @pytest.fixture
 async def workers(url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Workers]:
     async with (
-        town(tmp_path, database=await PostgresqlDatabase(url).open()) as first,
-        town(tmp_path, database=await PostgresqlDatabase(url).open(), writer="main-2") as second,
+        memory_env(tmp_path, database=await PostgresqlDatabase(url).open()) as first,
+        memory_env(tmp_path, database=await PostgresqlDatabase(url).open(), writer="main-2") as second,
     ):
         await first.database.write(lambda tx: pairs.start_epoch(tx, 1000.0))
         # Learning a schema locks its row, which would hide a race between the records themselves.
@@ -57,7 +57,7 @@ def sample(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
 
 
 def ingest(
-    worker: Town, kind: str, side: Side, ref: str, doc: dict[str, Any]
+    worker: MemoryEnv, kind: str, side: Side, ref: str, doc: dict[str, Any]
 ) -> Callable[[Transaction], bool]:
     """Return a unit of work that ingests a record and returns whether it ran without the exclusive lock."""
 
@@ -89,7 +89,7 @@ async def race(
     )
 
 
-async def refs_of_pairs(worker: Town) -> list[tuple[str | None, str | None]]:
+async def refs_of_pairs(worker: MemoryEnv) -> list[tuple[str | None, str | None]]:
     query = "SELECT g_ref, e_ref FROM pair ORDER BY e_ref"
     return await worker.database.read(lambda tx: tx.execute(query).fetchall())
 
@@ -132,7 +132,7 @@ async def test_delivering_a_create_takes_no_exclusive_lock(workers: Workers, url
         other.execute(f"SELECT pg_advisory_xact_lock_shared({ROLL})")  # another writer's open transaction
         first.emias.put("organization", sample("organization", E))
         async with asyncio.timeout(30):
-            await first.settles()
+            await first.synchronize()
     assert await first.states("organization") == {"level": 1}
 
 
@@ -184,7 +184,7 @@ async def test_old_release_can_share_the_database_until_it_is_excluded(url: str,
         old.execute("COMMENT ON TABLE alembic_version IS '0016'")
         old.execute("SELECT pg_advisory_lock_shared(%s, 34)", (upgrade.REVISION_LOCK_CLASS,))
         database = await PostgresqlDatabase(url).open()
-        async with town(tmp_path, database=database) as worker:
+        async with memory_env(tmp_path, database=database) as worker:
             await database.use_compact_format()
             assert not await database.write(
                 ingest(worker, "slot", E, "1", sample("slot", E, schedule_id="1"))

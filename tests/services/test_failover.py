@@ -24,7 +24,7 @@ from medmost.store.records import pairs
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import check_for_rollback, withdraw_durably
 from support.databases import FreshDatabase
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.patients import (
     ANNA,
     BORIS,
@@ -51,8 +51,8 @@ def servers() -> Iterator[Cluster]:
 
 
 @asynccontextmanager
-async def process(url: str, folder: Path, systems: dict[Side, MemorySystem]) -> AsyncIterator[Town]:
-    async with town(folder, systems=systems, database=await PostgresqlDatabase(url).open()) as here:
+async def process(url: str, folder: Path, systems: dict[Side, MemorySystem]) -> AsyncIterator[MemoryEnv]:
+    async with memory_env(folder, systems=systems, database=await PostgresqlDatabase(url).open()) as here:
         await check_for_rollback(here.context, here.database, RecoveryFiles(folder / "medmost.recovery"))
         yield here
 
@@ -62,12 +62,12 @@ async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster
     async with process(servers.url, tmp_path, systems) as here:
         await register_patients(here)
         cancelled = here.emias.put("visit", visit(E, ANNA, 9))
-        await here.settles()
+        await here.synchronize()
         servers.stop_replication()
         here.gosuslugi.put("visit", visit(G, ANNA, 10))
         here.emias.put("visit", visit(E, ANNA, 9, "cancelled"), cancelled)
         here.emias.put("result", result(BORIS, "delivered"))
-        await here.settles()
+        await here.synchronize()
         assert await withdraw_durably(here.context, here.database, 3, "citizen")
         servers.fail_over()
         with pytest.raises(Unusable, match="MM-STATE-ROLLBACK"):
@@ -77,11 +77,11 @@ async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster
     before = {side: len(system.written()) for side, system in systems.items()}
 
     async with process(servers.url, tmp_path, systems) as here:
-        await here.settles()
+        await here.synchronize()
         assert await stops(here) == [("MM-BRAKE-ROLLBACK", "server:changed")]
         assert {side: len(system.written()) for side, system in systems.items()} == before
         await release_stops(here)
-        await here.settles()
+        await here.synchronize()
         expected = [(ANNA, 9, "cancelled"), (ANNA, 10, "booked"), (BORIS, 11, "booked")]
         assert visits(here, G) == visits(here, E) == expected
         assert results(here, G) == [("delivered", BORIS)]
@@ -108,7 +108,7 @@ async def test_a_withdrawal_waits_for_the_standby(servers: Cluster, tmp_path: Pa
         servers.crash(PRIMARY)  # an ordinary restart is not a rollback
         servers.start(PRIMARY)
         servers.start(STANDBY)
-        await here.settles()
+        await here.synchronize()
         assert await stops(here) == []
         servers.configure(PRIMARY, "synchronous_standby_names", "*")
         await here.database.read(lambda tx: settings.setting(tx, "any"))

@@ -15,7 +15,7 @@ import pytest
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.records import counts
 from support.databases import FreshDatabase
-from support.memory.app import town
+from support.memory.app import memory_env
 from unit.store.test_large_states import cost_of_passes, known_policies
 
 pytestmark = pytest.mark.slow
@@ -85,7 +85,7 @@ async def test_cost_per_record_is_independent_of_database_size(
         (folder := tmp_path / str(copies)).mkdir()
         url = fresh_postgresql()
         with psycopg.connect(url, autocommit=True) as connection:
-            async with town(folder, database=await PostgresqlDatabase(url).open()) as app:
+            async with memory_env(folder, database=await PostgresqlDatabase(url).open()) as app:
                 stop_vacuuming(connection)
                 refs = await known_policies(app)
                 copy_pairs(connection, copies)

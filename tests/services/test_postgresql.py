@@ -45,7 +45,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 from support.databases import FreshDatabase
-from support.memory.app import HandClock
+from support.memory.app import ManualClock
 
 CIPHER = Cipher(bytes(range(32)))
 pytestmark = pytest.mark.slow
@@ -213,7 +213,7 @@ async def test_migration_shares_the_rate_limit_with_workers(
 async def test_run_is_marked_lost_after_its_process_exits(
     two: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    clock, audit = HandClock(), AuditNow()
+    clock, audit = ManualClock(), AuditNow()
     apps = idle_apps(two, clock)
 
     async def state_seen_by_second_process() -> str:

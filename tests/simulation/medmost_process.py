@@ -68,7 +68,7 @@ from simulation.loop import OWNER, InlineExecutor
 from simulation.system_model import EPOCH
 from simulation.transport import SimTransport
 from support.console.conflicts import listed_conflicts
-from support.decrypted_state import opened_bodies
+from support.decrypted_state import decrypted_bodies
 from support.unexpected import raise_unexpected_errors
 
 if TYPE_CHECKING:
@@ -490,7 +490,7 @@ def create_patient_keys(directory: Path) -> None:
 def decrypted_contents(path: Path) -> bytes:
     """Return all data in a copy of the database that the remaining keys can decrypt."""
     assert CIPHER.people is not None
-    return opened_bodies(path, CIPHER.people.path, MASTER)
+    return decrypted_bodies(path, CIPHER.people.path, MASTER)
 
 
 @cache

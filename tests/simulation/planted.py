@@ -172,7 +172,7 @@ def writes_are_unconditional(patch: Patch) -> None:
     async def faulty(request: Any, system: Any) -> Any:
         if request.ref is not None:
             request = msgspec.structs.replace(
-                request, expected=system.seen(request.kind, request.ref).version
+                request, expected=system.observation(request.kind, request.ref).version
             )
         return await original(request, system)
 

@@ -19,7 +19,7 @@ from simulation.stepped_invariants import check_final_state
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import CREATED_AT, EDITED, PATIENTS, STATUSES
 from simulation.stepped_world import MAPPINGS, Task, World, next_wake
-from support.memory.faults import refusal
+from support.memory.faults import rejection
 
 Action = tuple[str, tuple[int, ...]]
 """An action name and six random numbers that select its arguments.
@@ -359,7 +359,9 @@ class ScenarioRunner:
             self.world.step(task, error)
 
     def reject(self, draws: tuple[int, ...]) -> None:
-        self._fail_request(draws, "rejection", refusal("SIM_INVALID_FIELD", "Не принято"), "write", "delete")
+        self._fail_request(
+            draws, "rejection", rejection("SIM_INVALID_FIELD", "Не принято"), "write", "delete"
+        )
 
     def stale(self, draws: tuple[int, ...]) -> None:
         if (task := self._waiting(draws, "write", "delete")) and task.request and task.request.op != "create":

@@ -19,7 +19,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Doc, Observation, Side
 from medmost.mapping.compiler import KindMapping
 from medmost.systems.contract import Accepted, Cursor, Page, Write
-from support.memory.faults import refusal
+from support.memory.faults import rejection
 from support.memory.records import Effect, Stored, TickingClock
 from support.memory.systems import MemorySystem
 
@@ -139,7 +139,7 @@ class SteppedSystem(MemorySystem):
     async def _write(self, write: Write) -> Observation | Accepted:
         previous_body = self._bodies.get(write.key)
         if self.behavior.stores_idempotency_keys and previous_body is not None and previous_body != write.doc:
-            raise refusal("SIM_KEY_REUSED", "Ключ уже использован для другого запроса")
+            raise rejection("SIM_KEY_REUSED", "Ключ уже использован для другого запроса")
         if self.behavior.async_writes and self.side is Side.EMIAS and write.ref is not None:
             self.pending.jobs.append(
                 AsyncWrite(self.side, lambda: run_to_completion(MemorySystem.write(self, write)))
@@ -153,14 +153,14 @@ class SteppedSystem(MemorySystem):
     def _replayed(self, key: str, *call: Any) -> Observation | None:
         response = super()._replayed(key, *call) if self.behavior.stores_idempotency_keys else None
         if response is not None and self.behavior.replays_current_state:
-            return self.seen(call[1], response.ref)
+            return self.observation(call[1], response.ref)
         return response
 
     def _create(self, write: Write) -> Stored:
         if self.behavior.unique and self.find_duplicate(write.kind, write.doc) is not None:
-            raise refusal("SIM_DUPLICATE", "Такая запись уже есть")
+            raise rejection("SIM_DUPLICATE", "Такая запись уже есть")
         if self.side is Side.EMIAS and write.kind == "visit" and self._is_slot_taken(write.doc):
-            raise refusal("SIM_SLOT_TAKEN", "Время уже занято")
+            raise rejection("SIM_SLOT_TAKEN", "Время уже занято")
         return super()._create(write)
 
     def find_duplicate(self, kind: str, doc: Doc, excluding: str | None = None) -> str | None:
@@ -189,18 +189,18 @@ class SteppedSystem(MemorySystem):
                 return True
         return False
 
-    def _keep(self, kind: str, ref: str, doc: Doc | None, origin: str | None) -> Stored:
+    def _store(self, kind: str, ref: str, doc: Doc | None, origin: str | None) -> Stored:
         if doc is not None and self.behavior.uppercases and self.side is Side.EMIAS:
             doc = {**doc, **{name: doc[name].upper() for name in ("lastName", "comment") if doc.get(name)}}
         self._before = self._of(kind)[ref].doc if ref in self._of(kind) else None
-        return super()._keep(kind, ref, doc, origin)
+        return super()._store(kind, ref, doc, origin)
 
     def _log(self, kind: str, stored: Stored, op: Any, by: Any, key: str | None = None) -> None:
         super()._log(kind, stored, op, by, key)
         self._webhook_count += 1
         payload: dict[str, Any] = {"id": stored.ref, "version": stored.version}
         if not self.behavior.id_only_webhooks and stored.doc is not None:
-            payload["record"] = self._shown(kind, stored).doc
+            payload["record"] = self._to_observation(kind, stored).doc
         self.pending.webhooks.append(Webhook(f"{self.side}-{self._webhook_count}", self.side, kind, payload))
         self.watch(self, kind, stored, self.effects[-1], self._before)
 

@@ -24,7 +24,7 @@ from cryptography.x509.oid import NameOID
 
 from stand.running import Client, Reply
 
-BACK = "http://system.example/back"
+REDIRECT_URI = "http://system.example/back"
 SCOPE = "openid fullname"
 Values = dict[str, str]
 
@@ -48,10 +48,10 @@ def rsa_pair() -> tuple[str, str]:
 
 
 def openssl(*command: str, **files: bytes) -> bytes:
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         for name, data in files.items():
-            (Path(folder) / name).write_bytes(data)
-        return subprocess.run(("openssl", *command), cwd=folder, check=True, capture_output=True).stdout
+            (Path(directory) / name).write_bytes(data)
+        return subprocess.run(("openssl", *command), cwd=directory, check=True, capture_output=True).stdout
 
 
 def cms(pair: tuple[str, str], text: str, *options: str, gost: bool) -> bytes:
@@ -117,9 +117,9 @@ class System:
     given: Values = field(default_factory=dict)
 
     async def register(self, **overrides: Any) -> None:
-        body = {"name": "Клиника", "certificate": self.pair[1], "redirect_uris": [BACK]} | overrides
-        reply = await self.client.call("PUT", f"/stand/esia/systems/{self.mnemonic}", body)
-        assert reply.status in (200, 201), reply.raw.decode()
+        body = {"name": "Клиника", "certificate": self.pair[1], "redirect_uris": [REDIRECT_URI]} | overrides
+        response = await self.client.call("PUT", f"/stand/esia/systems/{self.mnemonic}", body)
+        assert response.status in (200, 201), response.raw.decode()
         der = openssl("x509", "-in", "cert", "-outform", "DER", cert=self.pair[1].encode())
         digest = ("-engine", "gost", "-md_gost12_256") if self.gost else ("-sha256",)
         self.hash = openssl("dgst", *digest, "-r", "der", der=der).split()[0].decode()
@@ -131,14 +131,14 @@ class System:
         secret = url_safe(raw(self.pair, text, gost=self.gost))
         return {**values, "client_secret": secret, "client_certificate_hash": self.hash}
 
-    def question(self, **overrides: str) -> Values:
+    def authorization_parameters(self, **overrides: str) -> Values:
         """Return signed parameters for `/ac`. An override that is an empty string omits the parameter."""
         values = {
             "client_id": self.mnemonic,
             "scope": SCOPE,
             "timestamp": now(),
             "state": str(uuid.uuid4()),
-            "redirect_uri": BACK,
+            "redirect_uri": REDIRECT_URI,
             "response_type": "code",
             "access_type": "offline",
         } | overrides
@@ -151,7 +151,7 @@ class System:
             "client_id": self.mnemonic,
             "code": code,
             "grant_type": "authorization_code",
-            "redirect_uri": BACK,
+            "redirect_uri": REDIRECT_URI,
             "scope": SCOPE,
             "timestamp": now(),
             "state": str(uuid.uuid4()),
@@ -160,7 +160,7 @@ class System:
         values = {name: value for name, value in values.items() if value}
         return self.signed(values, *self._order(), *(() if self.version == 1 else ("code",)))
 
-    async def ask(self, values: Values) -> Reply:
+    async def authorize(self, values: Values) -> Reply:
         path = "/aas/oauth2/ac" if self.version == 1 else "/aas/oauth2/v2/ac"
         return await self.get(path, values)
 
@@ -171,32 +171,36 @@ class System:
     async def get(self, path: str, values: Values | None = None) -> Reply:
         async with self.browser.get(
             self.client.address + path, params=values, allow_redirects=False
-        ) as reply:
-            return Reply(reply.status, reply.headers, await reply.read())
+        ) as response:
+            return Reply(response.status, response.headers, await response.read())
 
     async def post(self, path: str, form: Values) -> Reply:
-        async with self.browser.post(self.client.address + path, data=form, allow_redirects=False) as reply:
-            return Reply(reply.status, reply.headers, await reply.read())
+        async with self.browser.post(
+            self.client.address + path, data=form, allow_redirects=False
+        ) as response:
+            return Reply(response.status, response.headers, await response.read())
 
     async def log_in(self, values: Values, login: str = "anna", answer: str = "allow") -> Values:
         """Submit the login and consent pages as a user, and return the parameters of the final redirect."""
-        reply = await self.ask(values)
-        while not reply.headers.get("Location", "").startswith(BACK):
-            assert reply.status == 302, reply.raw.decode()
-            page = await self.get(reply.headers["Location"])
+        response = await self.authorize(values)
+        while not response.headers.get("Location", "").startswith(REDIRECT_URI):
+            assert response.status == 302, response.raw.decode()
+            page = await self.get(response.headers["Location"])
             (name,) = set(re.findall(r'name="request" value="([^"]+)"', page.raw.decode()))
-            if "/idp/login" in reply.headers["Location"]:
-                reply = await self.post("/idp/login", {"request": name, "login": login, "password": "Demo-1"})
+            if "/idp/login" in response.headers["Location"]:
+                response = await self.post(
+                    "/idp/login", {"request": name, "login": login, "password": "Demo-1"}
+                )
             else:
-                reply = await self.post("/idp/consent", {"request": name, "answer": answer})
-        return back(reply)
+                response = await self.post("/idp/consent", {"request": name, "answer": answer})
+        return back(response)
 
     async def tokens(self, scope: str = SCOPE, login: str = "anna", **overrides: str) -> dict[str, Any]:
         """Perform a complete login and return the token response."""
-        callback = await self.log_in(self.question(scope=scope, **overrides), login)
-        reply = await self.token(self.exchange(callback["code"], scope=scope))
-        assert reply.status == 200, reply.raw.decode()
-        tokens: dict[str, Any] = reply.json
+        callback = await self.log_in(self.authorization_parameters(scope=scope, **overrides), login)
+        response = await self.token(self.exchange(callback["code"], scope=scope))
+        assert response.status == 200, response.raw.decode()
+        tokens: dict[str, Any] = response.json
         return tokens
 
     async def read(self, path: str, token: str) -> Reply:
@@ -208,9 +212,9 @@ class System:
         return ("client_id", "scope", "scope_org", "timestamp", "state", "redirect_uri")
 
 
-def back(reply: Reply) -> Values:
+def back(response: Reply) -> Values:
     """Return the query parameters of a redirect to the client's redirect URI."""
-    assert reply.status == 302, reply.raw.decode()
-    location = urlsplit(reply.headers["Location"])
-    assert location._replace(query="").geturl() == BACK
+    assert response.status == 302, response.raw.decode()
+    location = urlsplit(response.headers["Location"])
+    assert location._replace(query="").geturl() == REDIRECT_URI
     return dict(parse_qsl(location.query))

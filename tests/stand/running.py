@@ -68,7 +68,7 @@ class Client:
     """An HTTP client for one system. By default, `call` sends the registered client's token and API key."""
 
     name: SystemName
-    stand: Stand
+    simulator: Stand
     session: aiohttp.ClientSession
     headers: dict[str, str] = field(default_factory=dict)
 
@@ -78,13 +78,13 @@ class Client:
 
     @property
     def address(self) -> str:
-        return self.stand.addresses[self.name]
+        return self.simulator.addresses[self.name]
 
     async def log_in(self) -> None:
         token = (await self.call("POST", "/stand/tokens", {"kind": "valid"})).json["access_token"]
         self.headers = {"Authorization": f"Bearer {token}"}
         if self.name == "emias":
-            self.headers["X-API-Key"] = self.stand.credentials.emias_api_key
+            self.headers["X-API-Key"] = self.simulator.credentials.emias_api_key
 
     async def call(
         self, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, **query: Any
@@ -119,7 +119,7 @@ class Client:
         extra = {} if version is None else {"If-Match": f'"{version}"'}
         return await self.call("DELETE", self._record_path(collection, record_id), None, self.headers | extra)
 
-    async def act(self, method: str, path: str, body: Body | None = None) -> Reply:
+    async def as_user(self, method: str, path: str, body: Body | None = None) -> Reply:
         """Perform an action as a user of this system's own interface."""
         return await self.call(method, f"/stand/act/{path}", body)
 
@@ -127,8 +127,8 @@ class Client:
         return (await self.call("GET", "/stand/effects")).lines
 
     async def faults(self, *rules: Body) -> None:
-        reply = await self.call("PUT", "/stand/faults", {"rules": list(rules)})
-        assert reply.status == 200, reply.raw.decode()
+        response = await self.call("PUT", "/stand/faults", {"rules": list(rules)})
+        assert response.status == 200, response.raw.decode()
 
     def _record_path(self, collection: str, record_id: str) -> str:
         return f"{self.names.base}/{collection}/{quote(record_id)}"
@@ -138,7 +138,7 @@ class Client:
 class Running:
     """A running simulator and its authenticated clients."""
 
-    stand: Stand
+    simulator: Stand
     clients: dict[SystemName, Client]
 
     def __getitem__(self, name: SystemName) -> Client:
@@ -146,7 +146,7 @@ class Running:
 
 
 @asynccontextmanager
-async def running_stand(
+async def running_simulator(
     world: Callable[[], World] | None = tiny_world, only: SystemName | None = None, **settings: Any
 ) -> AsyncIterator[Running]:
     """Run a simulator with the data from `world`, which defaults to the tiny data set.
@@ -154,13 +154,13 @@ async def running_stand(
     If `world` is None, generate the data from the `people` and `seed` settings.
     """
     ports: dict[SystemName, int] = {"gosuslugi": 0, "emias": 0}
-    stand = Stand(Settings(ports=ports, only=only, world=world, **settings))
-    await stand.start()
+    simulator = Stand(Settings(ports=ports, only=only, world=world, **settings))
+    await simulator.start()
     try:
         async with aiohttp.ClientSession() as session:
-            clients = {name: Client(name, stand, session) for name in stand.ends}
+            clients = {name: Client(name, simulator, session) for name in simulator.ends}
             for client in clients.values():
                 await client.log_in()
-            yield Running(stand, clients)
+            yield Running(simulator, clients)
     finally:
-        await stand.stop()
+        await simulator.stop()

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, emias_visit, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -14,12 +14,12 @@ POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(only=request.param) as running:
-        yield running[request.param]
+    async with running_simulator(only=request.param) as simulator:
+        yield simulator[request.param]
 
 
 async def test_export_matches_the_list_endpoint(client: Client) -> None:
-    await client.act("DELETE", f"policies/{client.name[0]}-policies-1")
+    await client.as_user("DELETE", f"policies/{client.name[0]}-policies-1")
     listed = (await client.list("policies")).json[client.names.rows]
     assert (await client.call("GET", "/stand/export/policies")).lines == listed
 
@@ -35,17 +35,17 @@ async def test_citizens_are_listed_with_their_logins(client: Client) -> None:
 async def test_user_actions_need_no_version(client: Client) -> None:
     record_id = f"{client.name[0]}-policies-0"
     for expected in (2, 3):
-        reply = await client.act("PUT", f"policies/{record_id}", POLICY[client.name](ANNA))
-        assert (reply.status, reply.json[client.names.version]) == (200, expected)
-    assert (await client.act("DELETE", f"policies/{record_id}")).json[client.names.version] == 4
+        response = await client.as_user("PUT", f"policies/{record_id}", POLICY[client.name](ANNA))
+        assert (response.status, response.json[client.names.version]) == (200, expected)
+    assert (await client.as_user("DELETE", f"policies/{record_id}")).json[client.names.version] == 4
     assert [effect["method"] for effect in await client.effects()] == ["PUT", "PUT", "DELETE"]
 
 
 async def test_only_emias_can_reschedule_a_visit(client: Client) -> None:
-    reply = await client.act(
+    response = await client.as_user(
         "POST", f"visits/{client.name[0]}-visits-0:move", {"startTime": "2027-03-10T10:30:00+03:00"}
     )
-    assert reply.status == (201 if client.name == "emias" else 405)
+    assert response.status == (201 if client.name == "emias" else 405)
 
 
 async def test_clock_shift_affects_timestamps(client: Client) -> None:
@@ -79,17 +79,17 @@ async def test_calls_are_counted_by_route_and_status(client: Client) -> None:
     await client.list("policies")
     await client.get("policies", "no-such")
     rows = (await client.call("GET", "/stand/calls")).json["calls"]
-    counted = {(row["method"], row["path"], row["status"]): row["count"] for row in rows}
+    counts = {(row["method"], row["path"], row["status"]): row["count"] for row in rows}
     base = f"{client.names.base}/policies"
-    assert counted["GET", base, 200] == 1
-    assert counted["GET", base + "/{id}", 404 if client.name == "emias" else 204] == 1
+    assert counts["GET", base, 200] == 1
+    assert counts["GET", base + "/{id}", 404 if client.name == "emias" else 204] == 1
 
 
 async def test_reset_generates_the_requested_data_set(client: Client) -> None:
     await client.create("policies", POLICY[client.name]("7700000000000077"), "key-1")
     assert (await client.call("POST", "/stand/reset", {"people": 20, "seed": 3})).status == 200
-    people = (await client.call("GET", "/stand/people")).lines
-    assert len(people) == 20
+    citizens = (await client.call("GET", "/stand/people")).lines
+    assert len(citizens) == 20
     assert await client.effects() == []
     first = (await client.call("GET", "/stand/export/visits")).raw
     await client.call("POST", "/stand/reset", {"people": 20, "seed": 3})
@@ -99,10 +99,10 @@ async def test_reset_generates_the_requested_data_set(client: Client) -> None:
 
 
 async def test_simulated_activity_starts_and_stops() -> None:
-    async with running_stand(None, people=60, seed=4) as running:
-        for client in running.clients.values():
+    async with running_simulator(None, people=60, seed=4) as simulator:
+        for client in simulator.clients.values():
             await client.call("PUT", "/stand/life", {"rate": 100})
-        for client in running.clients.values():
+        for client in simulator.clients.values():
             async with asyncio.timeout(30):
                 while len(await client.effects()) < 25:
                     await asyncio.sleep(0.05)
@@ -115,8 +115,8 @@ async def test_simulated_activity_starts_and_stops() -> None:
 
 
 async def test_simulated_activity_does_not_change_planted_records() -> None:
-    async with running_stand(None, only="emias", people=40, seed=9) as running:
-        client = running["emias"]
+    async with running_simulator(None, only="emias", people=40, seed=9) as simulator:
+        client = simulator["emias"]
         planted = (await client.call("GET", "/stand/planted")).json
         await client.call("PUT", "/stand/life", {"rate": 500})
         async with asyncio.timeout(30):
@@ -130,8 +130,8 @@ async def test_simulated_activity_does_not_change_planted_records() -> None:
 
 
 async def test_visit_effect_lists_the_changed_slots() -> None:
-    async with running_stand(only="emias") as running:
-        client = running["emias"]
-        await client.act("POST", "visits", emias_visit(ANNA, "10:00"))
+    async with running_simulator(only="emias") as simulator:
+        client = simulator["emias"]
+        await client.as_user("POST", "visits", emias_visit(ANNA, "10:00"))
         (effect,) = await client.effects()
         assert [row["collection"] for row in effect["also"]] == ["slots"]

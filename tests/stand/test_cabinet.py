@@ -8,9 +8,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, BORIS, DAY, gosuslugi_visit
-from stand.visiting import Shown, Visitor, new_session
+from stand.visiting import ParsedPage, Visitor, new_session
 
 SLOTS_PAGE = "/cabinet/booking/1.2.643.5.1.13.13.12.2.77.1001/1400001"
 PAGES = [
@@ -25,8 +25,8 @@ PAGES = [
 
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
-    async with running_stand(only="gosuslugi", console_url="http://127.0.0.1:9911") as running:
-        yield running["gosuslugi"]
+    async with running_simulator(only="gosuslugi", console_url="http://127.0.0.1:9911") as simulator:
+        yield simulator["gosuslugi"]
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ async def visitor(client: Client) -> AsyncIterator[Visitor]:
         yield Visitor(client.address, session)
 
 
-async def book_visit(client: Client, visitor: Visitor, at: str = "10:00", **fields: str) -> Shown:
+async def book_visit(client: Client, visitor: Visitor, at: str = "10:00", **fields: str) -> ParsedPage:
     return await visitor.send(
         await visitor.open(SLOTS_PAGE), SLOTS_PAGE, starts=f"{DAY:%d.%m.%Y} {at}", **fields
     )
@@ -92,7 +92,7 @@ async def test_certificate_can_be_verified_without_signing_in(client: Client, vi
         "Доза": "1",
         "Серия": "А-1",
     }
-    day = f"{client.stand.ends['gosuslugi'].state.clock.now():%d.%m.%Y}"
+    day = f"{client.simulator.ends['gosuslugi'].state.clock.now():%d.%m.%Y}"
     created = await client.create("vaccinations", vaccination | {"Дата вакцинации": day})
     assert created.status == 201, created.raw.decode()
     await visitor.enter("anna")
@@ -114,7 +114,7 @@ async def test_certificate_can_be_verified_without_signing_in(client: Client, vi
 async def test_rejected_visit_displays_its_reason(client: Client, visitor: Visitor) -> None:
     await visitor.enter("anna")
     changed = {"Статус записи": "Отклонена", "Причина отмены": "Время занято"}
-    await client.act("PUT", "visits/g-visits-0", gosuslugi_visit(ANNA, "10:45") | changed)
+    await client.as_user("PUT", "visits/g-visits-0", gosuslugi_visit(ANNA, "10:45") | changed)
     text = (await visitor.open("/cabinet/health")).text
     assert "Отклонена" in text
     assert "Время занято" in text
@@ -161,7 +161,7 @@ async def test_citizen_books_and_cancels_a_visit(client: Client, visitor: Visito
 async def test_booking_a_taken_slot_displays_an_error(client: Client, visitor: Visitor) -> None:
     await visitor.enter("anna")
     page = await visitor.open(SLOTS_PAGE)
-    await client.act("POST", "visits", gosuslugi_visit(BORIS, "10:00"))
+    await client.as_user("POST", "visits", gosuslugi_visit(BORIS, "10:00"))
     result = await visitor.send(page, SLOTS_PAGE, starts=f"{DAY:%d.%m.%Y} 10:00", comment="Приду с ребёнком")
     assert (result.status, "Это время уже занято" in result.text) == (409, True)
     assert "Приду с ребёнком" in result.html
@@ -251,8 +251,8 @@ async def test_forged_cookie_redirects_to_login(client: Client, cookie: str) -> 
     url = client.address + "/cabinet"
     async with client.session.get(
         url, headers={"Cookie": f"citizen={cookie}"}, allow_redirects=False
-    ) as reply:
-        assert (reply.status, reply.headers["Location"].startswith("/cabinet/login")) == (303, True)
+    ) as response:
+        assert (response.status, response.headers["Location"].startswith("/cabinet/login")) == (303, True)
 
 
 async def test_logout_ends_the_session(client: Client, visitor: Visitor) -> None:
@@ -277,11 +277,11 @@ async def test_session_expires_after_eight_hours(client: Client, visitor: Visito
 
 async def test_pages_load_no_external_resources(client: Client, visitor: Visitor) -> None:
     await visitor.enter("anna")
-    async with visitor.session.get(client.address + "/cabinet") as reply:
-        policy = reply.headers["Content-Security-Policy"]
+    async with visitor.session.get(client.address + "/cabinet") as response:
+        policy = response.headers["Content-Security-Policy"]
         assert "default-src 'none'" in policy
-        assert reply.headers["Cache-Control"] == "no-store"
-        assert "<script" not in await reply.text()
-    async with visitor.session.get(client.address + "/screens.css") as reply:
-        assert (reply.status, reply.content_type) == (200, "text/css")
-        assert "url(" not in await reply.text()
+        assert response.headers["Cache-Control"] == "no-store"
+        assert "<script" not in await response.text()
+    async with visitor.session.get(client.address + "/screens.css") as response:
+        assert (response.status, response.content_type) == (200, "text/css")
+        assert "url(" not in await response.text()

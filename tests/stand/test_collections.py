@@ -13,7 +13,7 @@ import pytest
 
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.world import World, build_world
-from stand.running import Body, Client, running_stand
+from stand.running import Body, Client, running_simulator
 from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA
 from support.paths import ROOT
@@ -44,8 +44,8 @@ def prescription(client: Client, number: str, **changed: Any) -> Body:
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(only=request.param, added=load_collections(EXAMPLES)) as running:
-        yield running[request.param]
+    async with running_simulator(only=request.param, added=load_collections(EXAMPLES)) as simulator:
+        yield simulator[request.param]
 
 
 async def test_custom_collection_supports_every_operation(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
@@ -59,8 +59,8 @@ async def test_custom_collection_supports_every_operation(client: Client, ear: E
     listed = (await client.list("prescriptions")).json[client.names.rows]
     assert [row["id"] for row in listed] == [ref]
     search = f"{client.names.base}/prescriptions{client.names.search}"
-    found = await client.call("POST", search, {NUMBER[client.name]: "Р-1"})
-    assert [row["id"] for row in found.json[client.names.rows]] == [ref]
+    search_response = await client.call("POST", search, {NUMBER[client.name]: "Р-1"})
+    assert [row["id"] for row in search_response.json[client.names.rows]] == [ref]
     name = "items" if client.name == "emias" else "operations"
     operations = [{"method": "POST", "record": prescription(client, "Р-2")}, {"method": "GET", "id": ref}]
     batch = await client.call(
@@ -70,7 +70,7 @@ async def test_custom_collection_supports_every_operation(client: Client, ear: E
         201,
         200,
     ]
-    user_created = await client.act("POST", "prescriptions", prescription(client, "Р-3"))
+    user_created = await client.as_user("POST", "prescriptions", prescription(client, "Р-3"))
     assert user_created.status == 201
     assert (await client.delete("prescriptions", ref, 2)).status == 200
     exported = (await client.call("GET", "/stand/export/prescriptions")).lines
@@ -78,7 +78,7 @@ async def test_custom_collection_supports_every_operation(client: Client, ear: E
     assert len(exported) == 3
     assert {effect["collection"] for effect in await client.effects()} == {"prescriptions"}
     webhooks = await ear.wait(5)
-    assert {webhook.told["collection"] for webhook in webhooks} == {"prescriptions"}
+    assert {webhook.payload["collection"] for webhook in webhooks} == {"prescriptions"}
 
 
 async def test_custom_rules_reject_invalid_records(client: Client) -> None:
@@ -90,18 +90,18 @@ async def test_custom_rules_reject_invalid_records(client: Client) -> None:
         ({NUMBER[client.name]: None}, NUMBER[client.name]),
     ]
     for change, field in cases:
-        reply = await client.create("prescriptions", prescription(client, "Р-1", **change))
-        assert (reply.status, field in reply.raw.decode()) == (INVALID_STATUS[client.name], True)
+        response = await client.create("prescriptions", prescription(client, "Р-1", **change))
+        assert (response.status, field in response.raw.decode()) == (INVALID_STATUS[client.name], True)
     assert (await client.create("prescriptions", prescription(client, "Р-1"))).status == 201
     assert (await client.create("prescriptions", prescription(client, "Р-1"))).status == 409
 
 
 async def test_custom_status_only_moves_forward(client: Client) -> None:
-    done, active = ("COMPLETED", "ACTIVE") if client.name == "emias" else ("Отпущен", "Действует")
+    completed, active = ("COMPLETED", "ACTIVE") if client.name == "emias" else ("Отпущен", "Действует")
     status = "status" if client.name == "emias" else "Статус"
     ref = (await client.create("prescriptions", prescription(client, "Р-1"))).json["id"]
     assert (
-        await client.put("prescriptions", ref, prescription(client, "Р-1", **{status: done}), 1)
+        await client.put("prescriptions", ref, prescription(client, "Р-1", **{status: completed}), 1)
     ).status == 200
     reverted = await client.put("prescriptions", ref, prescription(client, "Р-1", **{status: active}), 2)
     assert reverted.status == 409
@@ -127,8 +127,10 @@ async def test_openapi_includes_custom_collections(client: Client) -> None:
 
 
 async def test_reset_regenerates_a_custom_collection() -> None:
-    async with running_stand(world=None, people=30, seed=1, added=load_collections(EXAMPLES)) as running:
-        client = running["emias"]
+    async with running_simulator(
+        world=None, people=30, seed=1, added=load_collections(EXAMPLES)
+    ) as simulator:
+        client = simulator["emias"]
         await client.call("POST", "/stand/reset", {"people": 40, "seed": 2})
         rows = (await client.call("GET", "/stand/export/prescriptions")).lines
         assert len(rows) > 20
@@ -191,7 +193,7 @@ def test_minimal_file_is_valid(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "fragments"),
     [
         (VALID_FILE.replace("identifier", "word"), ("notes.yaml:4", "«word»", "identifier, policy")),
         (VALID_FILE.replace("notes", "visits"), ("notes.yaml:1", "новое имя")),
@@ -217,11 +219,11 @@ def test_minimal_file_is_valid(tmp_path: Path) -> None:
         ("a: [\n", ("notes.yaml:2", "YAML")),
     ],
 )
-def test_error_names_the_file_and_line(tmp_path: Path, text: str, said: tuple[str, ...]) -> None:
+def test_error_names_the_file_and_line(tmp_path: Path, text: str, fragments: tuple[str, ...]) -> None:
     (tmp_path / "notes.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(CollectionErrors) as raised:
         load_collections(tmp_path)
-    assert all(part in str(raised.value) for part in said), str(raised.value)
+    assert all(part in str(raised.value) for part in fragments), str(raised.value)
 
 
 def test_all_errors_in_all_files_are_reported(tmp_path: Path) -> None:
@@ -242,10 +244,10 @@ def test_all_errors_in_all_files_are_reported(tmp_path: Path) -> None:
 async def test_written_configuration_has_a_stage_only_for_a_mapped_kind(tmp_path: Path) -> None:
     added = load_collections(EXAMPLES)
     for mapped in (False, True):
-        folder = tmp_path / str(mapped)
-        (folder / "kinds").mkdir(parents=True)
+        directory = tmp_path / str(mapped)
+        (directory / "kinds").mkdir(parents=True)
         if mapped:
-            (folder / "kinds" / "prescription.yaml").touch()
-        async with running_stand(only="emias", added=added, config=folder):
-            settings = (folder / "medmost.toml").read_text(encoding="utf-8")
+            (directory / "kinds" / "prescription.yaml").touch()
+        async with running_simulator(only="emias", added=added, config=directory):
+            settings = (directory / "medmost.toml").read_text(encoding="utf-8")
         assert ('prescription = "full"' in settings) is mapped

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from medmost_stand.stand import SystemName
-from stand.running import Client, Running, running_stand
+from stand.running import Client, Running, running_simulator
 
-BOTH: list[SystemName] = ["emias", "gosuslugi"]
+SYSTEMS: list[SystemName] = ["emias", "gosuslugi"]
 
 
-@pytest.fixture(params=BOTH)
+@pytest.fixture(params=SYSTEMS)
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
     name: SystemName = request.param
-    async with running_stand(only=name) as running:
-        yield running[name]
+    async with running_simulator(only=name) as simulator:
+        yield simulator[name]
 
 
 async def protected_routes(client: Client, scheme: str = "token") -> list[tuple[str, str, dict[str, Any]]]:
@@ -42,9 +42,9 @@ async def assert_rejected_everywhere(client: Client, headers: dict[str, str], st
     ]  # these routes take a user's token, not a system's
     assert len(calls) > 40
     for method, path, responses in calls:
-        reply = await client.call(method, path, {"any": "body"}, headers)
-        error = reply.json["error"] if client.name == "emias" else reply.json
-        assert (reply.status, error["code"]) == (status, code), (method, path)
+        response = await client.call(method, path, {"any": "body"}, headers)
+        error = response.json["error"] if client.name == "emias" else response.json
+        assert (response.status, error["code"]) == (status, code), (method, path)
         assert str(status) in responses, (method, path)
     assert await client.effects() == []
 
@@ -76,8 +76,8 @@ async def test_tampered_token_is_rejected_everywhere(client: Client) -> None:
 
 
 async def test_emias_requires_its_api_key_everywhere() -> None:
-    async with running_stand(only="emias") as running:
-        client = running["emias"]
+    async with running_simulator(only="emias") as simulator:
+        client = simulator["emias"]
         without_key = {"Authorization": client.headers["Authorization"]}
         await assert_rejected_everywhere(client, without_key, 401, "SIM_API_KEY_MISSING")
         await assert_rejected_everywhere(
@@ -86,21 +86,21 @@ async def test_emias_requires_its_api_key_everywhere() -> None:
 
 
 async def test_token_of_one_system_is_rejected_by_the_other() -> None:
-    async with running_stand() as running:
+    async with running_simulator() as simulator:
         swapped = {
-            "emias": running["gosuslugi"].headers["Authorization"],
-            "gosuslugi": running["emias"].headers["Authorization"],
+            "emias": simulator["gosuslugi"].headers["Authorization"],
+            "gosuslugi": simulator["emias"].headers["Authorization"],
         }
         for name, authorization in swapped.items():
-            client = running.clients[name]
-            reply = await client.list("policies")
-            assert reply.status == 200
-            reply = await client.call(
+            client = simulator.clients[name]
+            response = await client.list("policies")
+            assert response.status == 200
+            response = await client.call(
                 "GET",
                 client.names.base + "/policies",
                 headers=client.headers | {"Authorization": authorization},
             )
-            assert reply.status == 401
+            assert response.status == 401
 
 
 async def test_registration_requires_an_account(client: Client) -> None:
@@ -108,23 +108,23 @@ async def test_registration_requires_an_account(client: Client) -> None:
     assert len(calls) > 5
     for method, path, responses in calls:
         for headers in ({}, client.headers, {"Authorization": "Basic Ym9yaXM6eA=="}):
-            reply = await client.call(method, path, {"any": "body"}, headers)
-            assert (reply.status, "401" in responses) == (401, True), (method, path)
+            response = await client.call(method, path, {"any": "body"}, headers)
+            assert (response.status, "401" in responses) == (401, True), (method, path)
 
 
 async def test_user_pages_redirect_to_login(client: Client) -> None:
     pages = await protected_routes(client, "session")
     assert len(pages) > 5
     for method, path, responses in pages:
-        reply = await client.call(method, path)
-        assert (reply.status, "303" in responses) == (303, True), (method, path)
-        assert "/login" in reply.headers["Location"]
+        response = await client.call(method, path)
+        assert (response.status, "303" in responses) == (303, True), (method, path)
+        assert "/login" in response.headers["Location"]
 
 
 async def test_openapi_lists_every_registered_route(client: Client) -> None:
     paths = (await client.call("GET", "/openapi.json")).json["paths"]
     described = {(method.upper(), path) for path, calls in paths.items() for method in calls}
-    app = client.stand.ends[client.name].app
+    app = client.simulator.ends[client.name].app
     registered = {
         (route.method, route.resource.canonical)
         for route in app.router.routes()
@@ -143,9 +143,9 @@ async def log_in(client: Client, form: dict[str, str], **options: Any) -> tuple[
         return response.status, await response.json()
 
 
-async def test_emias_issues_a_token_for_client_credentials(running: Running) -> None:
-    client = running["emias"]
-    secret = running.stand.credentials.emias_client_secret
+async def test_emias_issues_a_token_for_client_credentials(simulator: Running) -> None:
+    client = simulator["emias"]
+    secret = simulator.simulator.credentials.emias_client_secret
     form = {"grant_type": "client_credentials", "client_id": "medmost", "client_secret": secret}
     status, body = await log_in(client, form)
     assert (status, body["token_type"], body["expires_in"]) == (200, "Bearer", 3600)
@@ -166,21 +166,21 @@ async def test_emias_issues_a_token_for_client_credentials(running: Running) -> 
     ],
 )
 async def test_invalid_credentials_get_no_token(
-    running: Running, form: dict[str, str], status: int, code: str
+    simulator: Running, form: dict[str, str], status: int, code: str
 ) -> None:
-    actual_status, body = await log_in(running["emias"], form)
+    actual_status, body = await log_in(simulator["emias"], form)
     assert (actual_status, body["error"]) == (status, code)
-    assert (await running["emias"].call("GET", "/stand/tokens")).json["issued"][1:] == []
+    assert (await simulator["emias"].call("GET", "/stand/tokens")).json["issued"][1:] == []
 
 
 @pytest.fixture
-async def running() -> AsyncIterator[Running]:
-    async with running_stand() as running:
-        yield running
+async def simulator() -> AsyncIterator[Running]:
+    async with running_simulator() as simulator:
+        yield simulator
 
 
-async def test_token_expires_after_its_lifetime(running: Running) -> None:
-    for client in running.clients.values():
+async def test_token_expires_after_its_lifetime(simulator: Running) -> None:
+    for client in simulator.clients.values():
         await client.call("PUT", "/stand/tokens", {"life_seconds": 5})
         await client.log_in()
         assert (await client.list("policies")).status == 200
@@ -189,12 +189,14 @@ async def test_token_expires_after_its_lifetime(running: Running) -> None:
 
 
 async def test_requests_over_the_rate_limit_get_retry_after() -> None:
-    async with running_stand(only="gosuslugi", limit=3) as running:
-        client = running["gosuslugi"]
+    async with running_simulator(only="gosuslugi", limit=3) as simulator:
+        client = simulator["gosuslugi"]
         statuses = [(await client.list("policies")).status for _ in range(7)]
         assert statuses.count(200) in (3, 6)  # six if a new minute started during the loop
         limited = next(
-            reply for reply in [await client.list("policies") for _ in range(4)] if reply.status == 429
+            response
+            for response in [await client.list("policies") for _ in range(4)]
+            if response.status == 429
         )
         assert limited.json["code"] == "limitation_exception"
         assert 1 <= int(limited.headers["Retry-After"]) <= 60

@@ -12,8 +12,8 @@ import pytest
 from medmost_stand.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from medmost_stand.gosuslugi.esia.refusals import ERRORS
-from stand.esia_client import BACK, System, back, now, raw, unread, url_safe
-from stand.running import Reply, running_stand
+from stand.esia_client import REDIRECT_URI, System, back, now, raw, unread, url_safe
+from stand.running import Reply, running_simulator
 from stand.test_order_api import CONSENT
 
 ANNA_OID = 1000300000
@@ -44,30 +44,30 @@ def triggers(code: str) -> Callable[[Trigger], Trigger]:
     return register
 
 
-def code_of(reply: Reply) -> str:
+def error_code(response: Reply) -> str:
     """Return the error code from a redirect, an HTML page, or a token or REST response."""
-    if reply.status == 302:
-        return back(reply).get("error_description", "no error").partition(":")[0]
-    if reply.headers["Content-Type"].startswith("text/html"):
-        page = reply.raw.decode()
+    if response.status == 302:
+        return back(response).get("error_description", "no error").partition(":")[0]
+    if response.headers["Content-Type"].startswith("text/html"):
+        page = response.raw.decode()
         return "ESIA-" + page.partition("Код ошибки: ESIA-")[2][:6]
-    body = reply.json
+    body = response.json
     return str(body.get("code") or body["error_description"].partition(":")[0])
 
 
 @pytest.fixture
 async def system() -> AsyncIterator[System]:
     async with (
-        running_stand(only="gosuslugi") as running,
+        running_simulator(only="gosuslugi") as simulator,
         aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
     ):
-        system = System(running["gosuslugi"], browser, ecdsa_pair(), False, 2)
+        system = System(simulator["gosuslugi"], browser, ecdsa_pair(), False, 2)
         await system.register()
         yield system
 
 
 async def authorization_error(system: System, **changed: str) -> str:
-    return code_of(await system.ask(system.question(**changed)))
+    return error_code(await system.authorize(system.authorization_parameters(**changed)))
 
 
 async def consent_error(system: System, **changed: Any) -> str:
@@ -77,8 +77,8 @@ async def consent_error(system: System, **changed: Any) -> str:
 
 async def token_error(system: System, **changed: str) -> str:
     await system.client.call("PUT", "/stand/esia", {"auto_login": "anna"})
-    callback = back(await system.ask(system.question()))
-    return code_of(await system.token(system.exchange(callback["code"], **changed)))
+    callback = back(await system.authorize(system.authorization_parameters()))
+    return error_code(await system.token(system.exchange(callback["code"], **changed)))
 
 
 @triggers("ESIA-007002")
@@ -99,11 +99,11 @@ async def wrong_access_type(system: System) -> str:
 
 @triggers("ESIA-007003")
 async def repeated_parameter(system: System) -> str:
-    pairs = [*system.question().items(), ("scope", "openid")]
+    pairs = [*system.authorization_parameters().items(), ("scope", "openid")]
     async with system.browser.get(
         system.client.address + "/aas/oauth2/v2/ac", params=pairs, allow_redirects=False
-    ) as reply:
-        return code_of(Reply(reply.status, reply.headers, await reply.read()))
+    ) as response:
+        return error_code(Reply(response.status, response.headers, await response.read()))
 
 
 @triggers("ESIA-007003")
@@ -118,7 +118,7 @@ async def wrong_token_type(system: System) -> str:
 
 @triggers("ESIA-007004")
 async def denied_consent(system: System) -> str:
-    callback = await system.log_in(system.question(), answer="refuse")
+    callback = await system.log_in(system.authorization_parameters(), answer="refuse")
     return callback["error_description"].partition(":")[0]
 
 
@@ -131,7 +131,7 @@ async def method_not_granted(system: System) -> str:
 @triggers("ESIA-007005")
 async def refresh_not_granted(system: System) -> str:
     await system.register(grants=["authorization_code"])
-    return code_of(await system.token(system.exchange("", grant_type="refresh_token", refresh_token="x")))
+    return error_code(await system.token(system.exchange("", grant_type="refresh_token", refresh_token="x")))
 
 
 @triggers("ESIA-007006")
@@ -157,30 +157,30 @@ async def other_response_type(system: System) -> str:
 
 @triggers("ESIA-007011")
 async def unknown_code(system: System) -> str:
-    return code_of(await system.token(system.exchange("made-up")))
+    return error_code(await system.token(system.exchange("made-up")))
 
 
 @triggers("ESIA-007011")
 async def expired_code(system: System) -> str:
     await system.client.call("PUT", "/stand/esia", {"auto_login": "anna"})
-    callback = back(await system.ask(system.question()))
+    callback = back(await system.authorize(system.authorization_parameters()))
     await system.client.call("POST", "/stand/clock", {"shift_seconds": 200})
-    return code_of(await system.token(system.exchange(callback["code"])))
+    return error_code(await system.token(system.exchange(callback["code"])))
 
 
 @triggers("ESIA-007011")
 async def code_for_another_redirect_uri(system: System) -> str:
-    await system.register(redirect_uris=[BACK, BACK + "/other"])
-    return await token_error(system, redirect_uri=BACK + "/other")
+    await system.register(redirect_uris=[REDIRECT_URI, REDIRECT_URI + "/other"])
+    return await token_error(system, redirect_uri=REDIRECT_URI + "/other")
 
 
 @triggers("ESIA-007011")
 async def code_of_another_system(system: System) -> str:
     await system.client.call("PUT", "/stand/esia", {"auto_login": "anna"})
-    callback = back(await system.ask(system.question()))
+    callback = back(await system.authorize(system.authorization_parameters()))
     system.mnemonic = "THIEF"
     await system.register()
-    return code_of(await system.token(system.exchange(callback["code"])))
+    return error_code(await system.token(system.exchange(callback["code"])))
 
 
 @triggers("ESIA-007012")
@@ -205,14 +205,14 @@ async def no_state(system: System) -> str:
 
 @triggers("ESIA-007014")
 async def no_certificate_hash(system: System) -> str:
-    params = system.question()
+    params = system.authorization_parameters()
     del params["client_certificate_hash"]
-    return code_of(await system.ask(params))
+    return error_code(await system.authorize(params))
 
 
 @triggers("ESIA-007014")
 async def no_code(system: System) -> str:
-    return code_of(await system.token(system.exchange("")))
+    return error_code(await system.token(system.exchange("")))
 
 
 @triggers("ESIA-007014")
@@ -233,22 +233,22 @@ async def invalid_timestamp_format(system: System) -> str:
 @triggers("ESIA-007019")
 async def consent_never_given(system: System) -> str:
     form = system.exchange("", grant_type="client_credentials", scope=f"prm_chg?oid={ANNA_OID}")
-    return code_of(await system.token(form))
+    return error_code(await system.token(form))
 
 
 @triggers("ESIA-007023")
 async def unregistered_redirect_uri(system: System) -> str:
-    reply = await system.ask(system.question(redirect_uri="http://evil.example/"))
-    assert (reply.status, "Location" in reply.headers) == (400, False)
-    return code_of(reply)
+    response = await system.authorize(system.authorization_parameters(redirect_uri="http://evil.example/"))
+    assert (response.status, "Location" in response.headers) == (400, False)
+    return error_code(response)
 
 
 @triggers("ESIA-007038")
 async def non_form_body(system: System) -> str:
-    reply = await system.client.call(
+    response = await system.client.call(
         "POST", "/aas/oauth2/v3/te", {"a": 1}, {"Content-Type": "application/json"}
     )
-    return code_of(reply)
+    return error_code(response)
 
 
 @triggers("ESIA-007039")
@@ -266,8 +266,8 @@ async def verifier_without_challenge(system: System) -> str:
 async def wrong_verifier(system: System) -> str:
     await system.client.call("PUT", "/stand/esia", {"auto_login": "anna"})
     challenge = url_safe(hashlib.sha256(b"v" * 43).digest())
-    callback = back(await system.ask(system.question(code_challenge=challenge)))
-    return code_of(await system.token(system.exchange(callback["code"], code_verifier="w" * 43)))
+    callback = back(await system.authorize(system.authorization_parameters(code_challenge=challenge)))
+    return error_code(await system.token(system.exchange(callback["code"], code_verifier="w" * 43)))
 
 
 @triggers("ESIA-007053")
@@ -278,12 +278,14 @@ async def signature_of_another_key(system: System) -> str:
 
 @triggers("ESIA-007053")
 async def signature_of_another_text(system: System) -> str:
-    return code_of(await system.ask(system.question() | {"state": str(uuid.uuid4())}))
+    return error_code(
+        await system.authorize(system.authorization_parameters() | {"state": str(uuid.uuid4())})
+    )
 
 
 @triggers("ESIA-007053")
 async def signature_not_in_base64(system: System) -> str:
-    return code_of(await system.ask(system.question() | {"client_secret": "!"}))
+    return error_code(await system.authorize(system.authorization_parameters() | {"client_secret": "!"}))
 
 
 @triggers("ESIA-007053")
@@ -300,15 +302,17 @@ async def expired_certificate(system: System) -> str:
 
 @triggers("ESIA-007053")
 async def signature_over_the_v1_string(system: System) -> str:
-    params = system.question()
+    params = system.authorization_parameters()
     text = "".join(params[name] for name in ("scope", "timestamp", "client_id", "state"))
-    return code_of(await system.ask(params | {"client_secret": url_safe(raw(system.pair, text, gost=False))}))
+    return error_code(
+        await system.authorize(params | {"client_secret": url_safe(raw(system.pair, text, gost=False))})
+    )
 
 
 @triggers("ESIA-007055")
 async def unconfirmed_account(system: System) -> str:
     await system.register(trusted_only=True)
-    callback = await system.log_in(system.question(), login="boris")
+    callback = await system.log_in(system.authorization_parameters(), login="boris")
     return callback["error_description"].partition(":")[0]
 
 
@@ -324,21 +328,21 @@ async def wrong_object_type(system: System) -> str:
 
 @triggers("ESIA-007062")
 async def role_the_user_does_not_have(system: System) -> str:
-    callback = await system.log_in(system.question(obj_type="L", roles="CHIEF"))
+    callback = await system.log_in(system.authorization_parameters(obj_type="L", roles="CHIEF"))
     return callback["error_description"].partition(":")[0]
 
 
 @triggers("ESIA-007194")
 async def another_organization(system: System) -> str:
     scope = "http://esia.gosuslugi.ru/org_ogrn?org_oid=1000"
-    callback = await system.log_in(system.question(scope_org=scope))
+    callback = await system.log_in(system.authorization_parameters(scope_org=scope))
     return callback["error_description"].partition(":")[0]
 
 
 @triggers("ESIA-008010")
 async def unknown_api_key(system: System) -> str:
     path = f"/esia-rs/api/public/v1/orgs/ext-app/{uuid.uuid4()}/tkn"
-    return code_of(await system.get(path, {"signature": "AAAA"}))
+    return error_code(await system.get(path, {"signature": "AAAA"}))
 
 
 @triggers("ESIA-036700")
@@ -397,7 +401,7 @@ async def consent_for_two_purposes(system: System) -> str:
 
 
 async def rest_error(system: System, token: str, path: str = f"/rs/prns/{ANNA_OID}") -> str:
-    return code_of(await system.read(path, token))
+    return error_code(await system.read(path, token))
 
 
 @triggers("ESIA-005011")
@@ -433,12 +437,10 @@ CASES = [(code, trigger) for code, functions in TRIGGERS.items() for trigger in 
 
 
 @pytest.mark.parametrize(
-    ("code", "provocation"), CASES, ids=[f"{code}-{trigger.__name__}" for code, trigger in CASES]
+    ("code", "provoke"), CASES, ids=[f"{code}-{trigger.__name__}" for code, trigger in CASES]
 )
-async def test_invalid_request_returns_its_error_code(
-    system: System, code: str, provocation: Trigger
-) -> None:
-    assert await provocation(system) == code
+async def test_invalid_request_returns_its_error_code(system: System, code: str, provoke: Trigger) -> None:
+    assert await provoke(system) == code
 
 
 def test_every_documented_code_is_covered() -> None:
@@ -451,9 +453,9 @@ def test_every_documented_code_is_covered() -> None:
 async def test_server_errors_can_be_injected(system: System, code: str) -> None:
     await system.client.call("PUT", "/stand/esia", {"trouble": code, "auto_login": "anna"})
     assert await authorization_error(system) == code
-    callback = back(await system.ask(system.question()))
+    callback = back(await system.authorize(system.authorization_parameters()))
     await system.client.call("PUT", "/stand/esia", {"trouble": code})
-    assert code_of(await system.token(system.exchange(callback["code"]))) == code
+    assert error_code(await system.token(system.exchange(callback["code"]))) == code
     assert (await system.token(system.exchange(callback["code"]))).status == 200
 
 
@@ -466,17 +468,23 @@ async def test_checks_run_in_the_documented_order(system: System) -> None:
         "timestamp": now(-9999),
         "redirect_uri": "http://evil.example/",
     }
-    valid = {"client_id": "CLINIC", "state": "s", "scope": "openid", "timestamp": now(), "redirect_uri": BACK}
+    valid = {
+        "client_id": "CLINIC",
+        "state": "s",
+        "scope": "openid",
+        "timestamp": now(),
+        "redirect_uri": REDIRECT_URI,
+    }
     expected = ("ESIA-007002", "ESIA-007014", "ESIA-007006", "ESIA-007015", "ESIA-007023", "ESIA-007053")
     for count, code in enumerate(expected):
         fixed = dict(list(valid.items())[:count])
-        params = system.question(**(invalid | fixed)) | {"client_secret": "AAAA"}
-        assert code_of(await system.ask(params)) == code
+        params = system.authorization_parameters(**(invalid | fixed)) | {"client_secret": "AAAA"}
+        assert error_code(await system.authorize(params)) == code
 
 
 async def test_error_response_includes_the_state(system: System) -> None:
-    params = system.question(scope="everything")
-    callback = back(await system.ask(params))
+    params = system.authorization_parameters(scope="everything")
+    callback = back(await system.authorize(params))
     assert (callback["error"], callback["state"]) == ("invalid_scope", params["state"])
     form = system.exchange("made-up")
     body = (await system.token(form)).json

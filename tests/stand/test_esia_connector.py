@@ -19,8 +19,8 @@ import pytest
 
 from medmost_stand.credentials import gost_pair
 from medmost_stand.signature import public_key_pem
-from stand.esia_client import BACK, rsa_pair
-from stand.running import running_stand
+from stand.esia_client import REDIRECT_URI, rsa_pair
+from stand.running import running_simulator
 
 SCRIPT = Path(__file__).with_name("connector_script.py")
 # The package declares no dependencies, and its `decode(verify=False)` call fails with PyJWT 2.
@@ -36,9 +36,9 @@ def skip_or_fail(reason: str) -> None:
 @pytest.fixture(scope="module")
 def python() -> Path:
     """Return the interpreter of the client's environment, which is cached in the temporary directory."""
-    folder = Path(tempfile.gettempdir()) / f"medmost-clients-{os.getuid()}" / "esia-connector-0.16"
-    if not folder.exists():
-        staging = folder.with_name(f"{folder.name}.{os.getpid()}")
+    directory = Path(tempfile.gettempdir()) / f"medmost-clients-{os.getuid()}" / "esia-connector-0.16"
+    if not directory.exists():
+        staging = directory.with_name(f"{directory.name}.{os.getpid()}")
         subprocess.run([sys.executable, "-m", "venv", "--without-pip", staging], check=True)
         pip = [
             sys.executable,
@@ -55,28 +55,28 @@ def python() -> Path:
             shutil.rmtree(staging)
             skip_or_fail("the package index does not give esia-connector: " + result.stderr.strip()[-200:])
         try:
-            staging.rename(folder)
+            staging.rename(directory)
         except OSError:  # a concurrent run created it first
             shutil.rmtree(staging)
-    return folder / "bin" / "python"
+    return directory / "bin" / "python"
 
 
 async def run_connector(
-    python: Path, folder: Path, pair: tuple[str, str], signer: str, *, legacy_rsa: bool
+    python: Path, directory: Path, pair: tuple[str, str], signer: str, *, legacy_rsa: bool
 ) -> Any:
     """Run the client, and return the data it fetched about Anna, or its stderr if it failed."""
-    (folder / "key.pem").write_text(pair[0])
-    (folder / "cert.pem").write_text(pair[1])
-    async with running_stand(only="gosuslugi", legacy_rsa=legacy_rsa) as running:
-        client = running["gosuslugi"]
-        body = {"certificate": pair[1], "redirect_uris": [BACK]}
+    (directory / "key.pem").write_text(pair[0])
+    (directory / "cert.pem").write_text(pair[1])
+    async with running_simulator(only="gosuslugi", legacy_rsa=legacy_rsa) as simulator:
+        client = simulator["gosuslugi"]
+        body = {"certificate": pair[1], "redirect_uris": [REDIRECT_URI]}
         assert (await client.call("PUT", "/stand/esia/systems/CONNECTOR", body)).status == 201
         archive = (await client.call("GET", "/public/esia.zip")).raw
         certificate = zipfile.ZipFile(io.BytesIO(archive)).read("RSA_STAND.cer").decode()
-        (folder / "esia.pem").write_bytes(public_key_pem(certificate))
+        (directory / "esia.pem").write_bytes(public_key_pem(certificate))
         environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
         process = await asyncio.create_subprocess_exec(
-            *(python, SCRIPT, client.address, folder, signer, folder / "esia.pem"),
+            *(python, SCRIPT, client.address, directory, signer, directory / "esia.pem"),
             env=environment,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,

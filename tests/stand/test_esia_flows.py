@@ -10,8 +10,8 @@ import aiohttp
 import pytest
 
 from medmost_stand.credentials import ecdsa_pair, gost_pair
-from stand.esia_client import BACK, SCOPE, System, back, cms, now, raw, rsa_pair, unread, url_safe
-from stand.running import running_stand
+from stand.esia_client import REDIRECT_URI, SCOPE, System, back, cms, now, raw, rsa_pair, unread, url_safe
+from stand.running import running_simulator
 
 ANNA_OID = 1000300000
 Kind = Literal["gost", "ecdsa"]
@@ -29,10 +29,10 @@ def gost() -> tuple[str, str]:
 async def systems(version: Literal[1, 2], kind: Kind) -> AsyncIterator[System]:
     pair = gost() if kind == "gost" else ecdsa_pair()
     async with (
-        running_stand(only="gosuslugi") as running,
+        running_simulator(only="gosuslugi") as simulator,
         aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
     ):
-        system = System(running["gosuslugi"], browser, pair, kind == "gost", version)
+        system = System(simulator["gosuslugi"], browser, pair, kind == "gost", version)
         await system.register()
         yield system
 
@@ -60,13 +60,13 @@ async def second() -> AsyncIterator[System]:
 
 @pytest.mark.gost
 async def test_login_issues_tokens(system: System) -> None:
-    params = system.question()
+    params = system.authorization_parameters()
     callback = await system.log_in(params)
     assert callback["state"] == params["state"]
     form = system.exchange(callback["code"])
-    reply = await system.token(form)
-    assert reply.status == 200
-    tokens = reply.json
+    response = await system.token(form)
+    assert response.status == 200
+    tokens = response.json
     assert (tokens["state"], tokens["token_type"], tokens["expires_in"]) == (form["state"], "Bearer", 3600)
     access, identity = unread(tokens["access_token"]), unread(tokens["id_token"])
     assert access["scope"] == f"openid fullname?oid={ANNA_OID}"
@@ -86,10 +86,10 @@ async def test_refresh_token_is_valid_only_once(system: System) -> None:
     tokens = await system.tokens()
     form = {"grant_type": "refresh_token", "refresh_token": tokens["refresh_token"]}
     refresh = system.exchange("", **form)
-    reply = await system.token(refresh)
-    assert reply.status == 200
-    assert reply.json["refresh_token"] != tokens["refresh_token"]
-    assert unread(reply.json["access_token"])["urn:esia:sbj_id"] == ANNA_OID
+    response = await system.token(refresh)
+    assert response.status == 200
+    assert response.json["refresh_token"] != tokens["refresh_token"]
+    assert unread(response.json["access_token"])["urn:esia:sbj_id"] == ANNA_OID
     reused = await system.token(system.exchange("", **form))
     assert reused.json["error_description"].startswith("ESIA-007011")
 
@@ -121,30 +121,30 @@ async def test_online_access_has_no_refresh_token(second: System) -> None:
 @pytest.mark.gost
 async def test_second_login_prompts_only_for_new_scopes(second: System) -> None:
     await second.tokens()
-    assert "code" in back(await second.ask(second.question()))
-    wider = await second.ask(second.question(scope="openid fullname email"))
+    assert "code" in back(await second.authorize(second.authorization_parameters()))
+    wider = await second.authorize(second.authorization_parameters(scope="openid fullname email"))
     assert "/idp/consent" in wider.headers["Location"]
 
 
 @pytest.mark.gost
 async def test_denied_consent_returns_no_code(second: System) -> None:
-    callback = await second.log_in(second.question(), answer="refuse")
+    callback = await second.log_in(second.authorization_parameters(), answer="refuse")
     assert callback["error"] == "access_denied"
     assert callback["error_description"].startswith("ESIA-007004")
 
 
 @pytest.mark.gost
 async def test_wrong_password_stays_on_the_login_page(second: System) -> None:
-    reply = await second.ask(second.question())
-    name = reply.headers["Location"].partition("request=")[2]
+    response = await second.authorize(second.authorization_parameters())
+    name = response.headers["Location"].partition("request=")[2]
     rejected = await second.post("/idp/login", {"request": name, "login": "anna", "password": "no"})
     assert (rejected.status, "Неверный логин или пароль" in rejected.raw.decode()) == (401, True)
 
 
 @pytest.mark.gost
 async def test_another_browser_cannot_complete_the_login(second: System) -> None:
-    reply = await second.ask(second.question())
-    name = reply.headers["Location"].partition("request=")[2]
+    response = await second.authorize(second.authorization_parameters())
+    name = response.headers["Location"].partition("request=")[2]
     form = {"request": name, "login": "anna", "password": "Demo-1"}
     async with second.client.session.post(second.client.address + "/idp/login", data=form) as other:
         assert (other.status, "устарел" in await other.text()) == (400, True)
@@ -155,9 +155,9 @@ async def test_pkce_binds_the_code(second: System) -> None:
     verifier = "v" * 50
     digest = hashlib.sha256(verifier.encode()).digest()
     challenge = {"code_challenge": url_safe(digest), "code_challenge_method": "S256"}
-    callback = await second.log_in(second.question(**challenge))
+    callback = await second.log_in(second.authorization_parameters(**challenge))
     assert (await second.token(second.exchange(callback["code"], code_verifier=verifier))).status == 200
-    callback = await second.log_in(second.question(**challenge))
+    callback = await second.log_in(second.authorization_parameters(**challenge))
     rejected = await second.token(second.exchange(callback["code"], code_verifier="w" * 50))
     assert rejected.json["error_description"].startswith("ESIA-007040")
 
@@ -165,9 +165,11 @@ async def test_pkce_binds_the_code(second: System) -> None:
 @pytest.mark.gost
 async def test_logout_redirects_only_to_a_registered_uri(second: System) -> None:
     await second.tokens()
-    reply = await second.get("/idp/ext/Logout", {"client_id": second.mnemonic, "redirect_url": BACK})
-    assert (reply.status, reply.headers["Location"]) == (302, BACK)
-    assert "/idp/login" in (await second.ask(second.question())).headers["Location"]
+    response = await second.get(
+        "/idp/ext/Logout", {"client_id": second.mnemonic, "redirect_url": REDIRECT_URI}
+    )
+    assert (response.status, response.headers["Location"]) == (302, REDIRECT_URI)
+    assert "/idp/login" in (await second.authorize(second.authorization_parameters())).headers["Location"]
     unregistered = await second.get(
         "/idp/ext/Logout", {"client_id": "CLINIC", "redirect_url": "http://evil.example/"}
     )
@@ -200,29 +202,29 @@ async def test_withdrawn_consent_revokes_its_tokens(second: System) -> None:
 @pytest.mark.gost
 @pytest.mark.parametrize("options", [(), ("-nodetach",), ("-cades",), ("-stream",), ("-noattr",)])
 async def test_every_cms_form_is_accepted(first: System, options: tuple[str, ...]) -> None:
-    params = first.question()
+    params = first.authorization_parameters()
     text = "".join(params[name] for name in ("scope", "timestamp", "client_id", "state"))
     params["client_secret"] = url_safe(cms(first.pair, text, *options, gost=True))
-    assert "/idp/login" in (await first.ask(params)).headers["Location"]
+    assert "/idp/login" in (await first.authorize(params)).headers["Location"]
     params["client_secret"] = url_safe(cms(first.pair, text + "x", *options, gost=True))
-    assert back(await first.ask(params))["error_description"].startswith("ESIA-007053")
+    assert back(await first.authorize(params))["error_description"].startswith("ESIA-007053")
 
 
 @pytest.mark.gost
 async def test_every_base64_variant_is_accepted(second: System) -> None:
-    params = second.question()
+    params = second.authorization_parameters()
     text = "".join(
         params.get(name, "") for name in ("client_id", "scope", "timestamp", "state", "redirect_uri")
     )
     signature = raw(second.pair, text, gost=True)
     plain, safe = base64.b64encode(signature).decode(), base64.urlsafe_b64encode(signature).decode()
     for variant in (plain, safe, safe.rstrip("="), safe.removesuffix("="), plain.replace("+", " ")):
-        reply = await second.ask(params | {"client_secret": variant})
-        assert "/idp/login" in reply.headers["Location"]
+        response = await second.authorize(params | {"client_secret": variant})
+        assert "/idp/login" in response.headers["Location"]
     for hashed in (params["client_certificate_hash"].upper(), params["client_certificate_hash"].lower()):
-        reply = await second.ask(params | {"client_certificate_hash": hashed})
-        assert "/idp/login" in reply.headers["Location"]
-    reversed_bytes = await second.ask(params | {"client_secret": url_safe(signature[::-1])})
+        response = await second.authorize(params | {"client_certificate_hash": hashed})
+        assert "/idp/login" in response.headers["Location"]
+    reversed_bytes = await second.authorize(params | {"client_secret": url_safe(signature[::-1])})
     assert back(reversed_bytes)["error_description"].startswith("ESIA-007053")
 
 
@@ -241,12 +243,14 @@ async def test_gost_tokens_have_a_gost_signature(second: System) -> None:
 
 async def test_rsa_requires_the_legacy_setting() -> None:
     async with (
-        running_stand(only="gosuslugi") as running,
+        running_simulator(only="gosuslugi") as simulator,
         aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
     ):
-        system = System(running["gosuslugi"], browser, rsa_pair(), False, 1)
+        system = System(simulator["gosuslugi"], browser, rsa_pair(), False, 1)
         await system.register()
-        assert back(await system.ask(system.question()))["error_description"].startswith("ESIA-007053")
+        assert back(await system.authorize(system.authorization_parameters()))[
+            "error_description"
+        ].startswith("ESIA-007053")
         await system.client.call("PUT", "/stand/esia", {"legacy_rsa": True})
         assert "id_token" in await system.tokens()
 
@@ -254,7 +258,7 @@ async def test_rsa_requires_the_legacy_setting() -> None:
 async def test_automatic_login_skips_the_pages() -> None:
     async for system in systems(2, "ecdsa"):
         await system.client.call("PUT", "/stand/esia", {"auto_login": "boris"})
-        callback = back(await system.ask(system.question()))
+        callback = back(await system.authorize(system.authorization_parameters()))
         tokens: Any = (await system.token(system.exchange(callback["code"]))).json
         subject = unread(tokens["id_token"])["urn:esia:sbj"]
         assert (subject["urn:esia:sbj:oid"], "urn:esia:sbj:is_tru" in subject) == (ANNA_OID + 1, False)
@@ -263,15 +267,15 @@ async def test_automatic_login_skips_the_pages() -> None:
 async def test_tokens_survive_a_restart(tmp_path: Any) -> None:
     for run in range(2):
         async with (
-            running_stand(only="gosuslugi", state=tmp_path) as running,
+            running_simulator(only="gosuslugi", state=tmp_path) as simulator,
             aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
         ):
             if run == 0:
-                system = System(running["gosuslugi"], browser, ecdsa_pair(), False, 2)
+                system = System(simulator["gosuslugi"], browser, ecdsa_pair(), False, 2)
                 await system.register()
                 tokens = await system.tokens()
                 continue
-            system.client, system.browser = running["gosuslugi"], browser
+            system.client, system.browser = simulator["gosuslugi"], browser
             assert (await system.read(f"/rs/prns/{ANNA_OID}", tokens["access_token"])).status == 200
             form = {"grant_type": "refresh_token", "refresh_token": tokens["refresh_token"]}
             assert (await system.token(system.exchange("", **form))).status == 200

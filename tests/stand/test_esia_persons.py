@@ -11,7 +11,7 @@ import pytest
 from medmost_stand.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia import documents, employers, persons
 from stand.esia_client import System, back
-from stand.running import running_stand
+from stand.running import running_simulator
 
 TODAY = date(2026, 11, 23)
 
@@ -27,10 +27,10 @@ def citizens() -> list[dict[str, Any]]:
 @pytest.fixture
 async def system() -> AsyncIterator[System]:
     async with (
-        running_stand(None, only="gosuslugi", people=60, seed=3) as running,
+        running_simulator(None, only="gosuslugi", people=60, seed=3) as simulator,
         aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
     ):
-        system = System(running["gosuslugi"], browser, ecdsa_pair(), False, 2)
+        system = System(simulator["gosuslugi"], browser, ecdsa_pair(), False, 2)
         await system.register()
         yield system
 
@@ -75,14 +75,14 @@ def test_inn_has_valid_check_digits(citizens: list[dict[str, Any]]) -> None:
 
 
 async def test_parent_reads_the_policy_of_a_child(system: System) -> None:
-    state = system.client.stand.ends["gosuslugi"].state
+    state = system.client.simulator.ends["gosuslugi"].state
     families = persons.families(state.population.citizens, state.clock.now().date())
     oid, family = next(iter(families.items()))
     parent = state.population.by_oid(oid)
     assert parent is not None
     await system.client.call("PUT", "/stand/esia", {"auto_login": parent["login"]})
     scope = "openid kid_fullname kid_birthdate kid_medical_doc"
-    callback = back(await system.ask(system.question(scope=scope)))
+    callback = back(await system.authorize(system.authorization_parameters(scope=scope)))
     token = (await system.token(system.exchange(callback["code"], scope=scope))).json["access_token"]
     kids = (await system.read(f"/rs/prns/{oid}/kids?embed=(elements)", token)).json
     assert [kid["id"] for kid in kids["elements"]] == [child["oid"] for child in family]
@@ -98,7 +98,7 @@ async def test_parent_reads_the_policy_of_a_child(system: System) -> None:
 
 
 async def test_users_log_in_by_phone_email_or_snils(system: System) -> None:
-    citizens = system.client.stand.ends["gosuslugi"].state.population.citizens
+    citizens = system.client.simulator.ends["gosuslugi"].state.population.citizens
     citizen = next(
         citizen for citizen in citizens if citizen["phone"] and citizen["email"] and citizen["snils"]
     )
@@ -111,8 +111,8 @@ async def test_users_log_in_by_phone_email_or_snils(system: System) -> None:
         f"+7 {phone[2:5]} {phone[5:8]}-{phone[8:10]}-{phone[10:]}",
         persons.spaced_snils(snils),
     ):
-        reply = await system.ask(system.question())
-        page = (await system.get(reply.headers["Location"])).raw.decode()
+        response = await system.authorize(system.authorization_parameters())
+        page = (await system.get(response.headers["Location"])).raw.decode()
         (name,) = set(re.findall(r'name="request" value="([^"]+)"', page))
         form = {"request": name, "login": login, "password": citizen["password"]}
         assert (await system.post("/idp/login", form)).status == 302, login
@@ -120,7 +120,7 @@ async def test_users_log_in_by_phone_email_or_snils(system: System) -> None:
 
 
 async def test_digital_profile_lists_documents_by_type(system: System) -> None:
-    state = system.client.stand.ends["gosuslugi"].state
+    state = system.client.simulator.ends["gosuslugi"].state
     adult = next(citizen for citizen in state.population.citizens if persons.age(citizen, TODAY) > 20)
     await system.client.call("PUT", "/stand/esia", {"auto_login": adult["login"]})
     token = (await system.tokens("openid id_doc"))["access_token"]
@@ -133,7 +133,7 @@ async def test_digital_profile_lists_documents_by_type(system: System) -> None:
 
 async def test_employee_can_read_the_employer(system: System) -> None:
     """Return roles inline and organizations as URLs, which is what a publicly available client expects."""
-    state = system.client.stand.ends["gosuslugi"].state
+    state = system.client.simulator.ends["gosuslugi"].state
     organizations = [record.fields() for record in state.system.shelves["organizations"]]
     today = state.clock.now().date()
     employed = next(
@@ -159,7 +159,7 @@ async def test_employee_can_read_the_employer(system: System) -> None:
 
 async def test_every_employer_section_exists(system: System) -> None:
     """Accept paths with or without a trailing slash, because clients use both."""
-    state = system.client.stand.ends["gosuslugi"].state
+    state = system.client.simulator.ends["gosuslugi"].state
     organizations = [record.fields() for record in state.system.shelves["organizations"]]
     today = state.clock.now().date()
     employed = next(
@@ -180,7 +180,7 @@ async def test_every_employer_section_exists(system: System) -> None:
 
 async def test_organization_scopes_grant_access_to_it(system: System) -> None:
     """Cover both an employee's login and the system's own client credentials."""
-    state = system.client.stand.ends["gosuslugi"].state
+    state = system.client.simulator.ends["gosuslugi"].state
     organizations = [record.fields() for record in state.system.shelves["organizations"]]
     today = state.clock.now().date()
     employed = next(
@@ -193,7 +193,7 @@ async def test_organization_scopes_grant_access_to_it(system: System) -> None:
     in_scope, in_scope_org = {"scope": f"openid {scopes}"}, {"scope": "openid", "scope_org": scopes}
     tokens = []
     for params in (in_scope, in_scope_org):
-        code = back(await system.ask(system.question(**params)))["code"]
+        code = back(await system.authorize(system.authorization_parameters(**params)))["code"]
         tokens.append((await system.token(system.exchange(code, **params))).json["access_token"])
     system_grant = await system.token(system.exchange("", grant_type="client_credentials", scope=scopes))
     assert system_grant.status == 200

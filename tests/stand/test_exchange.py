@@ -8,7 +8,7 @@ import pytest
 
 from medmost_stand.clock import MOSCOW
 from medmost_stand.stand import SystemName
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -18,8 +18,8 @@ NEW = "7700000000000077"
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
     name: SystemName = request.param
-    async with running_stand(only=name) as running:
-        yield running[name]
+    async with running_simulator(only=name) as simulator:
+        yield simulator[name]
 
 
 def policy(client: Client, number: str, **changed: Any) -> dict[str, Any]:
@@ -27,12 +27,12 @@ def policy(client: Client, number: str, **changed: Any) -> dict[str, Any]:
 
 
 async def test_created_record_has_version_one(client: Client) -> None:
-    reply = await client.create("policies", policy(client, NEW) | {client.names.origin: "medmost:1"})
-    record = reply.json
-    assert reply.status == 201
+    response = await client.create("policies", policy(client, NEW) | {client.names.origin: "medmost:1"})
+    record = response.json
+    assert response.status == 201
     assert (record[client.names.version], record[client.names.origin]) == (1, "medmost:1")
-    assert reply.headers["ETag"] == '"1"'
-    assert reply.headers["Location"].endswith(record["id"])
+    assert response.headers["ETag"] == '"1"'
+    assert response.headers["Location"].endswith(record["id"])
     assert NEW not in record["id"]
     assert (await client.get("policies", record["id"])).json == record
 
@@ -45,8 +45,8 @@ async def test_every_body_field_is_stored(client: Client) -> None:
 
 async def test_origin_id_finds_the_created_record(client: Client) -> None:
     created = (await client.create("policies", policy(client, NEW) | {client.names.origin: "o-1"})).json
-    found = (await client.list("policies", origin="o-1")).json[client.names.rows]
-    assert [row["id"] for row in found] == [created["id"]]
+    matches = (await client.list("policies", origin="o-1")).json[client.names.rows]
+    assert [row["id"] for row in matches] == [created["id"]]
     await client.delete("policies", created["id"])
     (tombstone,) = (await client.list("policies", origin="o-1")).json[client.names.rows]
     assert tombstone[client.names.origin] == "o-1"
@@ -86,16 +86,16 @@ async def test_update_requires_the_current_version(client: Client) -> None:
     stale = {"emias": 412, "gosuslugi": 409}[client.name]
     assert (await client.put("policies", record["id"], record, None)).status == 428
     assert (await client.put("policies", record["id"], record, 7)).status == stale
-    reply = await client.put("policies", record["id"], policy(client, NEW, новое=1), 1)
-    assert (reply.status, reply.json[client.names.version], reply.headers["ETag"]) == (200, 2, '"2"')
+    response = await client.put("policies", record["id"], policy(client, NEW, новое=1), 1)
+    assert (response.status, response.json[client.names.version], response.headers["ETag"]) == (200, 2, '"2"')
     assert (await client.put("policies", record["id"], record, 1)).status == stale
     assert [effect["version"] for effect in await client.effects()] == [1, 2]
 
 
 async def test_update_replaces_the_entire_body(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW, лишнее=1))).json
-    reply = await client.put("policies", record["id"], policy(client, NEW), 1)
-    assert "лишнее" not in reply.json
+    response = await client.put("policies", record["id"], policy(client, NEW), 1)
+    assert "лишнее" not in response.json
 
 
 async def test_deleted_record_leaves_a_tombstone(client: Client) -> None:
@@ -114,14 +114,14 @@ async def test_deleted_record_leaves_a_tombstone(client: Client) -> None:
 async def test_deleted_record_cannot_be_updated(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW))).json
     await client.delete("policies", record["id"])
-    reply = await client.put("policies", record["id"], record, 2)
-    assert reply.status == {"emias": 410, "gosuslugi": 409}[client.name]
+    response = await client.put("policies", record["id"], record, 2)
+    assert response.status == {"emias": 410, "gosuslugi": 409}[client.name]
 
 
 async def test_delete_checks_the_version_if_provided(client: Client) -> None:
     record = (await client.create("policies", policy(client, NEW))).json
-    reply = await client.delete("policies", record["id"], 9)
-    assert reply.status == {"emias": 412, "gosuslugi": 409}[client.name]
+    response = await client.delete("policies", record["id"], 9)
+    assert response.status == {"emias": 412, "gosuslugi": 409}[client.name]
     assert len(await client.effects()) == 1
 
 
@@ -134,8 +134,8 @@ async def test_unknown_record_is_not_found(client: Client) -> None:
 
 async def test_search_finds_by_natural_key(client: Client) -> None:
     path = f"{client.names.base}/policies{client.names.search}"
-    found = (await client.call("POST", path, {client.names.number: ANNA})).json[client.names.rows]
-    assert [row[client.names.number] for row in found] == [ANNA]
+    matches = (await client.call("POST", path, {client.names.number: ANNA})).json[client.names.rows]
+    assert [row[client.names.number] for row in matches] == [ANNA]
     assert (await client.call("POST", path, {client.names.number: NEW})).json[client.names.rows] == []
     assert (await client.call("POST", path, {})).status == {"emias": 422, "gosuslugi": 400}[client.name]
 
@@ -146,8 +146,8 @@ async def test_search_excludes_deleted_records_and_previous_keys(client: Client)
     await client.put("policies", record["id"], policy(client, "7700000000000078"), 1)
     assert (await client.call("POST", path, {client.names.number: NEW})).json[client.names.rows] == []
     await client.delete("policies", record["id"])
-    found = (await client.call("POST", path, {client.names.number: "7700000000000078"})).json
-    assert found[client.names.rows] == []
+    matches = (await client.call("POST", path, {client.names.number: "7700000000000078"})).json
+    assert matches[client.names.rows] == []
 
 
 async def test_visit_search_accepts_any_time_zone_format(client: Client) -> None:
@@ -167,8 +167,8 @@ async def test_visit_search_accepts_any_time_zone_format(client: Client) -> None
         ],
     }
     for key in keys[client.name]:
-        reply = await client.call("POST", f"{client.names.base}/visits{client.names.search}", key)
-        assert len(reply.json[client.names.rows]) == 1
+        response = await client.call("POST", f"{client.names.base}/visits{client.names.search}", key)
+        assert len(response.json[client.names.rows]) == 1
 
 
 async def fetch_all_pages(client: Client, size: int) -> list[dict[str, Any]]:
@@ -178,14 +178,14 @@ async def fetch_all_pages(client: Client, size: int) -> list[dict[str, Any]]:
     for page in range(1000):
         if client.name == "gosuslugi":
             query["page"] = page
-        reply = (await client.list("policies", **query)).json
-        rows += reply[client.names.rows]
-        if client.name == "gosuslugi" and len(rows) >= reply["total"]:
+        response = (await client.list("policies", **query)).json
+        rows += response[client.names.rows]
+        if client.name == "gosuslugi" and len(rows) >= response["total"]:
             return rows
         if client.name == "emias":
-            if reply["nextPageToken"] is None:
+            if response["nextPageToken"] is None:
                 return rows
-            query["pageToken"] = reply["nextPageToken"]
+            query["pageToken"] = response["nextPageToken"]
     raise AssertionError("the list never ends")
 
 
@@ -231,10 +231,12 @@ async def test_batch_returns_a_result_for_each_operation(client: Client) -> None
         {"method": "SPLIT"},
     ]
     rows = "items" if client.name == "emias" else "operations"
-    reply = await client.call("POST", f"{client.names.base}/policies{client.names.batch}", {rows: operations})
-    results = reply.json["items" if client.name == "emias" else "results"]
+    response = await client.call(
+        "POST", f"{client.names.base}/policies{client.names.batch}", {rows: operations}
+    )
+    results = response.json["items" if client.name == "emias" else "results"]
     stale, invalid = {"emias": (412, 422), "gosuslugi": (409, 400)}[client.name]
-    assert reply.status == {"emias": 207, "gosuslugi": 200}[client.name]
+    assert response.status == {"emias": 207, "gosuslugi": 200}[client.name]
     assert [result["status"] for result in results] == [201, 201, 200, stale, 200, 200, invalid]
     assert results[0] == results[1]
     assert results[4]["record"]["новое"] == 2
@@ -244,8 +246,10 @@ async def test_batch_returns_a_result_for_each_operation(client: Client) -> None
 async def test_batch_has_a_maximum_size(client: Client) -> None:
     rows, max_size = ("items", 500) if client.name == "emias" else ("operations", 100)
     operations = [{"method": "GET", "id": "x"}] * (max_size + 1)
-    reply = await client.call("POST", f"{client.names.base}/policies{client.names.batch}", {rows: operations})
-    assert reply.status == {"emias": 413, "gosuslugi": 400}[client.name]
+    response = await client.call(
+        "POST", f"{client.names.base}/policies{client.names.batch}", {rows: operations}
+    )
+    assert response.status == {"emias": 413, "gosuslugi": 400}[client.name]
 
 
 @pytest.mark.parametrize("raw", [b"{", b"[1]", b"", b"null", b'"x"'])
@@ -262,16 +266,16 @@ async def test_unknown_path_or_method_returns_a_json_error(client: Client) -> No
     not_allowed = await client.call("PATCH", f"{client.names.base}/policies")
     assert (missing.status, not_allowed.status) == (404, 405)
     assert "GET" in not_allowed.headers["Allow"]
-    for reply in (missing, not_allowed):
-        assert set(reply.json) == ({"error"} if client.name == "emias" else {"code", "message"})
+    for response in (missing, not_allowed):
+        assert set(response.json) == ({"error"} if client.name == "emias" else {"code", "message"})
 
 
 async def test_effects_are_numbered_from_one(client: Client) -> None:
     for number in (NEW, "7700000000000078"):
         await client.create("policies", policy(client, number))
-    await client.act("POST", "policies", policy(client, "7700000000000079"))
+    await client.as_user("POST", "policies", policy(client, "7700000000000079"))
     effects = await client.effects()
     assert [effect["n"] for effect in effects] == [1, 2, 3]
-    client_id = client.stand.ends[client.name].state.client
+    client_id = client.simulator.ends[client.name].state.client
     assert [effect["client"] for effect in effects] == [client_id, client_id, "person"]
     assert (await client.call("GET", "/stand/effects", after=2)).lines == effects[2:]

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 import aiohttp
 import pytest
 
-from stand.running import Body, Client, Reply, running_stand
+from stand.running import Body, Client, Reply, running_simulator
 from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
 
@@ -23,26 +23,26 @@ STALE = {"emias": 412, "gosuslugi": 409}
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(only=request.param) as running:
-        yield running[request.param]
+    async with running_simulator(only=request.param) as simulator:
+        yield simulator[request.param]
 
 
 def first_policy_id(client: Client) -> str:
     return f"{client.name[0]}-policies-0"
 
 
-def ids(client: Client, reply: Reply) -> list[str]:
-    return [row["id"] for row in reply.json[client.names.rows]]
+def ids(client: Client, response: Reply) -> list[str]:
+    return [row["id"] for row in response.json[client.names.rows]]
 
 
-async def fired(client: Client) -> int:
+async def fired_count(client: Client) -> int:
     return sum(rule["fired"] for rule in (await client.call("GET", "/stand/faults")).json["rules"])
 
 
 async def add_policies(client: Client, count: int) -> list[str]:
     """Add `count` policies, and return the IDs of all policies in list order."""
     for number in range(count):
-        await client.act("POST", "policies", POLICY[client.name](f"79000000000000{number:02d}"))
+        await client.as_user("POST", "policies", POLICY[client.name](f"79000000000000{number:02d}"))
     return ids(client, await client.list("policies"))
 
 
@@ -52,12 +52,12 @@ async def pages(client: Client, size: int) -> list[list[str]]:
     token: str | None = None
     while True:
         if client.name == "emias":
-            reply = await client.list("policies", pageSize=size, **({"pageToken": token} if token else {}))
-            token = reply.json["nextPageToken"]
+            response = await client.list("policies", pageSize=size, **({"pageToken": token} if token else {}))
+            token = response.json["nextPageToken"]
         else:
-            reply = await client.list("policies", page=len(listed), size=size)
-            token = "more" if (len(listed) + 1) * size < reply.json["total"] else None
-        listed.append(ids(client, reply))
+            response = await client.list("policies", page=len(listed), size=size)
+            token = "more" if (len(listed) + 1) * size < response.json["total"] else None
+        listed.append(ids(client, response))
         if token is None:
             return listed
 
@@ -65,16 +65,16 @@ async def pages(client: Client, size: int) -> list[list[str]]:
 async def test_slow_drip_sends_the_body_in_small_chunks(client: Client) -> None:
     await client.faults({"effect": "slow-drip", "bytes": 200, "ms": 40, "method": "GET"})
     started = time.monotonic()
-    reply = await client.list("policies")
-    assert len(ids(client, reply)) == 2
-    assert time.monotonic() - started >= 0.04 * (len(reply.raw) // 200)
-    assert await fired(client) == 1
+    response = await client.list("policies")
+    assert len(ids(client, response)) == 2
+    assert time.monotonic() - started >= 0.04 * (len(response.raw) // 200)
+    assert await fired_count(client) == 1
     await client.faults({"effect": "slow-drip", "bytes": 10, "ms": 100, "method": "GET"})
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=1)) as session:
-        short_timeout = Client(client.name, client.stand, session, client.headers)
+        short_timeout = Client(client.name, client.simulator, session, client.headers)
         with pytest.raises(TimeoutError):
             await short_timeout.list("policies")
-    assert await fired(client) == 1
+    assert await fired_count(client) == 1
 
 
 async def test_reset_happens_in_the_middle_of_a_response(client: Client) -> None:
@@ -118,7 +118,7 @@ async def test_shifted_pages_skip_or_repeat_rows(client: Client) -> None:
     await client.faults({"effect": "page-shift", "rows": -1})
     listed = [ref for page in await pages(client, 3) for ref in page]
     assert (set(listed), listed.count(all_ids[2])) == (set(all_ids), 2)
-    assert await fired(client) >= 2
+    assert await fired_count(client) >= 2
 
 
 async def test_too_high_total_leads_to_an_empty_page(client: Client) -> None:
@@ -137,16 +137,16 @@ async def test_too_low_total_ends_the_list_early(client: Client) -> None:
 
 async def test_empty_list_fault_hides_all_records_of_a_collection(client: Client) -> None:
     await client.faults({"effect": "empty-list", "collection": "policies"})
-    reply = await client.list("policies")
-    assert (ids(client, reply), reply.status) == ([], 200)
-    assert not reply.json.get("nextPageToken")
-    assert not reply.json.get("total")
+    response = await client.list("policies")
+    assert (ids(client, response), response.status) == ([], 200)
+    assert not response.json.get("nextPageToken")
+    assert not response.json.get("total")
     assert ids(client, await client.list("visits"))
     assert (await client.get("policies", first_policy_id(client))).json[NUMBER[client.name]] == ANNA
 
 
 async def test_write_with_a_stale_etag_is_rejected(client: Client) -> None:
-    await client.act("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
+    await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
     await client.faults({"effect": "etag-stale", "method": "GET"})
     fetched = await client.get("policies", first_policy_id(client))
     assert (fetched.headers["ETag"], fetched.json[client.names.version]) == ('"1"', 1)
@@ -160,7 +160,7 @@ async def test_write_with_a_stale_etag_is_rejected(client: Client) -> None:
 
 async def test_lowered_versions_apply_to_reads_writes_and_webhooks(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
     for _ in range(3):
-        await client.act("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
+        await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
     await subscribe(client, ear.url)
     await client.faults({"effect": "versions-back", "by": 2})
     fetched = await client.get("policies", first_policy_id(client))
@@ -168,14 +168,14 @@ async def test_lowered_versions_apply_to_reads_writes_and_webhooks(client: Clien
     updated = await client.put("policies", first_policy_id(client), fetched.json, 2)
     assert (updated.status, updated.json[client.names.version]) == (200, 3)
     (webhook,) = await ear.wait(1)
-    assert (webhook.told["version"], webhook.told["record"][client.names.version]) == (3, 3)
+    assert (webhook.payload["version"], webhook.payload["record"][client.names.version]) == (3, 3)
     await client.faults()
     assert (await client.get("policies", first_policy_id(client))).json[client.names.version] == 5
 
 
 async def test_lowered_versions_apply_to_batches(client: Client) -> None:
     for _ in range(3):
-        await client.act("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
+        await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
     await client.faults({"effect": "versions-back", "by": 2})
     body = {
         "method": "PUT",
@@ -200,9 +200,9 @@ async def test_read_returns_another_patients_record(client: Client) -> None:
 async def test_webhook_contains_another_patients_record(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
     await subscribe(client, ear.url)
     await client.faults({"effect": "other-person", "collection": "policies", "keep_id": True})
-    await client.act("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
+    await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
     (webhook,) = await ear.wait(1)
-    assert (webhook.told["id"], webhook.told["record"][NUMBER[client.name]]) == (
+    assert (webhook.payload["id"], webhook.payload["record"][NUMBER[client.name]]) == (
         first_policy_id(client),
         BORIS,
     )
@@ -210,10 +210,10 @@ async def test_webhook_contains_another_patients_record(client: Client, ear: Ear
 
 async def batch(client: Client, operations: list[Body]) -> list[Any]:
     request_key, response_key = ("items", "items") if client.name == "emias" else ("operations", "results")
-    reply = await client.call(
+    response = await client.call(
         "POST", f"{client.names.base}/policies{client.names.batch}", {request_key: operations}
     )
-    return list(reply.json[response_key])
+    return list(response.json[response_key])
 
 
 async def test_batch_is_only_partly_applied(client: Client) -> None:
@@ -234,10 +234,10 @@ async def test_batch_is_only_partly_applied(client: Client) -> None:
 
 
 async def test_fault_applies_to_the_token_endpoint_only_with_an_explicit_path() -> None:
-    async with running_stand(only="emias") as running:
-        client = running["emias"]
+    async with running_simulator(only="emias") as simulator:
+        client = simulator["emias"]
         credentials = {"grant_type": "client_credentials", "client_id": "medmost"}
-        credentials["client_secret"] = client.stand.credentials.emias_client_secret
+        credentials["client_secret"] = client.simulator.credentials.emias_client_secret
         await client.faults({"effect": "status", "code": 502})
         # The status is 400 because the JSON body has no content type.
         assert (await client.call("POST", "/oauth/token", credentials, {})).status == 400
@@ -247,7 +247,7 @@ async def test_fault_applies_to_the_token_endpoint_only_with_an_explicit_path() 
 
 
 @pytest.mark.parametrize(
-    ("rule", "named"),
+    ("rule", "parameter"),
     [
         ({"effect": "field-renamed", "field": "phone"}, "to"),
         ({"effect": "field-missing"}, "field"),
@@ -262,8 +262,8 @@ async def test_fault_applies_to_the_token_endpoint_only_with_an_explicit_path() 
         ({"effect": None}, "versions-back"),
     ],
 )
-async def test_error_names_the_invalid_parameter(rule: Body, named: str) -> None:
-    async with running_stand(only="emias") as running:
-        reply = await running["emias"].call("PUT", "/stand/faults", {"rules": [rule]})
-        assert reply.status == 400
-        assert named in reply.raw.decode()
+async def test_error_names_the_invalid_parameter(rule: Body, parameter: str) -> None:
+    async with running_simulator(only="emias") as simulator:
+        response = await simulator["emias"].call("PUT", "/stand/faults", {"rules": [rule]})
+        assert response.status == 400
+        assert parameter in response.raw.decode()

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from stand.running import Body, Client, running_stand
+from stand.running import Body, Client, running_simulator
 from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
 
@@ -24,15 +24,15 @@ NEW = "7700000000000077"
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(only=request.param) as running:
-        yield running[request.param]
+    async with running_simulator(only=request.param) as simulator:
+        yield simulator[request.param]
 
 
 def rule(effect: str, **parameters: Any) -> Body:
     return {"effect": effect, "collection": "policies", **parameters}
 
 
-def renamed(client: Client) -> Body:
+def rename_rule(client: Client) -> Body:
     return rule("field-renamed", field=NUMBER[client.name], to=RENAMED[client.name])
 
 
@@ -40,35 +40,35 @@ def first_policy_id(client: Client) -> str:
     return f"{client.name[0]}-policies-0"
 
 
-async def fired(client: Client) -> int:
+async def fired_count(client: Client) -> int:
     return sum(entry["fired"] for entry in (await client.call("GET", "/stand/faults")).json["rules"])
 
 
 async def rows(client: Client, collection: str = "policies") -> dict[str, Body]:
-    reply = await client.list(collection)
-    return {row["id"]: row for row in reply.json[client.names.rows]}
+    response = await client.list(collection)
+    return {row["id"]: row for row in response.json[client.names.rows]}
 
 
-async def exported(client: Client) -> dict[str, Body]:
+async def export_records(client: Client) -> dict[str, Body]:
     return {row["id"]: row for row in (await client.call("GET", "/stand/export/policies")).lines}
 
 
 async def test_renamed_field_appears_in_reads_and_webhooks(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
     await subscribe(client, ear.url)
-    await client.faults(renamed(client))
+    await client.faults(rename_rule(client))
     old, new = NUMBER[client.name], RENAMED[client.name]
     fetched = (await client.get("policies", first_policy_id(client))).json
     assert (fetched[new], old in fetched) == (ANNA, False)
     assert {row[new] for row in (await rows(client)).values()} == {ANNA, BORIS}
-    await client.act("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
+    await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
     (webhook,) = await ear.wait(1)
-    assert (webhook.told["record"][new], old in webhook.told["record"]) == (ANNA, False)
-    assert await fired(client) == 3
-    assert (await exported(client))[first_policy_id(client)][old] == ANNA
+    assert (webhook.payload["record"][new], old in webhook.payload["record"]) == (ANNA, False)
+    assert await fired_count(client) == 3
+    assert (await export_records(client))[first_policy_id(client)][old] == ANNA
 
 
 async def test_renamed_field_is_expected_in_writes(client: Client) -> None:
-    await client.faults(renamed(client))
+    await client.faults(rename_rule(client))
     rejected = await client.create("policies", POLICY[client.name](NEW))
     assert rejected.status in (400, 422)
     assert f"«{RENAMED[client.name]}»" in rejected.raw.decode()
@@ -76,10 +76,10 @@ async def test_renamed_field_is_expected_in_writes(client: Client) -> None:
     body[RENAMED[client.name]] = body.pop(NUMBER[client.name])
     created = (await client.create("policies", body)).json
     assert created[RENAMED[client.name]] == NEW
-    found = await client.call(
+    search_response = await client.call(
         "POST", f"{client.names.base}/policies{client.names.search}", {RENAMED[client.name]: NEW}
     )
-    assert [row["id"] for row in found.json[client.names.rows]] == [created["id"]]
+    assert [row["id"] for row in search_response.json[client.names.rows]] == [created["id"]]
     await client.faults()
     assert (await client.get("policies", created["id"])).json[NUMBER[client.name]] == NEW
 
@@ -90,28 +90,30 @@ async def test_previous_name_of_a_renamed_field_is_ignored(client: Client) -> No
     before = (await client.get("policies", first_policy_id(client))).json
     assert before[phone]
     await client.faults(rule("field-renamed", field=phone, to="tel"))
-    reply = await client.put("policies", first_policy_id(client), before, 1)
-    assert (reply.status, phone in reply.json, "tel" in reply.json) == (200, False, False)
+    response = await client.put("policies", first_policy_id(client), before, 1)
+    assert (response.status, phone in response.json, "tel" in response.json) == (200, False, False)
     await client.faults()
     assert not (await client.get("policies", first_policy_id(client))).json.get(phone)
 
 
 async def test_renamed_field_is_expected_in_batches(client: Client) -> None:
-    await client.faults(renamed(client))
+    await client.faults(rename_rule(client))
     body = POLICY[client.name](NEW)
     body[RENAMED[client.name]] = body.pop(NUMBER[client.name])
     operations = [{"method": "POST", "record": body}, {"method": "POST", "record": POLICY[client.name](NEW)}]
     name = "items" if client.name == "emias" else "operations"
-    reply = await client.call("POST", f"{client.names.base}/policies{client.names.batch}", {name: operations})
-    results = reply.json["items" if client.name == "emias" else "results"]
+    response = await client.call(
+        "POST", f"{client.names.base}/policies{client.names.batch}", {name: operations}
+    )
+    results = response.json["items" if client.name == "emias" else "results"]
     assert [result["status"] for result in results] == [201, 422 if client.name == "emias" else 400]
     assert results[0]["record"][RENAMED[client.name]] == NEW
 
 
 async def test_existing_field_with_the_new_name_is_preserved(client: Client) -> None:
     body = POLICY[client.name](ANNA, **{RENAMED[client.name]: "своё"})
-    await client.act("PUT", f"policies/{first_policy_id(client)}", body)
-    await client.faults(renamed(client))
+    await client.as_user("PUT", f"policies/{first_policy_id(client)}", body)
+    await client.faults(rename_rule(client))
     fetched = (await client.get("policies", first_policy_id(client))).json
     assert (await client.put("policies", first_policy_id(client), fetched, 2)).status == 200
     await client.faults()
@@ -120,8 +122,8 @@ async def test_existing_field_with_the_new_name_is_preserved(client: Client) -> 
 
 
 async def test_nested_field_can_be_renamed_and_written_back() -> None:
-    async with running_stand(only="emias") as running:
-        client = running["emias"]
+    async with running_simulator(only="emias") as simulator:
+        client = simulator["emias"]
         await client.faults({"effect": "field-renamed", "field": "doctor.snils", "to": "doctorSnils"})
         fetched = (await client.get("schedules", "e-schedules-0")).json
         assert fetched["doctorSnils"]
@@ -150,7 +152,7 @@ async def test_extra_field_is_not_stored(client: Client) -> None:
     fetched = (await client.get("policies", first_policy_id(client))).json
     assert fetched["новое"] == {"а": 1}
     assert (await client.put("policies", first_policy_id(client), fetched, 1)).status == 200
-    assert "новое" not in (await exported(client))[first_policy_id(client)]
+    assert "новое" not in (await export_records(client))[first_policy_id(client)]
 
 
 async def test_unknown_code_written_back_changes_nothing(client: Client) -> None:
@@ -160,12 +162,12 @@ async def test_unknown_code_written_back_changes_nothing(client: Client) -> None
     fetched = (await client.get("policies", first_policy_id(client))).json
     assert fetched[status] == "ПРИОСТАНОВЛЕН"
     assert (await client.put("policies", first_policy_id(client), fetched, 1)).status == 200
-    assert (await exported(client))[first_policy_id(client)][status] == before
+    assert (await export_records(client))[first_policy_id(client)][status] == before
 
 
 async def test_fault_affects_the_same_records_on_every_read(client: Client) -> None:
     for number in range(40):
-        await client.act("POST", "policies", POLICY[client.name](f"79000000000000{number:02d}"))
+        await client.as_user("POST", "policies", POLICY[client.name](f"79000000000000{number:02d}"))
     await client.faults(rule("field-missing", field=PHONE[client.name], records=0.3, seed=5))
     affected = [
         {ref for ref, row in (await rows(client)).items() if PHONE[client.name] not in row} for _ in range(3)
@@ -177,14 +179,14 @@ async def test_fault_affects_the_same_records_on_every_read(client: Client) -> N
 async def test_responses_without_the_field_do_not_count(client: Client) -> None:
     await client.faults(rule("field-missing", field=PHONE[client.name], count=1))
     assert (await client.get("policies", "nobody")).status in (204, 404)
-    assert await fired(client) == 0
+    assert await fired_count(client) == 0
     assert PHONE[client.name] not in (await client.get("policies", first_policy_id(client))).json
     assert PHONE[client.name] in (await client.get("policies", first_policy_id(client))).json
 
 
 async def test_field_can_be_removed_from_order_details() -> None:
-    async with running_stand(only="gosuslugi") as running:
-        client = running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        client = simulator["gosuslugi"]
         await client.faults(
             {"effect": "field-missing", "collection": "requests", "field": "order.serviceName"}
         )

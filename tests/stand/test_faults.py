@@ -7,7 +7,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -16,8 +16,8 @@ NEW = "7700000000000077"
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(only=request.param) as running:
-        yield running[request.param]
+    async with running_simulator(only=request.param) as simulator:
+        yield simulator[request.param]
 
 
 async def test_lost_request_has_no_effect(client: Client) -> None:
@@ -40,8 +40,8 @@ async def test_write_with_a_lost_response_is_applied(client: Client) -> None:
 async def test_latency_delays_the_response(client: Client) -> None:
     await client.faults({"method": "PUT", "effect": "latency", "ms": 300})
     started = time.monotonic()
-    reply = await client.put("policies", f"{client.name[0]}-policies-0", POLICY[client.name](ANNA), 1)
-    assert reply.status == 200
+    response = await client.put("policies", f"{client.name[0]}-policies-0", POLICY[client.name](ANNA), 1)
+    assert response.status == 200
     assert time.monotonic() - started >= 0.3
     assert (await client.list("policies")).status == 200
 
@@ -49,16 +49,16 @@ async def test_latency_delays_the_response(client: Client) -> None:
 async def test_status_fault_replaces_the_response(client: Client) -> None:
     await client.faults({"effect": "status", "code": 429, "retry_after": 7, "count": 2})
     for _ in range(2):
-        reply = await client.create("policies", POLICY[client.name](NEW))
-        assert (reply.status, reply.headers["Retry-After"]) == (429, "7")
+        response = await client.create("policies", POLICY[client.name](NEW))
+        assert (response.status, response.headers["Retry-After"]) == (429, "7")
     assert await client.effects() == []
     assert (await client.list("policies")).status == 200
 
 
 async def test_html_fault_returns_html_instead_of_json(client: Client) -> None:
     await client.faults({"method": "GET", "path": f"{client.names.base}/pol*", "effect": "html-200"})
-    reply = await client.list("policies")
-    assert (reply.status, reply.headers["Content-Type"].partition(";")[0]) == (200, "text/html")
+    response = await client.list("policies")
+    assert (response.status, response.headers["Content-Type"].partition(";")[0]) == (200, "text/html")
     assert (await client.list("visits")).json
 
 
@@ -110,10 +110,10 @@ async def test_rules_are_listed_with_their_hit_counts(client: Client) -> None:
     ],
 )
 async def test_invalid_rule_error_lists_the_allowed_values(client: Client, body: dict[str, Any]) -> None:
-    reply = await client.call("PUT", "/stand/faults", body)
-    assert reply.status == 400
+    response = await client.call("PUT", "/stand/faults", body)
+    assert response.status == 400
     if "explode" in str(body):
-        assert "answer-lost" in reply.raw.decode()
+        assert "answer-lost" in response.raw.decode()
     assert (await client.call("GET", "/stand/faults")).json == {"rules": []}
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from stand.running import Body, Client, running_stand
+from stand.running import Body, Client, running_simulator
 
 V1, V2 = "http://www.rt-eu.ru/med/er/", "http://www.rt-eu.ru/med/er/v2_0"
 SESSION = "3f1c6c0e-93a1-4f3f-8f9f-3a8d3f1f0a11"
@@ -63,11 +63,11 @@ def error_code(root: etree._Element) -> str:
 
 @pytest.fixture
 async def fer() -> AsyncIterator[Fer]:
-    async with running_stand(world=None, people=40, seed=5, only="gosuslugi") as running:
-        client = running["gosuslugi"]
+    async with running_simulator(world=None, people=40, seed=5, only="gosuslugi") as simulator:
+        client = simulator["gosuslugi"]
         lines = (await client.call("GET", "/stand/export/policies")).lines
         policies = {policy["Номер полиса"]: policy for policy in lines if policy.get("Номер полиса")}
-        citizens: Any = client.stand.ends["gosuslugi"].state.population.citizens
+        citizens: Any = client.simulator.ends["gosuslugi"].state.population.citizens
         birth_dates = {
             number: ".".join(reversed(str(citizen["birth_date"]).split("-")))
             for citizen in citizens

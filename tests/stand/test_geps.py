@@ -8,26 +8,26 @@ from typing import Any
 
 import pytest
 
-from stand.running import Client, Reply, running_stand
+from stand.running import Client, Reply, running_simulator
 
 BASE = "/api/gusmev/proxy/geps-api-ext/api/messages/v1"
 
 
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
-    async with running_stand(only="gosuslugi") as running:
-        yield running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        yield simulator["gosuslugi"]
 
 
-async def search(client: Client, back: float = 1.0, days: float = 1.0, **more: str) -> Reply:
+async def search(client: Client, back: float = 1.0, days: float = 1.0, **overrides: str) -> Reply:
     first = datetime.now(UTC) - timedelta(days=back)
     period = {"startDateTime": first, "endDateTime": first + timedelta(days=days)}
     body = {name: at.isoformat(timespec="milliseconds") for name, at in period.items()}
-    return await client.call("POST", f"{BASE}/search", body | more)
+    return await client.call("POST", f"{BASE}/search", body | overrides)
 
 
-async def search_results(client: Client, **more: Any) -> Any:
-    name = (await search(client, 3.0, **more)).json["searchTaskUuid"]
+async def search_results(client: Client, **overrides: Any) -> Any:
+    name = (await search(client, 3.0, **overrides)).json["searchTaskUuid"]
     return (await client.call("GET", f"{BASE}/search/{name}")).json
 
 
@@ -61,6 +61,6 @@ async def test_search_completes_asynchronously(client: Client) -> None:
 
 async def test_documented_limits_are_enforced(client: Client) -> None:
     for invalid in ({"days": 1.5, "back": 2}, {"back": 31}, {"back": 0.5}, {"statusFilter": "ALL"}):
-        reply = await search(client, **invalid)  # type: ignore[arg-type]  # a period or a filter
-        assert (reply.status, reply.json["code"]) == (400, "bad_request")
+        response = await search(client, **invalid)  # type: ignore[arg-type]  # a period or a filter
+        assert (response.status, response.json["code"]) == (400, "bad_request")
     assert [(await search(client)).status for _ in range(6)] == [200] * 5 + [429]

@@ -15,7 +15,7 @@ from medmost_stand.gosuslugi.fer.client import HubSession
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
 from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
 from medmost_stand.rejection import RequestRejected
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from support.ports import free_port
 
 ANNA, BORIS = "7756410834100001", "7756410834100019"
@@ -102,10 +102,10 @@ async def test_hub_disconnects_before_the_response() -> None:
 
 
 async def test_endpoint_validates_and_returns_the_fault_settings() -> None:
-    async with running_stand(only="gosuslugi", hub=True) as running:
-        client: Client = running["gosuslugi"]
-        reply = await client.call("PUT", "/stand/fer", {"hang_up": 0.5, "count": 2})
-        assert reply.status == 200
+    async with running_simulator(only="gosuslugi", hub=True) as simulator:
+        client: Client = simulator["gosuslugi"]
+        response = await client.call("PUT", "/stand/fer", {"hang_up": 0.5, "count": 2})
+        assert response.status == 200
         assert (await client.call("GET", "/stand/fer")).json["next"]["hang_up"] == 0.5
         for invalid in ({"hang": 1}, {"dialect": 3}, {"count": 0}, {"hang_up": 0}, {"repeat": "yes"}, []):
             assert (await client.call("PUT", "/stand/fer", invalid)).status == 400

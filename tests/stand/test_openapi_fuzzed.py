@@ -11,7 +11,7 @@ import pytest
 from schemathesis.generation import GenerationMode
 
 from medmost_stand.stand import Settings, Stand, SystemName
-from support.fuzzing import loop_beside, misdescribed
+from support.fuzzing import background_loop, contract_violations
 
 EXAMPLES = 20 if os.environ.get("MEDMOST_FULL") else 2
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE)
@@ -20,35 +20,35 @@ EXCLUDED_PATHS = {"/stand/reset", "/stand/life", "/stand/clock", "/stand/faults"
 
 
 @dataclass
-class Served:
+class ApiServer:
     addresses: dict[SystemName, str]
     headers: dict[SystemName, dict[str, str]]
 
 
 @pytest.fixture(scope="module")
-def served() -> Iterator[Served]:
-    stand = Stand(Settings(ports={"gosuslugi": 0, "emias": 0}, people=10, seed=3))
-    with loop_beside() as run:
-        run(stand.start())
+def api_server() -> Iterator[ApiServer]:
+    simulator = Stand(Settings(ports={"gosuslugi": 0, "emias": 0}, people=10, seed=3))
+    with background_loop() as run:
+        run(simulator.start())
         headers: dict[SystemName, dict[str, str]] = {}
-        for name, end in stand.ends.items():
-            token, _ = end.state.tokens.issue(end.state.client)
+        for name, system in simulator.ends.items():
+            token, _ = system.state.tokens.issue(system.state.client)
             headers[name] = {"Authorization": f"Bearer {token}"}
-        headers["emias"]["X-API-Key"] = stand.credentials.emias_api_key
-        yield Served(dict(stand.addresses), headers)
-        run(stand.stop())
+        headers["emias"]["X-API-Key"] = simulator.credentials.emias_api_key
+        yield ApiServer(dict(simulator.addresses), headers)
+        run(simulator.stop())
 
 
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("name", ["gosuslugi", "emias"])
 def test_every_response_matches_the_description(
-    served: Served, name: SystemName, mode: GenerationMode
+    api_server: ApiServer, name: SystemName, mode: GenerationMode
 ) -> None:
     def call(case: Any) -> Any:
-        return case.call(headers=served.headers[name], timeout=20)
+        return case.call(headers=api_server.headers[name], timeout=20)
 
-    openapi = served.addresses[name] + "/openapi.json"
-    count, failures = misdescribed(openapi, mode, EXAMPLES, call, EXCLUDED_PATHS)
+    openapi = api_server.addresses[name] + "/openapi.json"
+    count, failures = contract_violations(openapi, mode, EXAMPLES, call, EXCLUDED_PATHS)
     assert count > 40
     assert not failures, "\n\n".join(failures)

@@ -17,7 +17,7 @@ import pytest
 from medmost_stand.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from stand.esia_client import System, back, cms
-from stand.running import Reply, running_stand
+from stand.running import Reply, running_simulator
 from stand.tiny import ANNA, ORDER
 
 API_ORDER = "http://lk.gosuslugi.ru/api-order"
@@ -60,14 +60,14 @@ class Applicant:
         return await self.client.call(method, path, body, self.headers, **query)
 
     async def order(self, order_id: int) -> dict[str, Any]:
-        reply = await self.call("POST", f"/api/gusmev/order/{order_id}")
-        order: dict[str, Any] = orjson.loads(reply.json["order"])
+        response = await self.call("POST", f"/api/gusmev/order/{order_id}")
+        order: dict[str, Any] = orjson.loads(response.json["order"])
         return order
 
     async def draft(self, code: str = OTHER) -> int:
-        reply = await self.call("POST", "/api/gusmev/order", meta(code))
-        assert reply.status == 200, reply.raw.decode()
-        return int(reply.json["orderId"])
+        response = await self.call("POST", "/api/gusmev/order", meta(code))
+        assert response.status == 200, response.raw.decode()
+        return int(response.json["orderId"])
 
     async def push(self, files: dict[str, bytes] | bytes, code: str = OTHER, **fields: str) -> Reply:
         data = files if isinstance(files, bytes) else archive(files)
@@ -79,8 +79,8 @@ class Applicant:
             form.add_field(name, value)
         path = "/api/gusmev/push" + ("/chunked" if "orderId" in fields else "")
         url = self.client.address + path
-        async with self.client.session.post(url, data=form, headers=self.headers) as reply:
-            return Reply(reply.status, reply.headers, await reply.read())
+        async with self.client.session.post(url, data=form, headers=self.headers) as response:
+            return Reply(response.status, response.headers, await response.read())
 
     async def switch(self, **switches: Any) -> None:
         assert (await self.client.call("PUT", "/stand/orders", switches)).status == 200
@@ -90,8 +90,10 @@ async def applicant(
     system: System, login: str = "anna", scope: str = SCOPE, *, consent: bool = True
 ) -> Applicant:
     await system.client.call("PUT", "/stand/esia", {"auto_login": login})
-    params = system.question(scope=scope, permissions=encode_permissions([CONSENT]) if consent else "")
-    callback = back(await system.ask(params))
+    params = system.authorization_parameters(
+        scope=scope, permissions=encode_permissions([CONSENT]) if consent else ""
+    )
+    callback = back(await system.authorize(params))
     tokens = (await system.token(system.exchange(callback["code"], scope=scope))).json
     return Applicant(system, tokens["access_token"])
 
@@ -99,10 +101,10 @@ async def applicant(
 @pytest.fixture
 async def system() -> AsyncIterator[System]:
     async with (
-        running_stand(only="gosuslugi") as running,
+        running_simulator(only="gosuslugi") as simulator,
         aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
     ):
-        system = System(running["gosuslugi"], browser, ecdsa_pair(), False, 2)
+        system = System(simulator["gosuslugi"], browser, ecdsa_pair(), False, 2)
         await system.register()
         yield system
 
@@ -115,8 +117,8 @@ async def anna(system: System) -> Applicant:
 async def test_pushed_order_reaches_its_final_status(anna: Applicant) -> None:
     order_id = await anna.draft()
     assert [row["statusId"] for row in (await anna.order(order_id))["statuses"]] == [0]
-    reply = await anna.push(FILES, orderId=str(order_id), chunk="0", chunks="1")
-    assert (reply.status, reply.json) == (200, {"orderId": order_id})
+    response = await anna.push(FILES, orderId=str(order_id), chunk="0", chunks="1")
+    assert (response.status, response.json) == (200, {"orderId": order_id})
     order = await anna.order(order_id)
     assert [row["statusId"] for row in order["statuses"]] == [0, 17, 21, 2, 1, 3]
     assert (order["orderStatusId"], order["closed"], order["hasResult"]) == (3, True, True)
@@ -158,7 +160,7 @@ async def test_draft_stays_visible_while_its_files_are_verified(anna: Applicant)
 
 
 @pytest.mark.parametrize(
-    ("after", "found"),
+    ("after", "expected_count"),
     [
         ("{moment}", 0),
         ("{earlier}", 1),
@@ -169,7 +171,7 @@ async def test_draft_stays_visible_while_its_files_are_verified(anna: Applicant)
         ("{moment}Z", 0),
     ],
 )
-async def test_updated_after_accepts_a_time_zone(anna: Applicant, after: str, found: int) -> None:
+async def test_updated_after_accepts_a_time_zone(anna: Applicant, after: str, expected_count: int) -> None:
     await anna.push(FILES)
     path = "/api/gusmev/order/getUpdatedAfter"
     [newest, *_] = sorted(
@@ -187,7 +189,7 @@ async def test_updated_after_accepts_a_time_zone(anna: Applicant, after: str, fo
         else "2026-12-01T00:00:00.000"
     )
     timestamp = after.format(moment=newest, earlier=earlier)
-    assert (await anna.call("GET", path, updatedAfter=timestamp)).json["totalCount"] == found
+    assert (await anna.call("GET", path, updatedAfter=timestamp)).json["totalCount"] == expected_count
     assert (await anna.call("GET", path, updatedAfter="2026-13-01T00:00:00.000")).status == 400
 
 
@@ -195,10 +197,10 @@ async def test_processing_resumes_after_a_restart(tmp_path: Any) -> None:
     pair, order_id, token = ecdsa_pair(), 0, {}
     for run in range(2):
         async with (
-            running_stand(only="gosuslugi", state=tmp_path) as running,
+            running_simulator(only="gosuslugi", state=tmp_path) as simulator,
             aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
         ):
-            system = System(running["gosuslugi"], browser, pair, False, 2)
+            system = System(simulator["gosuslugi"], browser, pair, False, 2)
             await system.register()
             anna = await applicant(system)
             if run == 0:
@@ -227,14 +229,16 @@ async def test_other_citizens_cannot_access_an_order(system: System, anna: Appli
     order_id = (await anna.push(FILES)).json["orderId"]
     boris = await applicant(system, "boris")
     for path in (f"/api/gusmev/order/{order_id}", f"/api/gusmev/order/{order_id}/cancel"):
-        reply = await boris.call("POST", path)
-        assert (reply.status, reply.json["code"]) == (403, "order_access")
-    found = await boris.call("GET", "/api/gusmev/order/getOrdersStatus", orderIds=str(order_id))
-    assert found.json["content"] == [{"orderId": order_id, "orderSearchStatus": "NOT_FOUND", "status": None}]
+        response = await boris.call("POST", path)
+        assert (response.status, response.json["code"]) == (403, "order_access")
+    status_response = await boris.call("GET", "/api/gusmev/order/getOrdersStatus", orderIds=str(order_id))
+    assert status_response.json["content"] == [
+        {"orderId": order_id, "orderSearchStatus": "NOT_FOUND", "status": None}
+    ]
     updated = "/api/gusmev/order/getUpdatedAfter"
     assert (await boris.call("GET", updated, updatedAfter="2020-01-01T00:00:00.000")).json["totalCount"] == 0
-    own = await anna.call("GET", updated + "/", updatedAfter="2026-11-02T00:00:00.000")
-    assert [row["orderId"] for row in own.json["content"]] == [order_id]
+    own_orders = await anna.call("GET", updated + "/", updatedAfter="2026-11-02T00:00:00.000")
+    assert [row["orderId"] for row in own_orders.json["content"]] == [order_id]
 
 
 async def test_cancel_requires_a_status_that_allows_it(anna: Applicant) -> None:
@@ -263,9 +267,9 @@ async def test_cancel_requires_a_status_that_allows_it(anna: Applicant) -> None:
     ],
 )
 async def test_invalid_archive_results_in_its_error_code(anna: Applicant, files: Any, code: str) -> None:
-    reply = await anna.push(files)
-    details = (await anna.call("POST", f"/api/gusmev/order/{reply.json['orderId']}")).json
-    assert (reply.status, details["code"]) == (200, code)
+    response = await anna.push(files)
+    details = (await anna.call("POST", f"/api/gusmev/order/{response.json['orderId']}")).json
+    assert (response.status, details["code"]) == (200, code)
     assert details["message"]
     assert [row["statusId"] for row in orjson.loads(details["order"])["statuses"]] == [0, 17, 5]
 
@@ -305,8 +309,8 @@ async def test_chunks_are_joined_into_one_archive(anna: Applicant, base: int) ->
     parts = [data[:third], data[third : 2 * third], data[2 * third :]]
     for index, part in enumerate(parts):
         code = OTHER if base else ""  # one known client sends no `meta` with a chunk
-        reply = await anna.push(part, code, orderId=str(order_id), chunk=str(index + base), chunks="3")
-        assert (reply.status, reply.json["orderId"]) == (206 if index < 2 else 200, order_id)
+        response = await anna.push(part, code, orderId=str(order_id), chunk=str(index + base), chunks="3")
+        assert (response.status, response.json["orderId"]) == (206 if index < 2 else 200, order_id)
     assert (await anna.order(order_id))["orderStatusId"] == 3
 
 
@@ -315,8 +319,8 @@ async def test_invalid_or_out_of_order_chunk_is_rejected(anna: Applicant) -> Non
     order_id = str(await anna.draft())
 
     async def send_chunk(chunk: str, data: bytes = b"x" * 20, chunks: str = "3") -> tuple[int, str]:
-        reply = await anna.push(data, orderId=order_id, chunk=chunk, chunks=chunks)
-        return reply.status, reply.json.get("code", "")
+        response = await anna.push(data, orderId=order_id, chunk=chunk, chunks=chunks)
+        return response.status, response.json.get("code", "")
 
     assert await send_chunk("2") == (400, "bad_request")
     assert await send_chunk("0") == (206, "")
@@ -346,8 +350,8 @@ async def test_downloaded_files_match_the_upload(system: System, anna: Applicant
         f"/api/storage/v2/files/{order_id}/2/download",
     )
     for path in paths:
-        reply = await anna.call("GET", path, mnemonic="spravka.pdf", eserviceCode=OTHER)
-        assert (reply.status, reply.raw) == (200, b"%PDF-1.4")
+        response = await anna.call("GET", path, mnemonic="spravka.pdf", eserviceCode=OTHER)
+        assert (response.status, response.raw) == (200, b"%PDF-1.4")
     (result,) = order["orderResponseFiles"]
     assert result["link"] == f"terrabyte://00/{order_id}/result.xml/3"
     download = await anna.call("GET", f"/api/gusmev/files/download/{order_id}/3", mnemonic="result.xml")
@@ -361,8 +365,8 @@ async def test_downloaded_files_match_the_upload(system: System, anna: Applicant
 async def test_department_cannot_download_personal_files(anna: Applicant) -> None:
     order_id = (await anna.push(FILES, DEPARTMENTAL)).json["orderId"]
     path = f"/api/gusmev/files/download/{order_id}/2"
-    reply = await anna.client.call("GET", path, mnemonic="spravka.pdf")
-    assert (reply.status, reply.json["code"]) == (403, "access_denied_personal_data")
+    response = await anna.client.call("GET", path, mnemonic="spravka.pdf")
+    assert (response.status, response.json["code"]) == (403, "access_denied_personal_data")
     assert (await anna.client.call("POST", f"/api/gusmev/order/{order_id}")).status == 200
     denied = await anna.client.call("POST", f"/api/gusmev/order/{order_id}/cancel")
     assert (denied.status, denied.json["code"]) == (403, "order_access")
@@ -384,8 +388,8 @@ async def test_organization_applies_for_a_patient(anna: Applicant) -> None:
 
 async def test_applications_are_rate_limited_per_service(anna: Applicant) -> None:
     await anna.switch(per_service=2)
-    replies = [await anna.call("POST", "/api/gusmev/order", meta()) for _ in range(5)]
-    limited = [reply for reply in replies if reply.status == 429]
+    responses = [await anna.call("POST", "/api/gusmev/order", meta()) for _ in range(5)]
+    limited = [response for response in responses if response.status == 429]
     assert limited
     assert limited[-1].json["code"] == "limitation_exception"
     assert (await anna.call("POST", "/api/gusmev/order", meta(DEPARTMENTAL))).status == 200
@@ -403,8 +407,8 @@ async def test_dictionary_supports_tree_filtering(anna: Applicant) -> None:
     path = "/api/nsi/v1/dictionary/MEDMOST_OKATO"
 
     async def values(**query: Any) -> list[str]:
-        reply = await anna.client.call("POST", path, query, {})
-        return [item["value"] for item in reply.json["items"]]
+        response = await anna.client.call("POST", path, query, {})
+        return [item["value"] for item in response.json["items"]]
 
     moscow = "45000000000"
     assert await values(treeFiltering="ONELEVEL") == [moscow, "40000000000"]

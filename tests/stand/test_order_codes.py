@@ -8,7 +8,7 @@ import pytest
 from medmost_stand.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.order_settings import CODES
 from stand.esia_client import System
-from stand.running import Reply, running_stand
+from stand.running import Reply, running_simulator
 from stand.test_order_api import DEPARTMENTAL, FILES, OTHER, Applicant, applicant, meta
 
 DOCUMENTED_CODES = set(
@@ -64,8 +64,8 @@ async def push_without_an_archive(system: System) -> Reply:
     anna = await applicant(system)
     async with anna.client.session.post(
         anna.client.address + "/api/gusmev/push", data=aiohttp.FormData({"meta": "{}"}), headers=anna.headers
-    ) as reply:
-        return Reply(reply.status, reply.headers, await reply.read())
+    ) as response:
+        return Reply(response.status, response.headers, await response.read())
 
 
 async def zero_page_size(system: System) -> Reply:
@@ -81,8 +81,8 @@ async def cancel_of_a_draft(system: System) -> Reply:
 async def one_application_too_many(system: System) -> Reply:
     anna = await applicant(system)
     await anna.switch(per_service=1)
-    replies = [await create_order(anna, OTHER) for _ in range(3)]
-    return next(reply for reply in replies if reply.status != 200)
+    responses = [await create_order(anna, OTHER) for _ in range(3)]
+    return next(response for response in responses if response.status != 200)
 
 
 async def missing_file(system: System) -> Reply:
@@ -128,23 +128,21 @@ TRIGGERS: list[tuple[str, int, Trigger]] = [
 @pytest.fixture
 async def system() -> AsyncIterator[System]:
     async with (
-        running_stand(only="gosuslugi") as running,
+        running_simulator(only="gosuslugi") as simulator,
         aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser,
     ):
-        system = System(running["gosuslugi"], browser, ecdsa_pair(), False, 2)
+        system = System(simulator["gosuslugi"], browser, ecdsa_pair(), False, 2)
         await system.register()
         yield system
 
 
-@pytest.mark.parametrize(
-    ("code", "status", "provocation"), TRIGGERS, ids=[case[2].__name__ for case in TRIGGERS]
-)
+@pytest.mark.parametrize(("code", "status", "trigger"), TRIGGERS, ids=[case[2].__name__ for case in TRIGGERS])
 async def test_invalid_request_returns_its_error_code(
-    system: System, code: str, status: int, provocation: Trigger
+    system: System, code: str, status: int, trigger: Trigger
 ) -> None:
-    reply = await provocation(system)
-    assert (reply.status, reply.json["code"]) == (status, code)
-    assert reply.json["message"]
+    response = await trigger(system)
+    assert (response.status, response.json["code"]) == (status, code)
+    assert response.json["message"]
 
 
 def test_every_documented_code_is_covered() -> None:
@@ -156,17 +154,17 @@ async def test_any_error_can_be_injected(system: System) -> None:
     anna = await applicant(system)
     for code, (status, message) in CODES.items():
         await anna.switch(trouble=code)
-        reply = await anna.call("POST", "/api/gusmev/order/1")
-        assert (reply.status, reply.json) == (status, {"code": code, "message": message})
+        response = await anna.call("POST", "/api/gusmev/order/1")
+        assert (response.status, response.json) == (status, {"code": code, "message": message})
         assert (await anna.call("POST", "/api/gusmev/order/1")).status == 204
 
 
 @pytest.mark.parametrize(
-    "wrong", [{"delay": -1}, {"outcome": 7}, {"trouble": "x"}, {"nothing": 1}, {"per_service": 0}]
+    "invalid", [{"delay": -1}, {"outcome": 7}, {"trouble": "x"}, {"nothing": 1}, {"per_service": 0}]
 )
-async def test_invalid_setting_changes_nothing(system: System, wrong: dict[str, object]) -> None:
+async def test_invalid_setting_changes_nothing(system: System, invalid: dict[str, object]) -> None:
     before = (await system.client.call("GET", "/stand/orders")).json
-    assert (await system.client.call("PUT", "/stand/orders", {"outcome": 4} | wrong)).status == 400
+    assert (await system.client.call("PUT", "/stand/orders", {"outcome": 4} | invalid)).status == 400
     assert (await system.client.call("GET", "/stand/orders")).json == before
 
 
@@ -176,5 +174,7 @@ async def test_invalid_setting_changes_nothing(system: System, wrong: dict[str, 
 )
 async def test_malformed_form_is_a_client_error(system: System, path: str, body: bytes) -> None:
     headers = system.client.headers | {"Content-Type": "multipart/form-data; boundary=x"}
-    async with system.client.session.post(system.client.address + path, data=body, headers=headers) as reply:
-        assert 400 <= reply.status < 500
+    async with system.client.session.post(
+        system.client.address + path, data=body, headers=headers
+    ) as response:
+        assert 400 <= response.status < 500

@@ -6,7 +6,7 @@ from typing import Any
 import orjson
 import pytest
 
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, ORDER
 
 ROW = {
@@ -20,15 +20,15 @@ ROW = {
 
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
-    async with running_stand(only="gosuslugi") as running:
-        yield running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        yield simulator["gosuslugi"]
 
 
 async def details(client: Client, order_id: int = ORDER) -> dict[str, Any]:
-    reply = await client.call("POST", f"/api/gusmev/order/{order_id}")
-    assert reply.json["code"] == "OK"
-    assert isinstance(reply.json["order"], str)
-    order: dict[str, Any] = orjson.loads(reply.json["order"])
+    response = await client.call("POST", f"/api/gusmev/order/{order_id}")
+    assert response.json["code"] == "OK"
+    assert isinstance(response.json["order"], str)
+    order: dict[str, Any] = orjson.loads(response.json["order"])
     return order
 
 
@@ -49,8 +49,8 @@ async def test_export_contains_the_full_order(client: Client) -> None:
 
 
 async def test_new_status_is_appended(client: Client) -> None:
-    reply = await add_status(client, ROW)
-    assert (reply.status, reply.json["редакция"], reply.headers["ETag"]) == (200, 2, '"2"')
+    response = await add_status(client, ROW)
+    assert (response.status, response.json["редакция"], response.headers["ETag"]) == (200, 2, '"2"')
     order = await details(client)
     last = order["statuses"][-1]
     assert (last["statusId"], last["title"], last["comment"]) == (3, "Услуга оказана", "Готово")
@@ -77,17 +77,17 @@ async def test_older_row_does_not_become_the_current_status(client: Client) -> N
 
 
 async def test_status_update_checks_the_version_if_provided(client: Client) -> None:
-    reply = await add_status(client, ROW, **{"If-Match": '"9"'})
-    assert (reply.status, reply.json["code"]) == (409, "version_mismatch")
+    response = await add_status(client, ROW, **{"If-Match": '"9"'})
+    assert (response.status, response.json["code"]) == (409, "version_mismatch")
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "invalid",
     [{"statusId": "3"}, {"statusId": None}, {"title": ""}, {"at": "вчера"}, {"at": "2026-11-02T10:00:00"}],
 )
-async def test_invalid_status_row_is_rejected(client: Client, wrong: dict[str, Any]) -> None:
-    reply = await add_status(client, ROW | wrong)
-    assert (reply.status, reply.json["code"]) == (400, "invalid_field")
+async def test_invalid_status_row_is_rejected(client: Client, invalid: dict[str, Any]) -> None:
+    response = await add_status(client, ROW | invalid)
+    assert (response.status, response.json["code"]) == (400, "invalid_field")
     assert await client.effects() == []
 
 
@@ -103,30 +103,32 @@ async def test_department_cannot_create_or_delete_orders(client: Client) -> None
 
 
 async def test_citizen_submits_an_order(client: Client) -> None:
-    reply = await client.act(
+    response = await client.as_user(
         "POST", "requests", {"serviceCode": "77", "policyNumber": ANNA, "comment": "Прошу"}
     )
-    assert reply.status == 201
-    order = await details(client, reply.json["orderId"])
+    assert response.status == 201
+    order = await details(client, response.json["orderId"])
     assert order["orderAttributes"][0] == {"name": "policyNumber", "value": ANNA}
     assert [row["statusId"] for row in order["statuses"]] == [0, 17, 21, 2]
     assert order["orderStatusId"] == 2
-    assert reply.json["Номер полиса"] == ANNA
-    assert [row["id"] for row in (await client.list("requests")).json["content"]][-1] == reply.json["id"]
+    assert response.json["Номер полиса"] == ANNA
+    assert [row["id"] for row in (await client.list("requests")).json["content"]][-1] == response.json["id"]
 
 
 async def test_order_requires_a_service_and_a_policy(client: Client) -> None:
-    assert (await client.act("POST", "requests", {"policyNumber": ANNA})).json["code"] == "invalid_field"
-    unknown = await client.act("POST", "requests", {"serviceCode": "1", "policyNumber": "7700000000000099"})
+    assert (await client.as_user("POST", "requests", {"policyNumber": ANNA})).json["code"] == "invalid_field"
+    unknown = await client.as_user(
+        "POST", "requests", {"serviceCode": "1", "policyNumber": "7700000000000099"}
+    )
     assert unknown.json["code"] == "unknown_reference"
 
 
 async def test_orders_of_other_departments_are_forbidden(client: Client) -> None:
     attributes = [{"name": "policyNumber", "value": ANNA}]
     order = {"stateOrgCode": "fns", "eserviceId": "1", "orderAttributes": attributes}
-    other = (await client.act("POST", "requests", {"order": order})).json
-    reply = await client.call("POST", f"/api/gusmev/order/{other['orderId']}")
-    assert (reply.status, reply.json["code"]) == (403, "order_access")
+    other = (await client.as_user("POST", "requests", {"order": order})).json
+    response = await client.call("POST", f"/api/gusmev/order/{other['orderId']}")
+    assert (response.status, response.json["code"]) == (403, "order_access")
     listing = (await client.list("requests")).json
     assert (listing["total"], [row["orderId"] for row in listing["content"]]) == (1, [ORDER])
     assert (await client.get("requests", other["id"])).status == 403
@@ -136,9 +138,9 @@ async def test_status_list_timestamps_have_no_time_zone(client: Client) -> None:
     page = await client.call(
         "GET", "/api/gusmev/order/getOrdersStatus", orderIds=f"{ORDER},5", pageSize=5, pageNum=0
     )
-    found, missing = page.json["content"]
+    existing, missing = page.json["content"]
     assert (page.json["count"], page.json["totalCount"]) == (2, 2)
-    assert found["status"] == {
+    assert existing["status"] == {
         "statusId": 17,
         "statusName": "Зарегистрировано на портале",
         "updated": "2026-11-01T10:00:00.000",

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from medmost_stand.stand import SystemName
-from stand.running import Client, Running, running_stand
+from stand.running import Client, Running, running_simulator
 from stand.visiting import Visitor, new_session
 
 PERSONAL = ("policies", "visits", "results", "vaccinations")
@@ -16,12 +16,12 @@ ACTION_COUNT = 600
 
 
 @pytest.fixture
-async def running() -> AsyncIterator[Running]:
-    async with running_stand(world=None, people=20, seed=5) as started:
+async def simulator() -> AsyncIterator[Running]:
+    async with running_simulator(world=None, people=20, seed=5) as started:
         yield started
 
 
-async def records_of(client: Client, number: str) -> list[dict[str, Any]]:
+async def patient_records(client: Client, number: str) -> list[dict[str, Any]]:
     """Return all of one patient's records in a system."""
     name = client.names.number
     rows = [
@@ -42,42 +42,44 @@ async def run_activity(client: Client) -> None:
     await client.call("PUT", "/stand/life", {"rate": 0})
 
 
-async def test_simulated_activity_skips_a_signed_in_citizen(running: Running) -> None:
-    portal, emias = running["gosuslugi"], running["emias"]
+async def test_simulated_activity_skips_a_signed_in_citizen(simulator: Running) -> None:
+    portal, emias = simulator["gosuslugi"], simulator["emias"]
     citizens = [
-        citizen for citizen in portal.stand.ends["gosuslugi"].state.population.citizens if citizen["trusted"]
+        citizen
+        for citizen in portal.simulator.ends["gosuslugi"].state.population.citizens
+        if citizen["trusted"]
     ]
     signed_in, other = citizens[:2]
     async with new_session() as session:
         assert (await Visitor(portal.address, session).enter(signed_in["login"])).status == 200
     for client in (portal, emias):
         before = {
-            citizen["oid"]: await records_of(client, citizen["policy_number"])
+            citizen["oid"]: await patient_records(client, citizen["policy_number"])
             for citizen in (signed_in, other)
         }
         await run_activity(client)
-        assert await records_of(client, signed_in["policy_number"]) == before[signed_in["oid"]]
-        assert await records_of(client, other["policy_number"]) != before[other["oid"]]
+        assert await patient_records(client, signed_in["policy_number"]) == before[signed_in["oid"]]
+        assert await patient_records(client, other["policy_number"]) != before[other["oid"]]
 
 
-async def test_simulated_activity_skips_a_user_of_the_emias_portal(running: Running) -> None:
-    emias = running["emias"]
+async def test_simulated_activity_skips_a_user_of_the_emias_portal(simulator: Running) -> None:
+    emias = simulator["emias"]
     [policy, *_] = [
         record for record in (await emias.call("GET", "/stand/export/policies")).lines if record.get("phone")
     ]
     patient = {"omsNumber": policy["policyNumber"], "birthDate": policy["birthDate"]}
     body = {"jsonrpc": "2.0", "id": "1", "method": "getReferralsInfo", "params": patient}
     assert "result" in (await emias.call("POST", "/api/emc/appointment-eip/v1/", body, {})).json
-    before = await records_of(emias, policy["policyNumber"])
+    before = await patient_records(emias, policy["policyNumber"])
     await run_activity(emias)
-    assert await records_of(emias, policy["policyNumber"]) == before
+    assert await patient_records(emias, policy["policyNumber"]) == before
 
 
-@pytest.mark.parametrize("where", ["gosuslugi", "emias"])
-async def test_simulated_activity_skips_children_of_a_signed_in_citizen(where: SystemName) -> None:
-    async with running_stand(world=None, people=100, seed=5) as running:
-        client = running[where]
-        state = client.stand.ends[where].state
+@pytest.mark.parametrize("system", ["gosuslugi", "emias"])
+async def test_simulated_activity_skips_children_of_a_signed_in_citizen(system: SystemName) -> None:
+    async with running_simulator(world=None, people=100, seed=5) as simulator:
+        client = simulator[system]
+        state = client.simulator.ends[system].state
         citizens = state.population.citizens
         trusted = {citizen["oid"]: citizen for citizen in citizens if citizen["trusted"]}
         parent, child = next(
@@ -85,7 +87,7 @@ async def test_simulated_activity_skips_children_of_a_signed_in_citizen(where: S
             for citizen in citizens
             if citizen.get("parent_oid") in trusted
         )
-        if where == "gosuslugi":
+        if system == "gosuslugi":
             async with new_session() as session:
                 assert (await Visitor(client.address, session).enter(parent["login"])).status == 200
         else:

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from stand.running import Body, Client, running_stand
+from stand.running import Body, Client, running_simulator
 
 RPC = "/api/emc/appointment-eip/v1/"
 REDIRECT_URI = "http://127.0.0.1:1/back"
@@ -30,10 +30,10 @@ class Portal:
             "method": method,
             "params": {**self.patient, **params},
         }
-        reply = await self.client.call("POST", f"{RPC}?{method}", body, {})
-        assert reply.status == 200
-        assert reply.json["id"] == body["id"]
-        return reply.json
+        response = await self.client.call("POST", f"{RPC}?{method}", body, {})
+        assert response.status == 200
+        assert response.json["id"] == body["id"]
+        return response.json
 
     async def rpc_result(self, method: str, **params: Any) -> Any:
         payload = await self.rpc(method, **params)
@@ -60,8 +60,8 @@ class Portal:
 
     async def rest(self, version: int, method: str, **params: Any) -> tuple[int, Body]:
         path = f"/api-eip/v{version}/saOrchestrator/{method}"
-        reply = await self.client.call("POST", path, {**self.patient, **params}, {"EI-Token": self.token})
-        return reply.status, reply.json
+        response = await self.client.call("POST", path, {**self.patient, **params}, {"EI-Token": self.token})
+        return response.status, response.json
 
     async def find_free_slot(self) -> tuple[Body, Body]:
         """Return the resource IDs of a doctor who needs no referral, and that doctor's first free slot."""
@@ -81,8 +81,8 @@ class Portal:
 
 @pytest.fixture
 async def portal() -> AsyncIterator[Portal]:
-    async with running_stand(world=None, people=40, seed=5, only="emias") as running:
-        client = running["emias"]
+    async with running_simulator(world=None, people=40, seed=5, only="emias") as simulator:
+        client = simulator["emias"]
         policies = {
             policy["policyNumber"]: policy
             for policy in (await client.call("GET", "/stand/export/policies")).lines
@@ -93,7 +93,7 @@ async def portal() -> AsyncIterator[Portal]:
             for visit in (await client.call("GET", "/stand/export/visits")).lines
             if visit.get("status") == "BOOKED"
         }
-        citizens = client.stand.ends["emias"].state.population.citizens
+        citizens = client.simulator.ends["emias"].state.population.citizens
         person = next(
             citizen
             for citizen in citizens
@@ -167,7 +167,7 @@ async def test_referral_allows_booking_without_self_booking(portal: Portal) -> N
                 for name, value in schedule.items()
                 if name not in ("id", "version", "updatedAt", "originId")
             }
-            await portal.client.act("PUT", f"schedules/{schedule['id']}", {**body, "selfBooking": False})
+            await portal.client.as_user("PUT", f"schedules/{schedule['id']}", {**body, "selfBooking": False})
     payload = await portal.rpc("createAppointment", **resource, **slot)
     assert payload["error"]["data"]["code"] == "SIM_REFERRAL_REQUIRED"
     referrals = {
@@ -194,7 +194,7 @@ async def test_specialty_has_one_code_and_one_name(portal: Portal) -> None:
             name: value for name, value in schedule.items() if name not in ("id", "version", "updatedAt")
         }
         body = {**fields, "arSpecialityId": 200, "arSpecialityName": name}
-        assert (await portal.client.act("PUT", f"schedules/{schedule['id']}", body)).status == 200
+        assert (await portal.client.as_user("PUT", f"schedules/{schedule['id']}", body)).status == 200
     codes = [entry["code"] for entry in await portal.rpc_result("getSpecialitiesInfo")]
     assert codes.count("200") == 1
     doctors = await portal.rpc_result("getDoctorsInfo", specialityId="200")
@@ -290,7 +290,7 @@ async def test_reset_invalidates_old_passwords_and_tokens(portal: Portal) -> Non
     params = {"client_id": "emias.info.web", "redirect_uri": REDIRECT_URI}
     async with client.session.post(client.address + "/sps/oauth/ae", params=params, data=data) as response:
         assert response.status == 401
-    citizen = client.stand.ends["emias"].state.population.by_login(previous["login"])
+    citizen = client.simulator.ends["emias"].state.population.by_login(previous["login"])
     assert citizen is not None
     new_portal = Portal(client, citizen)
     await new_portal.log_in()
@@ -298,9 +298,9 @@ async def test_reset_invalidates_old_passwords_and_tokens(portal: Portal) -> Non
 
 
 async def test_parent_has_access_to_a_child() -> None:
-    async with running_stand(world=None, people=100, seed=5, only="emias") as running:
-        client = running["emias"]
-        citizens = client.stand.ends["emias"].state.population.citizens
+    async with running_simulator(world=None, people=100, seed=5, only="emias") as simulator:
+        client = simulator["emias"]
+        citizens = client.simulator.ends["emias"].state.population.citizens
         child = next(citizen for citizen in citizens if citizen["parent_oid"])
         parent = next(citizen for citizen in citizens if citizen["oid"] == child["parent_oid"])
         portal = Portal(client, parent)
@@ -360,11 +360,11 @@ async def test_patient_reads_the_health_record(portal: Portal) -> None:
     ehr = (await portal.client.call("GET", "/api/1/profile", None, jwt)).json["ehrId"]
     sections: dict[str, Body] = {}
     for path in ("analyzes", "research", "inspections", "epicrisis"):
-        reply = await portal.client.call(
+        response = await portal.client.call(
             "GET", f"/api/1/documents/{path}", None, jwt, ehrId=ehr, shortDateFilter="all_time"
         )
-        assert reply.status == 200
-        sections[path] = reply.json
+        assert response.status == 200
+        sections[path] = response.json
     exported = (await portal.client.call("GET", "/stand/export/results")).lines
     document_ids = {
         document["documentId"]
@@ -440,15 +440,15 @@ async def test_health_record_errors_match_the_observed_ones(portal: Portal) -> N
             ("month", 400),
             ("6m", 400),
         ):
-            reply = await call("GET", path, None, jwt, ehrId=ehr, shortDateFilter=period)
-            assert reply.status == status
-            assert status == 200 or reply.json["code"] == "ValidationError"
+            response = await call("GET", path, None, jwt, ehrId=ehr, shortDateFilter=period)
+            assert response.status == status
+            assert status == 200 or response.json["code"] == "ValidationError"
 
 
 async def test_health_record_lists_children_and_their_visits() -> None:
-    async with running_stand(world=None, people=100, seed=5, only="emias") as running:
-        client = running["emias"]
-        citizens = client.stand.ends["emias"].state.population.citizens
+    async with running_simulator(world=None, people=100, seed=5, only="emias") as simulator:
+        client = simulator["emias"]
+        citizens = client.simulator.ends["emias"].state.population.citizens
         visited = {
             visit["policyNumber"]
             for visit in (await client.call("GET", "/stand/export/visits")).lines
@@ -487,8 +487,8 @@ async def test_slot_is_reserved_then_confirmed(portal: Portal) -> None:
     ehr = (await portal.client.call("POST", "/api/1/get-profile", {}, jwt)).json["profile"]["profileId"]
 
     async def post(path: str, **body: Any) -> tuple[int, Any]:
-        reply = await portal.client.call("POST", path, {"ehrId": ehr, **body}, jwt)
-        return reply.status, reply.json
+        response = await portal.client.call("POST", path, {"ehrId": ehr, **body}, jwt)
+        return response.status, response.json
 
     base = "/api/1/self-appointment"
     resource, _ = await portal.find_free_slot()
@@ -496,7 +496,9 @@ async def test_slot_is_reserved_then_confirmed(portal: Portal) -> None:
     specialty = {"specialityId": doctor["arSpecialityId"]}
 
     async def offered() -> dict[int, list[str]]:
-        _, found = await post("/api/2/self-appointment/available-resources", withSchedule=True, **specialty)
+        _, resources = await post(
+            "/api/2/self-appointment/available-resources", withSchedule=True, **specialty
+        )
         return {
             entry["id"]: [
                 slot["startTime"]
@@ -504,7 +506,7 @@ async def test_slot_is_reserved_then_confirmed(portal: Portal) -> None:
                 for group in day["complexResourceSchedule"]
                 for slot in group["slots"]
             ]
-            for entry in found["data"]["availableResources"]
+            for entry in resources["data"]["availableResources"]
         }
 
     start = (await offered())[doctor["id"]][0]

@@ -11,7 +11,7 @@ import pytest
 from medmost_stand.credentials import gost_pair
 from medmost_stand.main import settings_of
 from stand.registering import INN, OGRN, ORGANIZATION, Applicant, basic
-from stand.running import Client, Reply, running_stand
+from stand.running import Client, Reply, running_simulator
 from stand.visiting import Visitor, new_session
 
 G, E = "/api/partners/v1", "/api/integration/v1/points"
@@ -23,14 +23,14 @@ HOOK = {"url": "http://127.0.0.1:9/hooks/emias", "secret": "whsec_" + "QUJD" * 8
 
 @pytest.fixture
 async def gosuslugi() -> AsyncIterator[Client]:
-    async with running_stand(only="gosuslugi", empty=True) as running:
-        yield running["gosuslugi"]
+    async with running_simulator(only="gosuslugi", empty=True) as simulator:
+        yield simulator["gosuslugi"]
 
 
 @pytest.fixture
 async def emias() -> AsyncIterator[Client]:
-    async with running_stand(only="emias", empty=True) as running:
-        yield running["emias"]
+    async with running_simulator(only="emias", empty=True) as simulator:
+        yield simulator["emias"]
 
 
 @pytest.fixture(params=["gost", "ecdsa"])
@@ -112,7 +112,7 @@ async def test_registered_integration_point_gets_its_token(emias: Client) -> Non
 
 
 @pytest.mark.parametrize(
-    ("path", "body", "headers", "status", "said"),
+    ("path", "body", "headers", "status", "message"),
     [
         ("organization", ORGANIZATION, {}, 401, "логином и паролем"),
         ("organization", ORGANIZATION, basic("anna", "wrong"), 401, "неверный логин или пароль"),
@@ -124,20 +124,20 @@ async def test_registered_integration_point_gets_its_token(emias: Client) -> Non
     ],
 )
 async def test_invalid_registration_is_rejected_with_a_reason(
-    gosuslugi: Client, path: str, body: Any, headers: dict[str, str], status: int, said: str
+    gosuslugi: Client, path: str, body: Any, headers: dict[str, str], status: int, message: str
 ) -> None:
-    reply = await gosuslugi.call("PUT", f"{G}/{path}", body, headers)
-    assert (reply.status, said in reply.json["message"]) == (status, True), reply.raw.decode()
+    response = await gosuslugi.call("PUT", f"{G}/{path}", body, headers)
+    assert (response.status, message in response.json["message"]) == (status, True), response.raw.decode()
 
 
 async def test_foreign_or_invalid_mnemonic_is_rejected() -> None:
-    async with running_stand(only="gosuslugi") as running:
-        client = running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        client = simulator["gosuslugi"]
         await client.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)
-        taken = await client.call(
+        conflict = await client.call(
             "PUT", f"{G}/systems/MEDMOST", {}, ANNA
         )  # the simulator's preregistered client
-        assert (taken.status, "другой организации" in taken.json["message"]) == (409, True)
+        assert (conflict.status, "другой организации" in conflict.json["message"]) == (409, True)
         invalid = await client.call("PUT", f"{G}/systems/our", {}, ANNA)
         assert (invalid.status, "Мнемоника" in invalid.json["message"]) == (400, True)
 
@@ -146,10 +146,10 @@ async def test_invalid_or_foreign_certificate_request_is_rejected(gosuslugi: Cli
     applicant = Applicant(tmp_path, gost=False)
     await gosuslugi.call("PUT", f"{G}/organization", ORGANIZATION, ANNA)
     for request, expected in ((applicant.request("1037739877295"), "ОГРН"), ("не запрос", "PEM")):
-        reply = await gosuslugi.call("POST", f"{G}/certificates", {"request": request}, ANNA)
-        assert (reply.status, expected in reply.json["message"]) == (400, True)
-    reply = await gosuslugi.call("PUT", f"{G}/systems/OUR_MIS", {"certificate": "не сертификат"}, ANNA)
-    assert (reply.status, "PEM" in reply.json["message"]) == (400, True)
+        response = await gosuslugi.call("POST", f"{G}/certificates", {"request": request}, ANNA)
+        assert (response.status, expected in response.json["message"]) == (400, True)
+    response = await gosuslugi.call("PUT", f"{G}/systems/OUR_MIS", {"certificate": "не сертификат"}, ANNA)
+    assert (response.status, "PEM" in response.json["message"]) == (400, True)
 
 
 @pytest.mark.parametrize(
@@ -165,24 +165,24 @@ async def test_invalid_or_foreign_certificate_request_is_rejected(gosuslugi: Cli
 async def test_invalid_integration_point_is_rejected_with_a_reason(
     path: str, body: Any, headers: dict[str, str], status: int
 ) -> None:
-    async with running_stand(only="emias") as running:
-        reply = await running["emias"].call("PUT", E + path, body, headers)
-        assert (reply.status, bool(reply.json["error"]["description"])) == (status, True)
+    async with running_simulator(only="emias") as simulator:
+        response = await simulator["emias"].call("PUT", E + path, body, headers)
+        assert (response.status, bool(response.json["error"]["description"])) == (status, True)
 
 
 async def test_registration_survives_a_restart(tmp_path: Path) -> None:
     applicant, state = Applicant(tmp_path, gost=False), tmp_path / "stand.db"
-    async with running_stand(empty=True, state=state) as running:
-        certificate, key = await register_system(running["gosuslugi"], applicant)
-        created = (await running["emias"].call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
-    async with running_stand(empty=True, state=state) as running:
-        assert (await token(running["gosuslugi"], applicant, certificate, key)).status == 200
+    async with running_simulator(empty=True, state=state) as simulator:
+        certificate, key = await register_system(simulator["gosuslugi"], applicant)
+        created = (await simulator["emias"].call("PUT", f"{E}/our-mis", POINT, ADMIN)).json
+    async with running_simulator(empty=True, state=state) as simulator:
+        assert (await token(simulator["gosuslugi"], applicant, certificate, key)).status == 200
         form = {
             "grant_type": "client_credentials",
             "client_id": "our-mis",
             "client_secret": created["client_secret"],
         }
-        granted = await running["emias"].call(
+        granted = await simulator["emias"].call(
             "POST", "/oauth/token", form, {"Content-Type": "application/json"}
         )
         assert granted.status == 200

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from medmost_stand.world.laboratory import PANELS
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, DAY, emias_visit
-from stand.visiting import Shown, Visitor, new_session
+from stand.visiting import ParsedPage, Visitor, new_session
 
 PATIENT = "/registry/policies/e-policies-0"
 BLOOD = next(panel for panel in PANELS if panel.category == "laboratory")
@@ -16,8 +16,8 @@ BLOOD = next(panel for panel in PANELS if panel.category == "laboratory")
 
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
-    async with running_stand(only="emias") as running:
-        yield running["emias"]
+    async with running_simulator(only="emias") as simulator:
+        yield simulator["emias"]
 
 
 @pytest.fixture
@@ -26,19 +26,19 @@ async def visitor(client: Client) -> AsyncIterator[Visitor]:
         yield Visitor(client.address, session)
 
 
-async def enter(visitor: Visitor, login: str = "registrar", wanted: str = "/registry") -> Shown:
+async def enter(visitor: Visitor, login: str = "registrar", wanted: str = "/registry") -> ParsedPage:
     page = await visitor.open(wanted)
     return await visitor.send(page, "/staff/login", login=login, password="Demo-1")
 
 
-async def exported(client: Client, collection: str) -> list[dict[str, Any]]:
+async def export_records(client: Client, collection: str) -> list[dict[str, Any]]:
     return (await client.call("GET", f"/stand/export/{collection}")).lines
 
 
 async def slot(client: Client, at: str) -> dict[str, Any]:
     return next(
         record
-        for record in await exported(client, "slots")
+        for record in await export_records(client, "slots")
         if record["startTime"].startswith(f"{DAY.isoformat()}T{at}")
     )
 
@@ -46,13 +46,13 @@ async def slot(client: Client, at: str) -> dict[str, Any]:
 async def test_patient_is_found_by_number_or_name(visitor: Visitor) -> None:
     page = await enter(visitor)
     for query in (ANNA, f"{ANNA[:4]} {ANNA[4:]}"):
-        found = await visitor.send(page, "/registry", wanted=query)
-        assert ("Мостова Анна" in found.text, "Мостова Борис" in found.text) == (True, False)
-        assert PATIENT in found.links
-    found = await visitor.send(page, "/registry", wanted="мост")
-    assert ("Мостова Анна" in found.text, "Мостова Борис" in found.text) == (True, True)
+        search_page = await visitor.send(page, "/registry", wanted=query)
+        assert ("Мостова Анна" in search_page.text, "Мостова Борис" in search_page.text) == (True, False)
+        assert PATIENT in search_page.links
+    search_page = await visitor.send(page, "/registry", wanted="мост")
+    assert ("Мостова Анна" in search_page.text, "Мостова Борис" in search_page.text) == (True, True)
     assert "Никого не нашлось" in (await visitor.send(page, "/registry", wanted="7700000000000099")).text
-    assert not [link for link in found.links if ANNA in link]
+    assert not [link for link in search_page.links if ANNA in link]
 
 
 async def test_clerk_books_reschedules_and_completes_a_visit(client: Client, visitor: Visitor) -> None:
@@ -60,14 +60,14 @@ async def test_clerk_books_reschedules_and_completes_a_visit(client: Client, vis
     page = await visitor.open(f"{PATIENT}/booking/e-schedules-0")
     result_page = await visitor.send(page, "/booking/", slot=(await slot(client, "10:00"))["id"])
     assert (result_page.path, "Записан на 10.03.2027 10:00" in result_page.text) == (PATIENT, True)
-    visit = (await exported(client, "visits"))[-1]
+    visit = (await export_records(client, "visits"))[-1]
     assert (visit["status"], visit["source"], visit["doctorFio"]) == ("BOOKED", "REGISTRY", "Лекарева В.")
     assert (await slot(client, "10:00"))["status"] == "BUSY"
     page = await visitor.open(f"/registry/visits/{visit['id']}/move")
     result_page = await visitor.send(page, "/move", slot=(await slot(client, "10:15"))["id"])
     assert "Перенесено на 10.03.2027 10:15" in result_page.text
     new = next(
-        record for record in await exported(client, "visits") if record.get("movedFrom") == visit["id"]
+        record for record in await export_records(client, "visits") if record.get("movedFrom") == visit["id"]
     )
     for status, label in (("ARRIVED", "пришёл"), ("FULFILLED", "принят")):
         result_page = await visitor.send(
@@ -89,17 +89,17 @@ async def test_clerk_cancels_with_a_reason(client: Client, visitor: Visitor) -> 
     fields = {"mark": csrf_token, "status": "CANCELLED", "reason": "Врач заболел"}
     result_page = await visitor.post("/registry/visits/e-visits-0/status", fields)
     assert "Врач заболел" in result_page.text
-    assert (await exported(client, "visits"))[-1]["cancelReason"] == "Врач заболел"
+    assert (await export_records(client, "visits"))[-1]["cancelReason"] == "Врач заболел"
 
 
 async def test_booking_a_taken_slot_displays_an_error(client: Client, visitor: Visitor) -> None:
     await enter(visitor)
     page = await visitor.open(f"{PATIENT}/booking/e-schedules-0")
-    taken = (await slot(client, "10:00"))["id"]
-    await client.act("POST", "visits", emias_visit("7700000000000002", "10:00"))
-    result_page = await visitor.send(page, "/booking/", slot=taken)
+    booked_slot = (await slot(client, "10:00"))["id"]
+    await client.as_user("POST", "visits", emias_visit("7700000000000002", "10:00"))
+    result_page = await visitor.send(page, "/booking/", slot=booked_slot)
     assert "Это время уже занято" in result_page.text
-    assert taken not in result_page.html
+    assert booked_slot not in result_page.html
 
 
 async def test_clerk_enters_a_result_with_values(client: Client, visitor: Visitor) -> None:
@@ -119,7 +119,7 @@ async def test_clerk_enters_a_result_with_values(client: Client, visitor: Visito
         True,
         True,
     )
-    result = (await exported(client, "results"))[-1]
+    result = (await export_records(client, "results"))[-1]
     assert (result["policyNumber"], result["type"], result["status"]) == (ANNA, "LAB", "FINAL")
     assert result["collectedAt"] == "2026-11-01T09:30:00+03:00"
     assert [row["interpretation"] for row in result["observations"]] == ["H", "N"]
@@ -135,7 +135,7 @@ async def test_clerk_enters_a_vaccination(client: Client, visitor: Visitor) -> N
         rejected, "/vaccinations/new", infection="Грипп", date="2026-11-20", vaccine="Флю-М"
     )
     assert "Внесена прививка: Грипп" in result_page.text
-    vaccination = (await exported(client, "vaccinations"))[-1]
+    vaccination = (await export_records(client, "vaccinations"))[-1]
     assert (vaccination["dateVaccination"], vaccination["doseNumber"], vaccination["vaccineName"]) == (
         "2026-11-20",
         1,
@@ -149,7 +149,9 @@ async def test_clerk_changes_contacts_and_slots(client: Client, visitor: Visitor
     assert "нужно телефон вида" in (await visitor.send(page, "/contacts", phone="8 910")).text
     result_page = await visitor.send(page, "/contacts", phone="+79991112233", email="anna@post.example")
     assert "Контакты сохранены" in result_page.text
-    policy = next(record for record in await exported(client, "policies") if record["policyNumber"] == ANNA)
+    policy = next(
+        record for record in await export_records(client, "policies") if record["policyNumber"] == ANNA
+    )
     assert (policy["phone"], policy["ehrId"]) == ("+79991112233", "own-1")
     slot_id = (await slot(client, "10:30"))["id"]
     page = await visitor.open("/registry/schedules/e-schedules-0")

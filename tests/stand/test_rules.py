@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, BORIS, CLINIC, emias_policy, emias_visit, gosuslugi_policy, gosuslugi_visit
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -34,25 +34,25 @@ CODES = {
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(only=request.param) as running:
-        yield running[request.param]
+    async with running_simulator(only=request.param) as simulator:
+        yield simulator[request.param]
 
 
 @pytest.fixture
 async def emias() -> AsyncIterator[Client]:
-    async with running_stand(only="emias") as running:
-        yield running["emias"]
+    async with running_simulator(only="emias") as simulator:
+        yield simulator["emias"]
 
 
 def visit(client: Client, number: str, start: str, **changed: Any) -> dict[str, Any]:
     return VISIT[client.name](number, start, **changed)
 
 
-def assert_rejected(client: Client, reply: Any, rule: str) -> str:
+def assert_rejected(client: Client, response: Any, rule: str) -> str:
     """Assert that a response is the rejection for `rule`, and return its Russian message."""
     status, code = CODES[client.name][rule]
-    error = reply.json["error"] if client.name == "emias" else reply.json
-    assert (reply.status, error["code"]) == (status, code)
+    error = response.json["error"] if client.name == "emias" else response.json
+    assert (response.status, error["code"]) == (status, code)
     return str(error["description"] if client.name == "emias" else error["message"])
 
 
@@ -84,15 +84,15 @@ async def test_status_only_moves_forward(client: Client) -> None:
     record = (await client.create("visits", visit(client, ANNA, "10:00"))).json
     version = 1
     for value in (arrived, fulfilled):
-        reply = await client.put(
+        response = await client.put(
             "visits", record["id"], visit(client, ANNA, "10:00", **{status: value}), version
         )
-        version = reply.json[client.names.version]
+        version = response.json[client.names.version]
     for value in (booked, arrived, cancelled):
-        reply = await client.put(
+        response = await client.put(
             "visits", record["id"], visit(client, ANNA, "10:00", **{status: value}), version
         )
-        assert value in assert_rejected(client, reply, "backward")
+        assert value in assert_rejected(client, response, "backward")
     assert (await client.get("visits", record["id"])).json[status] == fulfilled
 
 
@@ -106,14 +106,14 @@ async def test_policy_number_is_unique_among_undeleted_records(client: Client) -
 
 
 async def test_visit_needs_an_existing_policy(client: Client) -> None:
-    reply = await client.create("visits", visit(client, "7700000000000099", "10:00"))
-    assert client.names.number in assert_rejected(client, reply, "reference")
+    response = await client.create("visits", visit(client, "7700000000000099", "10:00"))
+    assert client.names.number in assert_rejected(client, response, "reference")
 
 
 async def test_visit_needs_an_existing_organization(client: Client) -> None:
     name = "lpuOid" if client.name == "emias" else "OID организации"
-    reply = await client.create("visits", visit(client, ANNA, "10:00", **{name: "1.2.3"}))
-    assert name in assert_rejected(client, reply, "reference")
+    response = await client.create("visits", visit(client, ANNA, "10:00", **{name: "1.2.3"}))
+    assert name in assert_rejected(client, response, "reference")
 
 
 INVALID: dict[str, list[tuple[str, dict[str, Any], str]]] = {
@@ -155,12 +155,12 @@ INVALID: dict[str, list[tuple[str, dict[str, Any], str]]] = {
 async def test_error_names_the_invalid_field(
     name: Any, collection: str, body: dict[str, Any], field: str
 ) -> None:
-    async with running_stand(only=name) as running:
-        client = running[name]
-        reply = await client.create(collection, body)
-        assert field in assert_rejected(client, reply, "field")
+    async with running_simulator(only=name) as simulator:
+        client = simulator[name]
+        response = await client.create(collection, body)
+        assert field in assert_rejected(client, response, "field")
         if name == "emias":
-            assert reply.json["error"]["field"] == field
+            assert response.json["error"]["field"] == field
         assert await client.effects() == []
 
 
@@ -179,7 +179,7 @@ async def test_booking_takes_and_frees_the_slot_of_emias(emias: Client) -> None:
 
 async def test_closed_slot_is_not_booked(emias: Client) -> None:
     slot = (await emias.call("GET", "/stand/export/slots")).lines[0]
-    await emias.act("PUT", f"slots/{slot['id']}", slot | {"status": "CLOSED"})
+    await emias.as_user("PUT", f"slots/{slot['id']}", slot | {"status": "CLOSED"})
     assert_rejected(emias, await emias.create("visits", emias_visit(ANNA, slot["startTime"][11:16])), "slot")
 
 
@@ -216,11 +216,11 @@ def at_ten() -> str:
 
 async def test_moved_visit_is_a_new_record(emias: Client) -> None:
     old = (await emias.create("visits", emias_visit(ANNA, "10:00"))).json
-    reply = await emias.call(
+    response = await emias.call(
         "POST", f"/api/v1/visits/{old['id']}:move", {"startTime": "2027-03-10T10:15:00+03:00"}
     )
-    new, original = reply.json, (await emias.get("visits", old["id"])).json
-    assert (reply.status, new["movedFrom"], new["status"], new["startTime"][11:16]) == (
+    new, original = response.json, (await emias.get("visits", old["id"])).json
+    assert (response.status, new["movedFrom"], new["status"], new["startTime"][11:16]) == (
         201,
         old["id"],
         "BOOKED",
@@ -241,33 +241,35 @@ async def test_visit_moves_only_to_a_free_slot(emias: Client) -> None:
     path = f"/api/v1/visits/{old['id']}:move"
     assert_rejected(emias, await emias.call("POST", path, {"startTime": "2027-03-10T10:15:00+03:00"}), "slot")
     assert (await emias.get("visits", old["id"])).json["version"] == 1
-    await emias.act("DELETE", f"visits/{old['id']}")
+    await emias.as_user("DELETE", f"visits/{old['id']}")
     assert (await emias.call("POST", path, {"startTime": "2027-03-10T10:30:00+03:00"})).status == 410
 
 
 async def test_portal_enforces_slot_status_only_for_users() -> None:
-    async with running_stand(only="gosuslugi") as running:
-        client = running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        client = simulator["gosuslugi"]
         slot = (await client.call("GET", "/stand/export/slots")).lines[0]
         await client.put("slots", slot["id"], slot | {"Состояние": "Занято"}, 1)
         start = slot["Начало"][11:]
-        assert_rejected(client, await client.act("POST", "visits", gosuslugi_visit(ANNA, start)), "slot")
+        assert_rejected(client, await client.as_user("POST", "visits", gosuslugi_visit(ANNA, start)), "slot")
         assert (await client.create("visits", gosuslugi_visit(ANNA, start))).status == 201
         assert (await client.get("slots", slot["id"])).json["редакция"] == 2
 
 
 async def test_user_actions_follow_the_same_rules(client: Client) -> None:
     assert_rejected(
-        client, await client.act("POST", "visits", visit(client, "7700000000000099", "10:00")), "reference"
+        client,
+        await client.as_user("POST", "visits", visit(client, "7700000000000099", "10:00")),
+        "reference",
     )
-    assert (await client.act("POST", "visits", visit(client, ANNA, "10:00"))).status == 201
-    assert_rejected(client, await client.act("POST", "visits", visit(client, BORIS, "10:00")), "slot")
+    assert (await client.as_user("POST", "visits", visit(client, ANNA, "10:00"))).status == 201
+    assert_rejected(client, await client.as_user("POST", "visits", visit(client, BORIS, "10:00")), "slot")
     assert [effect["client"] for effect in await client.effects()] == ["person"]
 
 
 async def test_portal_result_needs_valid_references_and_a_unique_number() -> None:
-    async with running_stand(only="gosuslugi") as running:
-        client = running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        client = simulator["gosuslugi"]
         result = {"Номер документа": "d-2", "Номер полиса": ANNA, "Категория": "Лабораторное"}
         result |= {"Наименование": "Кровь", "Статус": "Готов", "OID организации": CLINIC}
         assert (await client.create("results", result)).status == 201

@@ -11,7 +11,7 @@ import pytest
 
 from medmost_stand.credentials import ecdsa_pair, gost_pair
 from medmost_stand.signature import signed_by
-from stand.running import Client, Reply, running_stand
+from stand.running import Client, Reply, running_simulator
 
 CONTENT = b"3c7e2a5e-0000-4000-8000-000000000001"
 
@@ -25,10 +25,10 @@ def gost() -> tuple[str, str]:
     return pair
 
 
-def cms(folder: Path, pair: tuple[str, str], content: bytes, *options: str, engine: bool) -> bytes:
+def cms(directory: Path, pair: tuple[str, str], content: bytes, *options: str, engine: bool) -> bytes:
     """Return a CMS signature created with the openssl command."""
     for name, data in {"key": pair[0].encode(), "cert": pair[1].encode(), "content": content}.items():
-        (folder / name).write_bytes(data)
+        (directory / name).write_bytes(data)
     digest_args = ["-engine", "gost", "-md", "md_gost12_256"] if engine else ["-md", "sha256"]
     command = [
         "openssl",
@@ -44,8 +44,8 @@ def cms(folder: Path, pair: tuple[str, str], content: bytes, *options: str, engi
         "content",
     ]
     command += ["-outform", "DER", "-out", "signature", *options]
-    subprocess.run(command, cwd=folder, check=True, capture_output=True)
-    return (folder / "signature").read_bytes()
+    subprocess.run(command, cwd=directory, check=True, capture_output=True)
+    return (directory / "signature").read_bytes()
 
 
 @pytest.fixture(params=["gost", "ecdsa"])
@@ -106,8 +106,8 @@ async def request_token(client: Client, key: str, signature: str) -> Reply:
 
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
-    async with running_stand(only="gosuslugi") as running:
-        yield running["gosuslugi"]
+    async with running_simulator(only="gosuslugi") as simulator:
+        yield simulator["gosuslugi"]
 
 
 def base64_variants(signature: bytes) -> list[str]:
@@ -117,24 +117,24 @@ def base64_variants(signature: bytes) -> list[str]:
 
 
 async def test_token_is_issued_for_every_base64_variant(client: Client, tmp_path: Path) -> None:
-    keys = client.stand.credentials
+    keys = client.simulator.credentials
     pair = (keys.gosuslugi_key, keys.gosuslugi_certificate)
     signed = cms(tmp_path, pair, keys.gosuslugi_api_key.encode(), engine=keys.signer == "openssl-gost")
     for variant in base64_variants(signed):
-        reply = await request_token(client, keys.gosuslugi_api_key, variant)
-        assert (reply.status, reply.json["expiresIn"]) == (200, 3600)
-        headers = {"Authorization": "Bearer " + reply.json["accessTkn"]}
+        response = await request_token(client, keys.gosuslugi_api_key, variant)
+        assert (response.status, response.json["expiresIn"]) == (200, 3600)
+        headers = {"Authorization": "Bearer " + response.json["accessTkn"]}
         assert (await client.call("GET", "/api/exchange/v1/policies", headers=headers)).status == 200
 
 
 @pytest.mark.parametrize("signature", ["", "!!!", "AAAA", "ё"])
 async def test_invalid_signature_gets_no_token(client: Client, signature: str) -> None:
-    reply = await request_token(client, client.stand.credentials.gosuslugi_api_key, signature)
-    assert (reply.status, reply.json["code"]) == (401, "ESIA-008010")
+    response = await request_token(client, client.simulator.credentials.gosuslugi_api_key, signature)
+    assert (response.status, response.json["code"]) == (401, "ESIA-008010")
 
 
 async def test_unknown_api_key_gets_no_token(client: Client, tmp_path: Path) -> None:
-    keys: Any = client.stand.credentials
+    keys: Any = client.simulator.credentials
     pair = (keys.gosuslugi_key, keys.gosuslugi_certificate)
     signed = cms(tmp_path, pair, CONTENT, engine=keys.signer == "openssl-gost")
     assert (await request_token(client, CONTENT.decode(), base64_variants(signed)[1])).status == 401

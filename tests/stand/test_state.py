@@ -14,11 +14,11 @@ import pytest
 from medmost_stand.main import main
 from medmost_stand.openssl import has_gost
 from medmost_stand.stand import SystemName
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
-BOTH: list[SystemName] = ["emias", "gosuslugi"]
+SYSTEMS: list[SystemName] = ["emias", "gosuslugi"]
 NEW = "7700000000000077"
 PROGRAM = str(Path(sys.executable).with_name("medmost-stand"))
 
@@ -38,20 +38,20 @@ async def snapshot(client: Client) -> dict[str, Any]:
     return {path: (await client.call("GET", f"/stand/{path}")).raw for path in paths}
 
 
-@pytest.mark.parametrize("name", BOTH)
+@pytest.mark.parametrize("name", SYSTEMS)
 async def test_state_is_fully_restored_after_a_restart(tmp_path: Path, name: SystemName) -> None:
     state = tmp_path / "stand.db"
-    async with running_stand(only=name, state=state) as running:
-        client = running[name]
+    async with running_simulator(only=name, state=state) as simulator:
+        client = simulator[name]
         created = await client.create("policies", POLICY[name](NEW) | {client.names.origin: "o-1"}, "key-1")
-        await client.act("DELETE", f"policies/{name[0]}-policies-1")
+        await client.as_user("DELETE", f"policies/{name[0]}-policies-1")
         page = await client.list("policies", **({"pageSize": 1} if name == "emias" else {}))
         before, headers = await snapshot(client), client.headers
-        credentials = running.stand.credentials
+        credentials = simulator.simulator.credentials
     assert [path.name for path in tmp_path.glob("*.db")] == [f"stand.{name}.db"]
-    async with running_stand(only=name, state=state) as running:
-        client = running[name]
-        assert running.stand.credentials == credentials
+    async with running_simulator(only=name, state=state) as simulator:
+        client = simulator[name]
+        assert simulator.simulator.credentials == credentials
         assert await snapshot(client) == before
         client.headers = headers  # the token from the first run
         repeated = await client.create("policies", POLICY[name](NEW) | {client.names.origin: "o-1"}, "key-1")
@@ -61,25 +61,25 @@ async def test_state_is_fully_restored_after_a_restart(tmp_path: Path, name: Sys
         if name == "emias":
             token = page.json["nextPageToken"]
             assert (await client.list("policies", pageToken=token)).status == 200
-        await client.act("PUT", f"policies/{name[0]}-policies-0", POLICY[name](ANNA))
+        await client.as_user("PUT", f"policies/{name[0]}-policies-0", POLICY[name](ANNA))
         assert (await client.effects())[-1]["n"] == 3
 
 
 async def test_temporary_state_is_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    async with running_stand():
+    async with running_simulator():
         assert list(tmp_path.iterdir())
     assert list(tmp_path.iterdir()) == []
 
 
 async def test_configuration_is_complete_and_private(tmp_path: Path) -> None:
-    folder = tmp_path / "config"
-    async with running_stand(config=folder, console_url="http://127.0.0.1:9912") as running:
-        systems = tomllib.loads((folder / "systems.toml").read_text())
-        settings = tomllib.loads((folder / "medmost.toml").read_text())
-        assert systems["gosuslugi"]["base_url"] == running["gosuslugi"].address
-        assert systems["emias"]["base_url"] == running["emias"].address
-        assert systems["gosuslugi"]["client"] == running.stand.ends["gosuslugi"].state.client
+    directory = tmp_path / "config"
+    async with running_simulator(config=directory, console_url="http://127.0.0.1:9912") as simulator:
+        systems = tomllib.loads((directory / "systems.toml").read_text())
+        settings = tomllib.loads((directory / "medmost.toml").read_text())
+        assert systems["gosuslugi"]["base_url"] == simulator["gosuslugi"].address
+        assert systems["emias"]["base_url"] == simulator["emias"].address
+        assert systems["gosuslugi"]["client"] == simulator.simulator.ends["gosuslugi"].state.client
         assert (settings["console"]["host"], settings["console"]["port"]) == ("127.0.0.1", 9912)
         assert set(settings["stages"].values()) == {"full"}
         assert len(settings["stages"]) == 8
@@ -91,10 +91,10 @@ async def test_configuration_is_complete_and_private(tmp_path: Path) -> None:
         ]
         assert len(secret_files) == 8
         for name in secret_files:
-            assert stat.S_IMODE((folder / name).stat().st_mode) == 0o600
-            assert (folder / name).read_text()
-        secret = (folder / "secrets/emias.client-secret").read_text()
-        assert secret == running.stand.credentials.emias_client_secret
+            assert stat.S_IMODE((directory / name).stat().st_mode) == 0o600
+            assert (directory / name).read_text()
+        secret = (directory / "secrets/emias.client-secret").read_text()
+        assert secret == simulator.simulator.credentials.emias_client_secret
 
 
 async def test_configuration_survives_a_restart(tmp_path: Path) -> None:
@@ -102,26 +102,26 @@ async def test_configuration_survives_a_restart(tmp_path: Path) -> None:
         names = ["medmost.key", *(f"secrets/{path.name}" for path in (tmp_path / "secrets").glob("*[!k]"))]
         return {name: (tmp_path / name).read_bytes() for name in names}
 
-    async with running_stand(config=tmp_path):
+    async with running_simulator(config=tmp_path):
         before = contents()
         (tmp_path / "medmost.toml").write_text("# mine\n")
-    async with running_stand(config=tmp_path) as running:
+    async with running_simulator(config=tmp_path) as simulator:
         assert contents() == before
         assert (tmp_path / "medmost.toml").read_text() == "# mine\n"
-        assert running.stand.credentials.emias_api_key == before["secrets/emias.api-key"].decode()
+        assert simulator.simulator.credentials.emias_api_key == before["secrets/emias.api-key"].decode()
 
 
 async def test_separately_started_systems_share_one_configuration(tmp_path: Path) -> None:
     async def start_system(name: SystemName) -> Any:
-        async with running_stand(only=name, config=tmp_path) as running:
-            return running.stand.credentials
+        async with running_simulator(only=name, config=tmp_path) as simulator:
+            return simulator.simulator.credentials
 
     first, second = await asyncio.gather(start_system("emias"), start_system("gosuslugi"))
     assert (first.emias_api_key, first.gosuslugi_key) == (second.emias_api_key, second.gosuslugi_key)
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "arguments",
     [
         ["--people", "3"],
         ["--people", "many"],
@@ -132,9 +132,9 @@ async def test_separately_started_systems_share_one_configuration(tmp_path: Path
     ],
 )
 def test_usage_error_exits_with_code_two(
-    wrong: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    arguments: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(sys, "argv", [PROGRAM, *wrong])
+    monkeypatch.setattr(sys, "argv", [PROGRAM, *arguments])
     with pytest.raises(SystemExit) as caught:
         main()
     assert caught.value.code == 2
@@ -163,25 +163,25 @@ async def test_killed_simulator_retains_acknowledged_writes(tmp_path: Path) -> N
     process = await asyncio.create_subprocess_exec(PROGRAM, *arguments, stdout=subprocess.PIPE)
     assert process.stdout is not None
     address = (await asyncio.wait_for(process.stdout.readline(), 60)).decode().split()[1]
-    async with running_stand(only="gosuslugi") as other:
+    async with running_simulator(only="gosuslugi") as other:
         session = other["gosuslugi"].session
         url = address + "/stand/act/policies"
         for index in range(20):
-            async with session.post(url, json=emias_policy(f"77000000000001{index:02d}")) as reply:
-                assert reply.status == 201
+            async with session.post(url, json=emias_policy(f"77000000000001{index:02d}")) as response:
+                assert response.status == 201
         process.kill()
         await process.communicate()
-    async with running_stand(only="emias", state=tmp_path / "s.db") as running:
-        effects = await running["emias"].effects()
+    async with running_simulator(only="emias", state=tmp_path / "s.db") as simulator:
+        effects = await simulator["emias"].effects()
         assert [effect["n"] for effect in effects] == list(range(1, 21))
-        exported = (await running["emias"].call("GET", "/stand/export/policies")).lines
+        exported = (await simulator["emias"].call("GET", "/stand/export/policies")).lines
         assert {effect["id"] for effect in effects} <= {row["id"] for row in exported}
 
 
 @pytest.mark.slow
 async def test_port_in_use_is_reported_in_one_line(tmp_path: Path) -> None:
-    async with running_stand(only="emias") as running:
-        port = running["emias"].address.rpartition(":")[2]
+    async with running_simulator(only="emias") as simulator:
+        port = simulator["emias"].address.rpartition(":")[2]
         result = await asyncio.to_thread(
             subprocess.run,
             [PROGRAM, "--only", "emias", "--emias-port", port, "--people", "12"],
@@ -196,11 +196,11 @@ async def test_port_in_use_is_reported_in_one_line(tmp_path: Path) -> None:
 
 async def test_second_simulator_cannot_open_a_state_in_use(tmp_path: Path) -> None:
     state = tmp_path / "stand.db"
-    async with running_stand(state=state):
+    async with running_simulator(state=state):
         with pytest.raises(OSError, match="уже занято другим стендом"):
-            async with running_stand(state=state):
+            async with running_simulator(state=state):
                 pass
-    async with running_stand(state=state):
+    async with running_simulator(state=state):
         pass
 
 
@@ -208,9 +208,9 @@ async def test_configuration_of_real_systems_is_never_overwritten(tmp_path: Path
     systems = tmp_path / "systems.toml"
     systems.write_text('[emias]\nbase_url = "https://emias.example.org"\nenvironment = "production"\n')
     with pytest.raises(OSError, match=r"emias\.example\.org"):
-        async with running_stand(config=tmp_path):
+        async with running_simulator(config=tmp_path):
             pass
     assert "emias.example.org" in systems.read_text()
     systems.write_text('[emias]\nbase_url = "https://emias.example.invalid"\nenvironment = "test"\n')
-    async with running_stand(config=tmp_path):
+    async with running_simulator(config=tmp_path):
         assert "127.0.0.1" in systems.read_text()  # placeholders from `medmost init` are replaced

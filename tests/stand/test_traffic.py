@@ -20,7 +20,7 @@ from medmost_stand.traffic import tape
 from medmost_stand.traffic.masking import HIDDEN, Mask, luhn_check, snils_check
 from medmost_stand.traffic.recorder import Recorder
 from medmost_stand.traffic.replay import Replay
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 
 MASK = Mask(b"a key of this test")
 KEY = b"k" * 32
@@ -146,8 +146,8 @@ async def served(app: web.Application) -> AsyncIterator[str]:
 
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
-    async with running_stand(world=None, only=request.param, people=30, seed=5) as running:
-        yield running[request.param]
+    async with running_simulator(world=None, only=request.param, people=30, seed=5) as simulator:
+        yield simulator[request.param]
 
 
 class RedirectedClient(Client):
@@ -161,7 +161,7 @@ class RedirectedClient(Client):
 
 
 def redirect(client: Client, address: str) -> RedirectedClient:
-    redirected = RedirectedClient(client.name, client.stand, client.session, client.headers)
+    redirected = RedirectedClient(client.name, client.simulator, client.session, client.headers)
     redirected.at = address
     return redirected
 
@@ -173,12 +173,15 @@ async def run_scenario(client: Client) -> list[Any]:
     first = next(row for row in page.json[names.rows] if row.get(names.number))
     read = await client.get("policies", first["id"])
     search = f"{names.base}/policies{names.search}"
-    found = await client.call("POST", search, {names.number: first[names.number]})
+    search_response = await client.call("POST", search, {names.number: first[names.number]})
     changed = await client.put("policies", first["id"], read.json | {"новое": 1}, read.json[names.version])
     reread = await client.get("policies", first["id"])
     missing = await client.get("policies", "nobody")
-    replies = (page, read, found, changed, reread, missing)
-    return [(reply.status, reply.json if reply.raw else None, reply.headers.get("ETag")) for reply in replies]
+    responses = (page, read, search_response, changed, reread, missing)
+    return [
+        (response.status, response.json if response.raw else None, response.headers.get("ETag"))
+        for response in responses
+    ]
 
 
 async def test_recording_contains_no_personal_data(client: Client, tmp_path: Path) -> None:
@@ -189,7 +192,7 @@ async def test_recording_contains_no_personal_data(client: Client, tmp_path: Pat
     text = file.read_text(encoding="utf-8")
     assert file.stat().st_mode & 0o077 == 0
     assert len(tape.read(file)) == 3
-    for person in client.stand.ends[client.name].state.population.citizens:
+    for person in client.simulator.ends[client.name].state.population.citizens:
         values = {
             person["policy_number"],
             person["last_name"],
@@ -270,21 +273,21 @@ async def test_responses_to_one_request_are_replayed_in_order() -> None:
 
 
 async def test_replayed_token_has_its_full_lifetime() -> None:
-    async with running_stand(only="emias") as running:
-        lifetime = tape._lifetime(running["emias"].headers["Authorization"].split()[1])
+    async with running_simulator(only="emias") as simulator:
+        lifetime = tape._lifetime(simulator["emias"].headers["Authorization"].split()[1])
     assert lifetime == 3600
     (body,) = await post_all(Replay([exchange(answer={"access_token": {"$token": lifetime}})]), None)
     assert tape._lifetime(body["access_token"]) == 3600
 
 
 @pytest.mark.parametrize(
-    ("lines", "where"),
+    ("lines", "location"),
     [(b"", ":1"), (b"{}\n", ":1"), (b'{"tape":1}\n[]\n', ":2"), (b'{"tape":1}\n{"method":1}\n', ":2")],
 )
-def test_corrupted_recording_error_names_the_line(tmp_path: Path, lines: bytes, where: str) -> None:
+def test_corrupted_recording_error_names_the_line(tmp_path: Path, lines: bytes, location: str) -> None:
     file = tmp_path / "broken.tape"
     file.write_bytes(lines)
-    with pytest.raises(tape.TapeError, match=f"broken.tape{where}"):
+    with pytest.raises(tape.TapeError, match=f"broken.tape{location}"):
         tape.read(file)
 
 

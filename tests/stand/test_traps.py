@@ -12,7 +12,7 @@ from medmost_stand.world import Citizen, World, build_world
 from medmost_stand.world.model import Body
 from medmost_stand.world.traps import AMBIGUOUS, CONTESTED
 from medmost_stand.worlds import Population, _citizen_to_dict
-from stand.running import running_stand
+from stand.running import running_simulator
 
 TODAY = date(2026, 11, 23)
 EQUAL = {
@@ -41,7 +41,7 @@ def labeled(world: World, label: str) -> list[Citizen]:
     return [citizen for citizen in world.citizens if label in citizen.planted]
 
 
-def policies_of(world: World, citizen: Citizen) -> tuple[Body, Body]:
+def citizen_policies(world: World, citizen: Citizen) -> tuple[Body, Body]:
     """Return a citizen's policy in EMIAS and in Gosuslugi."""
     emias = next(
         seed.body for seed in world.emias["policies"] if seed.body["policyNumber"] == citizen.policy_number
@@ -92,7 +92,7 @@ def test_children_are_linked_to_their_parent(world: World) -> None:
 
 def test_newborn_has_no_snils_anywhere(world: World) -> None:
     (newborn,) = labeled(world, "newborn-without-snils")
-    emias, portal = policies_of(world, newborn)
+    emias, portal = citizen_policies(world, newborn)
     assert newborn.snils is None
     assert "snils" not in emias
     assert "СНИЛС" not in portal
@@ -131,7 +131,7 @@ def test_second_account_has_the_same_documents(world: World) -> None:
 def test_spellings_differ_only_in_whitespace_and_normalization(world: World) -> None:
     for label in ("decomposed-letters", "no-break-space", "spaces-around", "snils-with-spaces"):
         (person,) = labeled(world, label)
-        emias, portal = policies_of(world, person)
+        emias, portal = citizen_policies(world, person)
         pairs = ((emias["lastName"], portal["Фамилия"]), (emias["firstName"], portal["Имя"]))
         if label != "snils-with-spaces":
             assert any(emias_value != portal_value for emias_value, portal_value in pairs), label
@@ -150,7 +150,7 @@ def test_two_citizens_with_one_policy_number_are_ambiguous(world: World) -> None
     for label in AMBIGUOUS:
         (person,) = labeled(world, label)
         assert_isolated(world, person, "ambiguous")
-        emias, portal = policies_of(world, person)
+        emias, portal = citizen_policies(world, person)
         assert emias["snils"] != "".join(filter(str.isdigit, portal["СНИЛС"]))
         year, month, day = emias["birthDate"].split("-")
         assert portal["Дата рождения"] != f"{day}.{month}.{year}"
@@ -168,7 +168,7 @@ def assert_isolated(world: World, person: Citizen, category: str) -> None:
 
 def test_uppercase_name_is_the_same_name(world: World) -> None:
     (person,) = labeled(world, "capitals")
-    emias, portal = policies_of(world, person)
+    emias, portal = citizen_policies(world, person)
     assert portal["Фамилия"] != emias["lastName"]
     assert portal["Фамилия"].casefold() == emias["lastName"].casefold()
     assert [len(world.planted[system]["policies"]["respelt"]) for system in ("emias", "gosuslugi")] == [1, 1]
@@ -186,10 +186,10 @@ def test_small_data_set_has_no_edge_cases() -> None:
 
 
 async def test_simulator_lists_edge_cases_and_regenerates_them_on_reset() -> None:
-    async with running_stand(world=None, only="emias", people=120, seed=23, ambiguous=True) as running:
-        client = running["emias"]
-        people = (await client.call("GET", "/stand/people")).lines
-        assert {label for citizen in people for label in citizen["planted"]} >= EQUAL
+    async with running_simulator(world=None, only="emias", people=120, seed=23, ambiguous=True) as simulator:
+        client = simulator["emias"]
+        citizens = (await client.call("GET", "/stand/people")).lines
+        assert {label for citizen in citizens for label in citizen["planted"]} >= EQUAL
         assert len((await client.call("GET", "/stand/planted")).json["policies"]["ambiguous"]) == len(
             AMBIGUOUS
         )

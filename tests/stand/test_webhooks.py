@@ -14,7 +14,7 @@ from aiohttp import web
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from medmost_stand.stand import SystemName
-from stand.running import Client, running_stand
+from stand.running import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -28,7 +28,7 @@ class ReceivedWebhook:
     at: float = field(default_factory=time.monotonic)
 
     @property
-    def told(self) -> dict[str, Any]:
+    def payload(self) -> dict[str, Any]:
         return orjson.loads(self.body)
 
     @property
@@ -79,27 +79,31 @@ async def ear() -> AsyncIterator[Ear]:
 @pytest.fixture(params=["emias", "gosuslugi"])
 async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
     name: SystemName = request.param
-    async with running_stand(only=name) as running:
-        yield running[name]
+    async with running_simulator(only=name) as simulator:
+        yield simulator[name]
 
 
 async def subscribe(client: Client, url: str, collections: list[str] | None = None) -> dict[str, Any]:
     body: dict[str, Any] = {"url": url, "secret": SECRET}
     if collections is not None:
         body["collections"] = collections
-    reply = await client.call("POST", f"{client.names.base}/subscriptions", body)
-    assert reply.status in (200, 201), reply.raw
-    return reply.json
+    response = await client.call("POST", f"{client.names.base}/subscriptions", body)
+    assert response.status in (200, 201), response.raw
+    return response.json
 
 
 async def change_policy(client: Client, number: str = ANNA) -> dict[str, Any]:
     """Change the first policy as a user."""
     record_id = f"{client.name[0]}-policies-0"
-    return (await client.act("PUT", f"policies/{record_id}", POLICY[client.name](number, n=time.time()))).json
+    return (
+        await client.as_user("PUT", f"policies/{record_id}", POLICY[client.name](number, n=time.time()))
+    ).json
 
 
 async def outbox_size(client: Client) -> int:
-    return int(client.stand.ends[client.name].state.system.storage.read("SELECT count(*) FROM outbox")[0][0])
+    return int(
+        client.simulator.ends[client.name].state.system.storage.read("SELECT count(*) FROM outbox")[0][0]
+    )
 
 
 async def wait_for_empty_outbox(client: Client) -> None:
@@ -114,7 +118,7 @@ async def test_change_sends_a_signed_webhook_with_the_record(client: Client, ear
     (webhook,) = await ear.wait(1)
     assert webhook.has_valid_signature
     assert webhook.headers["webhook-id"].startswith("msg_")
-    assert webhook.told == {
+    assert webhook.payload == {
         "collection": "policies",
         "id": record["id"],
         "version": 2,
@@ -134,9 +138,9 @@ async def test_webhook_is_sent_promptly(client: Client, ear: Ear) -> None:
 
 async def test_delete_webhook_has_no_record(client: Client, ear: Ear) -> None:
     await subscribe(client, ear.url)
-    await client.act("DELETE", f"policies/{client.name[0]}-policies-1")
+    await client.as_user("DELETE", f"policies/{client.name[0]}-policies-1")
     (webhook,) = await ear.wait(1)
-    assert (webhook.told["event"], webhook.told["version"], "record" in webhook.told) == (
+    assert (webhook.payload["event"], webhook.payload["version"], "record" in webhook.payload) == (
         "deleted",
         2,
         False,
@@ -146,9 +150,9 @@ async def test_delete_webhook_has_no_record(client: Client, ear: Ear) -> None:
 async def test_large_record_is_omitted_from_the_webhook(client: Client, ear: Ear) -> None:
     await subscribe(client, ear.url)
     body = POLICY[client.name](ANNA, long="я" * 9000)
-    await client.act("PUT", f"policies/{client.name[0]}-policies-0", body)
+    await client.as_user("PUT", f"policies/{client.name[0]}-policies-0", body)
     (webhook,) = await ear.wait(1)
-    assert "record" not in webhook.told
+    assert "record" not in webhook.payload
 
 
 async def test_only_subscribed_collections_send_webhooks(client: Client, ear: Ear) -> None:
@@ -162,7 +166,7 @@ async def test_clients_own_write_also_sends_a_webhook(client: Client, ear: Ear) 
     await subscribe(client, ear.url)
     await client.create("policies", POLICY[client.name]("7700000000000077"))
     (webhook,) = await ear.wait(1)
-    assert webhook.told["version"] == 1
+    assert webhook.payload["version"] == 1
 
 
 async def test_webhook_is_retried_until_accepted(client: Client, ear: Ear) -> None:
@@ -183,7 +187,7 @@ async def test_webhooks_stay_queued_until_an_unreachable_subscription_is_deleted
     for _ in range(3):
         await change_policy(client)
     assert await outbox_size(client) == 3
-    (subscription,) = client.stand.ends[client.name].state.subscriptions.interested("policies")
+    (subscription,) = client.simulator.ends[client.name].state.subscriptions.interested("policies")
     await client.call("DELETE", f"{client.names.base}/subscriptions/{subscription.id}")
     assert await outbox_size(client) == 0
 
@@ -198,7 +202,7 @@ async def test_each_url_has_one_subscription(client: Client, ear: Ear) -> None:
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "invalid",
     [
         {"url": "ftp://x"},
         {"url": None},
@@ -207,10 +211,10 @@ async def test_each_url_has_one_subscription(client: Client, ear: Ear) -> None:
         {"collections": ["nothing"]},
     ],
 )
-async def test_invalid_subscription_is_rejected(client: Client, wrong: dict[str, Any]) -> None:
-    body = {"url": "http://127.0.0.1:1/hooks", "secret": SECRET} | wrong
-    reply = await client.call("POST", f"{client.names.base}/subscriptions", body)
-    assert reply.status == {"emias": 422, "gosuslugi": 400}[client.name]
+async def test_invalid_subscription_is_rejected(client: Client, invalid: dict[str, Any]) -> None:
+    body = {"url": "http://127.0.0.1:1/hooks", "secret": SECRET} | invalid
+    response = await client.call("POST", f"{client.names.base}/subscriptions", body)
+    assert response.status == {"emias": 422, "gosuslugi": 400}[client.name]
 
 
 async def test_duplicated_webhooks_have_the_same_id(client: Client, ear: Ear) -> None:
@@ -235,7 +239,7 @@ async def test_lost_webhook_is_never_sent(client: Client, ear: Ear) -> None:
     for _ in range(3):
         await change_policy(client)
     (webhook,) = await ear.wait(1)
-    assert webhook.told["version"] == 4
+    assert webhook.payload["version"] == 4
     assert await outbox_size(client) <= 1
 
 
@@ -244,25 +248,25 @@ async def test_shuffled_webhooks_arrive_out_of_order(client: Client, ear: Ear) -
     await client.faults({"effect": "webhook-shuffle"})
     for _ in range(12):
         await change_policy(client)
-    versions = [webhook.told["version"] for webhook in await ear.wait(12)]
+    versions = [webhook.payload["version"] for webhook in await ear.wait(12)]
     assert sorted(versions) == list(range(2, 14))
     assert versions != sorted(versions)
 
 
 async def test_unsent_webhooks_survive_a_restart(tmp_path: Path, ear: Ear) -> None:
     for name in ("emias", "gosuslugi"):
-        folder = tmp_path / name
-        folder.mkdir()
+        directory = tmp_path / name
+        directory.mkdir()
         ear.received.clear()
         ear.next_status = lambda: 503
-        async with running_stand(only=name, state=folder) as running:
-            client = running.clients[name]
+        async with running_simulator(only=name, state=directory) as simulator:
+            client = simulator.clients[name]
             await subscribe(client, ear.url)
             await change_policy(client)
             await ear.wait(1)
         ear.next_status = lambda: 200
         count = len(ear.received)
-        async with running_stand(only=name, state=folder) as running:
+        async with running_simulator(only=name, state=directory) as simulator:
             await ear.wait(count + 1)
-            await wait_for_empty_outbox(running.clients[name])
+            await wait_for_empty_outbox(simulator.clients[name])
         assert len({webhook.headers["webhook-id"] for webhook in ear.received}) == 1

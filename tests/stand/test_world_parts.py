@@ -85,15 +85,15 @@ def test_small_data_set_is_one_part() -> None:
 
 @pytest.mark.slow
 def test_large_data_set_streams_every_citizen_once() -> None:
-    people, all_refs, objects = 0, set[str](), 0
+    citizen_count, all_refs, objects = 0, set[str](), 0
     for part in stream_world(10_001, 3, TODAY):
-        people += len(part.citizens)
+        citizen_count += len(part.citizens)
         refs = {seed.id for side in (part.emias, part.gosuslugi) for seeds in side.values() for seed in seeds}
         assert not refs & all_refs
         all_refs |= refs
         objects += len(refs)
-    assert people == 10_001
-    assert objects > 11 * people
+    assert citizen_count == 10_001
+    assert objects > 11 * citizen_count
 
 
 def test_parts_join_into_one_data_set() -> None:

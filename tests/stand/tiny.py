@@ -171,7 +171,7 @@ def _seeds(bodies: dict[str, list[Body]], prefix: str) -> dict[str, list[Seed]]:
 
 
 def tiny_world() -> World:
-    people = (("anna", ANNA, "Анна", True), ("boris", BORIS, "Борис", False))
+    accounts = (("anna", ANNA, "Анна", True), ("boris", BORIS, "Борис", False))
     citizens = [
         Citizen(
             1000300000 + index,
@@ -188,7 +188,7 @@ def tiny_world() -> World:
             None,
             None,
         )
-        for index, (login, number, name, trusted) in enumerate(people)
+        for index, (login, number, name, trusted) in enumerate(accounts)
     ]
     planted: dict[str, dict[str, dict[str, Any]]] = {"gosuslugi": {}, "emias": {}}
     return World(citizens, _seeds(_gosuslugi(), "g"), _seeds(_emias(), "e"), planted)

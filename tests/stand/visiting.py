@@ -9,7 +9,7 @@ import aiohttp
 
 
 @dataclass
-class Shown:
+class ParsedPage:
     """A parsed page, with its status, final path, text, links and forms."""
 
     status: int
@@ -28,13 +28,13 @@ class Shown:
 
 
 class _PageParser(HTMLParser):
-    def __init__(self, page: Shown) -> None:
+    def __init__(self, page: ParsedPage) -> None:
         super().__init__()
-        self.page, self.words = page, list[str]()
+        self.page, self.text_parts = page, list[str]()
         self._select = ""
 
     def handle_data(self, data: str) -> None:
-        self.words += data.split()
+        self.text_parts += data.split()
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         attributes = {name: value or "" for name, value in attrs}
@@ -65,15 +65,15 @@ class Visitor:
     base: str
     session: aiohttp.ClientSession
 
-    async def open(self, path: str) -> Shown:
-        async with self.session.get(self.base + path) as reply:
-            return _parse_page(reply.status, reply.url.path, await reply.text())
+    async def open(self, path: str) -> ParsedPage:
+        async with self.session.get(self.base + path) as response:
+            return _parse_page(response.status, response.url.path, await response.text())
 
-    async def send(self, page: Shown, action: str, **fields: str) -> Shown:
+    async def send(self, page: ParsedPage, action: str, **fields: str) -> ParsedPage:
         """Submit the page's form whose URL contains `action`, overriding some fields."""
         return await self.post(page.action(action), page.form(action) | fields)
 
-    async def enter(self, login: str, wanted: str = "/cabinet") -> Shown:
+    async def enter(self, login: str, wanted: str = "/cabinet") -> ParsedPage:
         """Log in through ESIA as a listed test citizen, and grant consent if it is requested."""
         page = await self.open(wanted)
         if page.path == "/idp/login":
@@ -82,16 +82,16 @@ class Visitor:
             page = await self.send(page, "/idp/consent", answer="allow")
         return page
 
-    async def post(self, path: str, fields: dict[str, str], **headers: str) -> Shown:
-        async with self.session.post(self.base + path, data=fields, headers=headers) as reply:
-            return _parse_page(reply.status, reply.url.path, await reply.text())
+    async def post(self, path: str, fields: dict[str, str], **headers: str) -> ParsedPage:
+        async with self.session.post(self.base + path, data=fields, headers=headers) as response:
+            return _parse_page(response.status, response.url.path, await response.text())
 
 
-def _parse_page(status: int, path: str, html: str) -> Shown:
-    page = Shown(status, path, html)
+def _parse_page(status: int, path: str, html: str) -> ParsedPage:
+    page = ParsedPage(status, path, html)
     parser = _PageParser(page)
     parser.feed(html)
-    page.text = " ".join(parser.words)
+    page.text = " ".join(parser.text_parts)
     return page
 
 

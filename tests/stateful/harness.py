@@ -163,15 +163,15 @@ class Harness:
             raise Killed
 
         if when == "before":
-            system.meanwhile("write", kill)
+            system.before_call("write", kill)
         else:
-            system.loses_answers(1)
+            system.drop_responses(1)
         try:
             self.deliver(side)
         except Killed:
             pass
         finally:
-            system._meanwhile.clear()
+            system._callbacks.clear()
         self.restart()
 
     def resolve_conflicts(self, take: Side) -> int:

@@ -247,36 +247,38 @@ class SyncStateMachine(RuleBasedStateMachine):
     # Network and system faults.
     @rule(side=sides, calls=st.integers(1, 6))
     def start_outage(self, side: Side, calls: int) -> None:
-        self.harness.systems[side].goes_down(calls)
+        self.harness.systems[side].start_outage(calls)
 
     @rule(side=sides, count=st.integers(1, 3))
     def lose_responses(self, side: Side, count: int) -> None:
-        self.harness.systems[side].loses_answers(count)
+        self.harness.systems[side].drop_responses(count)
 
     @rule(side=sides, count=st.integers(1, 3))
     def lose_requests(self, side: Side, count: int) -> None:
-        self.harness.systems[side].loses_requests(count)
+        self.harness.systems[side].drop_requests(count)
 
     @rule(side=sides)
     def corrupt_page(self, side: Side) -> None:
-        self.harness.systems[side].breaks_pages()
+        self.harness.systems[side].corrupt_pages()
 
     @rule(side=sides)
     def reject_credentials(self, side: Side) -> None:
-        self.harness.systems[side].denies()
+        self.harness.systems[side].reject_credentials()
 
     @rule(side=sides, number=indexes)
     def reject_write(self, side: Side, number: int) -> None:
         ref = self.pick(side.other, "policy", number)
         self.count += 1
         self.update_record(side.other, "policy", ref, {"email": self.unique_value("email")})
-        self.harness.systems[side].refuses("policy", times=1)
+        self.harness.systems[side].reject_writes("policy", times=1)
         self.harness.poll(side.other, "policy")
         self.harness.deliver(side)
 
     @rule()
     def reject_booking(self) -> None:
-        self.harness.systems[Side.EMIAS].refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", times=1)
+        self.harness.systems[Side.EMIAS].reject_writes(
+            "visit", "SIM_SLOT_TAKEN", "Это время уже занято", times=1
+        )
 
     @rule(side=sides, kind=kinds, number=indexes)
     def edit_just_before_write(self, side: Side, kind: str, number: int) -> None:
@@ -288,7 +290,7 @@ class SyncStateMachine(RuleBasedStateMachine):
             if ref in self.harness.systems[side].refs(kind):
                 self.update_record(side, kind, ref, {name: value})
 
-        self.harness.systems[side].meanwhile("write", edit)
+        self.harness.systems[side].before_call("write", edit)
 
     # medmost and its operators.
     @rule(side=sides, kind=kinds)
@@ -392,10 +394,10 @@ class SyncStateMachine(RuleBasedStateMachine):
     def check_convergence(self) -> None:
         """Stop all faults, fix invalid records, resolve conflicts and check that the systems match."""
         for system in self.harness.systems.values():
-            system.comes_back()
-            system.takes_everything()
-            system._lost_answers = system._lost_requests = system._broken_pages = system._denied = 0
-            system._meanwhile.clear()
+            system.end_outage()
+            system.accept_all_writes()
+            system._lost_responses = system._lost_requests = system._broken_pages = system._denied = 0
+            system._callbacks.clear()
         while self.invalid_records:
             self.fix_invalid_record()
         for kind in KINDS:

@@ -18,10 +18,10 @@ from medmost.features.keys import reencrypt
 from medmost.store import erasure, key_ring, settings
 from medmost.store.controls import bulk_proposals
 from medmost.store.records import compression, links, patients
-from support.leak_check import KnownPeople
+from support.leak_check import PersonalData
 
 
-def opened_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
+def decrypted_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
     """Return all decrypted bodies as one string, excluding those of patients whose keys were destroyed.
 
     Raises:
@@ -57,18 +57,18 @@ def opened_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
     return b"\n".join(bodies)
 
 
-MOST_BYTES = 20_000_000
+MAX_DATABASE_BYTES = 20_000_000
 """Larger databases are not checked, because every body is decrypted twice."""
 
 
-def left_of_erased(folder: Path, persons: Iterable[Mapping[str, Any]]) -> dict[str, set[str]]:
+def traces_after_erasure(folder: Path, persons: Iterable[Mapping[str, Any]]) -> dict[str, set[str]]:
     """Erase one of `persons` from a copy of the database in a configuration directory.
 
     Return that person's data that the remaining keys can still decrypt, in the copies from before and after
     the erasure. The result is empty if the database has no patient keys or none of these persons.
     """
     state, keys = folder / "state.db", folder / "medmost.people"
-    if not (state.exists() and keys.exists()) or state.stat().st_size > MOST_BYTES:
+    if not (state.exists() and keys.exists()) or state.stat().st_size > MAX_DATABASE_BYTES:
         return {}
     with TemporaryDirectory() as temporary:
         before, after, remaining_keys = (
@@ -88,13 +88,13 @@ def left_of_erased(folder: Path, persons: Iterable[Mapping[str, Any]]) -> dict[s
         for copy in (before, after):
             for master in masters:
                 with suppress(Fatal):  # this master key was replaced by a key rotation
-                    traces[copy.stem] = personal_data.found_in(opened_bodies(copy, remaining_keys, master))
+                    traces[copy.stem] = personal_data.found_in(decrypted_bodies(copy, remaining_keys, master))
         return {name: values for name, values in traces.items() if values}
 
 
 def _erase_one(
     path: Path, keys: Path, master: bytes, persons: Iterable[Mapping[str, Any]]
-) -> KnownPeople | None:
+) -> PersonalData | None:
     """Erase the first person who has records, and return the identifiers to search for.
 
     Return None if there is no such person, or if `master` is not the key of this database.
@@ -111,5 +111,5 @@ def _erase_one(
             if erasure.pairs_of(connection, group):
                 erasure.erase(connection, cipher, group, "test", 0.0, "test")
                 key_ring.refresh_keys(connection, cipher)
-                return KnownPeople([{name: person.get(name) for name in ("policy_number", "snils")}])
+                return PersonalData([{name: person.get(name) for name in ("policy_number", "snils")}])
     return None

@@ -35,7 +35,7 @@ class NoCase(SkipTest):
 
 
 @contextmanager
-def loop_beside() -> Iterator[Callable[[Coroutine[Any, Any, Any]], Any]]:
+def background_loop() -> Iterator[Callable[[Coroutine[Any, Any, Any]], Any]]:
     """Yield a function that runs a coroutine on a background loop, because the fuzzer is synchronous."""
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever, daemon=True)
@@ -68,7 +68,7 @@ def _cases(operation: Any, mode: GenerationMode) -> st.SearchStrategy[Any]:
     return cases()
 
 
-def misdescribed(
+def contract_violations(
     openapi: str, mode: GenerationMode, examples: int, call: Callable[[Any], Any], left_out: Collection[str]
 ) -> tuple[int, list[str]]:
     """Fuzz the API. Return the number of operations and the responses that violate the OpenAPI document.

@@ -21,18 +21,18 @@ OVERLAP_BYTES = 64
 """The overlap between consecutive chunks of a stream, because a value may span two chunks."""
 
 
-class KnownPeople:
+class PersonalData:
     """The values to search for, from dictionaries in the format of the simulator's `/stand/people`."""
 
     def __init__(self, persons: Iterable[Mapping[str, Any]]) -> None:
-        self.words: set[bytes] = set()
+        self.values: set[bytes] = set()
         for person in persons:
             numbers = [
                 re.sub(r"\D", "", str(person.get(name) or "")) for name in ("policy_number", "snils", "phone")
             ]
             numbers[2] = numbers[2][-10:]
-            self.words |= {number.encode() for number in numbers if len(number) in LENGTHS}
-            self.words |= {str(person["email"]).encode()} if person.get("email") else set()
+            self.values |= {number.encode() for number in numbers if len(number) in LENGTHS}
+            self.values |= {str(person["email"]).encode()} if person.get("email") else set()
 
     def found_in(self, text: bytes) -> set[str]:
         runs = {re.sub(rb"\D", b"", match) for match in NUMBER.findall(text)}
@@ -44,7 +44,7 @@ class KnownPeople:
             for sign in AT_SIGN.finditer(text)
         )
         addresses = {address for part in contexts for address in ADDRESS.findall(part)}
-        return {value.decode() for value in (numbers | addresses) & self.words}
+        return {value.decode() for value in (numbers | addresses) & self.values}
 
     def found_under(self, *paths: Path) -> dict[str, set[str]]:
         """Return the personal data found in the files under `paths`, by file name."""
@@ -65,11 +65,11 @@ class KnownPeople:
 class Stream:
     """An incremental search in network traffic."""
 
-    def __init__(self, personal_data: KnownPeople) -> None:
-        self.people, self.found = personal_data, set[str]()
+    def __init__(self, personal_data: PersonalData) -> None:
+        self.personal_data, self.found = personal_data, set[str]()
         self._tail = b""
 
-    def hear(self, chunk: bytes) -> None:
+    def feed(self, chunk: bytes) -> None:
         data = self._tail + chunk
-        self.found |= self.people.found_in(data)
+        self.found |= self.personal_data.found_in(data)
         self._tail = data[-OVERLAP_BYTES:]

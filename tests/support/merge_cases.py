@@ -11,7 +11,7 @@ from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
 from medmost.domain.record import BOTH, Pair, Sent, Side, Wanted
 from support import merge_oracle as oracle
-from support.merge_oracle import UNSET, E, Fate, G, Shown, Spec
+from support.merge_oracle import UNSET, E, FieldResult, FieldState, G, Spec
 
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
 STAMPS = {
@@ -24,7 +24,7 @@ ORDER = {
 }
 SOURCES = (None, G, E)
 OWNERS = ("gosuslugi", "emias", "person", "latest")
-NO_MARKS = Shown(None, None)[4:]
+NO_MARKS = FieldState(None, None)[4:]
 
 
 # Field states.
@@ -36,21 +36,24 @@ def patterns(length: int) -> Iterator[tuple[Any, ...]]:
                 yield tuple(None if block == none else "abcd"[block] for block in blocks)
 
 
-def plain_values() -> list[Shown]:
-    states = [Shown(*four) for four in patterns(4)]
-    states += [Shown(g, e, settled_g=s) for g, e, s in patterns(3)]
-    states += [Shown(g, e, settled_e=s) for g, e, s in patterns(3)]
-    return states + [Shown(g, e) for g, e in patterns(2)]
+def plain_values() -> list[FieldState]:
+    states = [FieldState(*four) for four in patterns(4)]
+    states += [FieldState(g, e, baseline_g=s) for g, e, s in patterns(3)]
+    states += [FieldState(g, e, baseline_e=s) for g, e, s in patterns(3)]
+    return states + [FieldState(g, e) for g, e in patterns(2)]
 
 
-def judged_values(values: Sequence[Any]) -> list[Shown]:
+def enumerated_values(values: Sequence[Any]) -> list[FieldState]:
     """Return all states over `values`. Each baseline is unset, equal to the current value, or different."""
 
     def before(now: Any) -> tuple[Any, ...]:
         return UNSET, now, next(other for other in values if other != now)
 
     return [
-        Shown(g, e, *pair) for g in values for e in values for pair in itertools.product(before(g), before(e))
+        FieldState(g, e, *pair)
+        for g in values
+        for e in values
+        for pair in itertools.product(before(g), before(e))
     ]
 
 
@@ -63,11 +66,19 @@ def row(number: int, minute: int, origin: int | None = None, status: int = 2) ->
     }
 
 
-FIRST, SECOND, COPY, TWIN = row(1, 1), row(2, 2, status=3), row(9, 30, origin=1), row(8, 2, status=3)
-HISTORIES: list[Any] = [None, [], [FIRST], [SECOND], [FIRST, SECOND], [COPY, TWIN], [TWIN, row(3, 3)]]
+FIRST, SECOND, COPY, DUPLICATE = row(1, 1), row(2, 2, status=3), row(9, 30, origin=1), row(8, 2, status=3)
+HISTORIES: list[Any] = [
+    None,
+    [],
+    [FIRST],
+    [SECOND],
+    [FIRST, SECOND],
+    [COPY, DUPLICATE],
+    [DUPLICATE, row(3, 3)],
+]
 
 
-def marked(state: Shown) -> Iterator[Shown]:
+def marked(state: FieldState) -> Iterator[FieldState]:
     """Yield variants of a state with pending writes, decisions, late writes and an uncertain baseline."""
     for sides in ((G,), (E,), (G, E)):
         yield state._replace(sent=sides)
@@ -77,58 +88,63 @@ def marked(state: Shown) -> Iterator[Shown]:
     yield state._replace(late_g=("q",), late_e=("q",))
 
 
-class Sort(NamedTuple):
+class FieldCases(NamedTuple):
     """A field definition, its possible states, and the expected results by later side and source."""
 
     spec: Spec
-    shown: Sequence[Shown]
-    fates: dict[tuple[str | None, str | None], Sequence[Fate | None]]
+    states: Sequence[FieldState]
+    results: dict[tuple[str | None, str | None], Sequence[FieldResult | None]]
     marks: bool = False
 
 
-def sort(states: Sequence[Shown], name: str = "f", **options: Any) -> Sort:
+def field_cases(states: Sequence[FieldState], name: str = "f", **options: Any) -> FieldCases:
     """Compute the expected results. Those of a follower are None, because they depend on its leader."""
     spec = Spec(name, **options)
     is_follower = spec.style == "follows"
     results = {
         (later, source): [
-            None if is_follower else oracle.fate(spec, state, later, source) for state in states
+            None if is_follower else oracle.merge_field(spec, state, later, source) for state in states
         ]
         for later in STAMPS
         for source in SOURCES
     }
-    return Sort(spec, states, results, any(state[4:] != NO_MARKS for state in states))
+    return FieldCases(spec, states, results, any(state[4:] != NO_MARKS for state in states))
 
 
-def with_marks(cases: Sort, share: int = 1) -> Sort:
+def with_marks(cases: FieldCases, share: int = 1) -> FieldCases:
     """Return the cases with all variants from `marked`, for every `share`-th state."""
     options = {name: value for name, value in cases.spec._asdict().items() if name != "name"}
-    return sort(
-        [variant for state in cases.shown[::share] for variant in marked(state)], cases.spec.name, **options
+    return field_cases(
+        [variant for state in cases.states[::share] for variant in marked(state)], cases.spec.name, **options
     )
 
 
-def named(cases: Sort, name: str) -> Sort:
+def named(cases: FieldCases, name: str) -> FieldCases:
     return cases._replace(spec=cases.spec._replace(name=name))
 
 
 PLAIN = plain_values()
-REPLACED = {owner: sort(PLAIN, owner=owner) for owner in OWNERS}
-RULED = [sort(PLAIN, owner="person", source=side) for side in (G, E)]
-ABSENT = sort([Shown("a", None), Shown("a", "b", "b", "b")], only=G)
-STATE = sort(judged_values([*oracle.STATES, None]), style="forward")
-HISTORY = sort(
-    [Shown(g, e, *baselines) for g in HISTORIES for e in HISTORIES for baselines in ((UNSET, UNSET), (g, e))],
+REPLACED = {owner: field_cases(PLAIN, owner=owner) for owner in OWNERS}
+RULED = [field_cases(PLAIN, owner="person", source=side) for side in (G, E)]
+ABSENT = field_cases([FieldState("a", None), FieldState("a", "b", "b", "b")], only=G)
+STATE = field_cases(enumerated_values([*oracle.STATES, None]), style="forward")
+HISTORY = field_cases(
+    [
+        FieldState(g, e, *baselines)
+        for g in HISTORIES
+        for e in HISTORIES
+        for baselines in ((UNSET, UNSET), (g, e))
+    ],
     style="grow",
 )
-FOLLOWERS = [sort(PLAIN, "g", style="follows", owner=owner, leader="f") for owner in OWNERS]
+FOLLOWERS = [field_cases(PLAIN, "g", style="follows", owner=owner, leader="f") for owner in OWNERS]
 TYPICAL = [
-    Shown("a", "a", "a", "a"),
-    Shown("b", "a", "a", "a"),
-    Shown("a", "b", "a", "a"),
-    Shown("b", "c", "a", "a"),
-    Shown("a", "b", "a", "b"),
-    Shown("a", "b"),
+    FieldState("a", "a", "a", "a"),
+    FieldState("b", "a", "a", "a"),
+    FieldState("a", "b", "a", "a"),
+    FieldState("b", "c", "a", "a"),
+    FieldState("a", "b", "a", "b"),
+    FieldState("a", "b"),
 ]
 """In sync, changed in Gosuslugi, changed in EMIAS, changed in both, different but unchanged, first match."""
 
@@ -183,9 +199,9 @@ class Bench:
 
     def check(
         self,
-        sorts: Sequence[Sort],
-        states: Sequence[Shown],
-        results: Sequence[Fate | None],
+        sorts: Sequence[FieldCases],
+        states: Sequence[FieldState],
+        results: Sequence[FieldResult | None],
         later: str | None = None,
         source: str | None = None,
         clinical: bool = False,
@@ -193,9 +209,11 @@ class Bench:
         """Assert that the merge returns exactly the oracle's result for one case."""
         specs = tuple([cases.spec for cases in sorts])
         fields = list(zip(specs, states, strict=True))
-        self._dress(fields, later, any(cases.marks for cases in sorts))
+        self._prepare(fields, later, any(cases.marks for cases in sorts))
         merged = merge(self.pair, self.kind(specs, source, clinical))
-        puts, conflicts, decided, in_sync, void = oracle.both_here(fields, results, later, source, clinical)
+        puts, conflicts, decided, in_sync, void = oracle.merge_record(
+            fields, results, later, source, clinical
+        )
         self.cases += 1
         if not (
             len(merged.writes) == len(puts)
@@ -210,25 +228,25 @@ class Bench:
             expected = (puts, conflicts, decided, in_sync, void)
             raise AssertionError(f"{specs=} {states=} {later=} {source=} {clinical=}\n{merged}\n{expected}")
 
-    def check_all(self, *sorts: Sort, source: str | None = None, clinical: bool = False) -> None:
+    def check_all(self, *sorts: FieldCases, source: str | None = None, clinical: bool = False) -> None:
         """Check all combinations of the fields' states. Timestamps vary only if the latest value wins."""
         by_stamp = source is None and any(cases.spec.owner == "latest" for cases in sorts)
         for later in STAMPS if by_stamp else (None,):
-            options = [list(zip(cases.shown, cases.fates[later, source], strict=True)) for cases in sorts]
+            options = [list(zip(cases.states, cases.results[later, source], strict=True)) for cases in sorts]
             for case in itertools.islice(itertools.product(*options), 0, None, self.every):
                 states, results = zip(*case, strict=True)
                 self.check(sorts, states, results, later, source, clinical)
 
-    def _dress(self, fields: Sequence[tuple[Spec, Shown]], later: str | None, marks: bool) -> None:
+    def _prepare(self, fields: Sequence[tuple[Spec, FieldState]], later: str | None, marks: bool) -> None:
         pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
         g.now, e.now, g.settled, e.settled = {}, {}, {}, {}
         for spec, state in fields:
             name = spec.name
             g.now[name], e.now[name] = state.g, state.e
-            if state.settled_g is not UNSET:
-                g.settled[name] = state.settled_g
-            if state.settled_e is not UNSET:
-                e.settled[name] = state.settled_e
+            if state.baseline_g is not UNSET:
+                g.settled[name] = state.baseline_g
+            if state.baseline_e is not UNSET:
+                e.settled[name] = state.baseline_e
         g.stamp, e.stamp = STAMPS[later]
         if marks:
             self._mark([(spec.name, state) for spec, state in fields])
@@ -236,7 +254,7 @@ class Bench:
             pair.unsure, pair.wanted, g.sent, e.sent, g.late, e.late = [], {}, None, None, {}, {}
         self.marked = marks
 
-    def _mark(self, fields: Sequence[tuple[str, Shown]]) -> None:
+    def _mark(self, fields: Sequence[tuple[str, FieldState]]) -> None:
         self.pair.unsure = [name for name, field_state in fields if field_state.unsure]
         self.pair.wanted = {
             name: Wanted(field_state.wanted, list(map(Side, field_state.todo)))

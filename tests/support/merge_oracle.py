@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 G, E = "gosuslugi", "emias"
 OTHER = {G: E, E: G}
 UNSET = "<no baseline>"
-WHOLE = "*"
+WHOLE_RECORD = "*"
 STATES = ("booked", "arrived", "fulfilled", "noshow", "cancelled")
 FORWARD = {
     ("booked", "arrived"),
@@ -35,13 +35,13 @@ class Spec(NamedTuple):
     only: str | None = None  # the only side that has this field
 
 
-class Shown(NamedTuple):
+class FieldState(NamedTuple):
     """The current values and baselines of a field on both sides, and its pending writes and decisions."""
 
     g: Any
     e: Any
-    settled_g: Any = UNSET
-    settled_e: Any = UNSET
+    baseline_g: Any = UNSET
+    baseline_e: Any = UNSET
     sent: tuple[str, ...] = ()  # the sides with an unconfirmed write of this field
     unsure: bool = False
     wanted: Any = UNSET  # the value that an operator chose
@@ -50,7 +50,7 @@ class Shown(NamedTuple):
     late_e: tuple[Any, ...] = ()
 
 
-class Fate(NamedTuple):
+class FieldResult(NamedTuple):
     conflict: bool = False
     to_g: Any = UNSET
     to_e: Any = UNSET
@@ -58,7 +58,7 @@ class Fate(NamedTuple):
     void: bool = False  # whether a later change invalidated an operator's decision
 
 
-NOTHING, LEVEL, CONFLICT = Fate(), Fate(), Fate(conflict=True)
+NOTHING, IN_SYNC, CONFLICT = FieldResult(), FieldResult(), FieldResult(conflict=True)
 MOVES = {
     (False, False): "stay",
     (True, False): "g moved",
@@ -77,32 +77,32 @@ def moved(current: Any, baseline: Any) -> bool:
     return bool(baseline == UNSET or current != baseline)
 
 
-def fate(spec: Spec, state: Shown, later: str | None, kind_source: str | None) -> Fate:
+def merge_field(spec: Spec, state: FieldState, later: str | None, kind_source: str | None) -> FieldResult:
     """Return the result for a field that has no leader, if the record exists on both sides."""
     if spec.only or state.sent:
         return NOTHING
     if state.g == state.e and len(state.todo) == 2:  # the sides agree, but an operator chose a third value
-        if not (moved(state.g, state.settled_g) or moved(state.e, state.settled_e)):
-            return Fate(to_g=state.wanted, to_e=state.wanted)
-        return LEVEL
+        if not (moved(state.g, state.baseline_g) or moved(state.e, state.baseline_e)):
+            return FieldResult(to_g=state.wanted, to_e=state.wanted)
+        return IN_SYNC
     if same(spec, state.g, state.e):
-        return LEVEL
+        return IN_SYNC
     if state.unsure:
         return CONFLICT
-    moves = moved(state.g, state.settled_g), moved(state.e, state.settled_e)
+    moves = moved(state.g, state.baseline_g), moved(state.e, state.baseline_e)
     if state.wanted != UNSET:
         if moves == (False, False):
-            return Fate(**{f"to_{side[0]}": state.wanted for side in state.todo})
+            return FieldResult(**{f"to_{side[0]}": state.wanted for side in state.todo})
         return change(spec, state, moves, later, kind_source)._replace(void=True)
     return change(spec, state, moves, later, kind_source)
 
 
 def change(
-    spec: Spec, state: Shown, moves: tuple[bool, bool], later: str | None, kind_source: str | None
-) -> Fate:
+    spec: Spec, state: FieldState, moves: tuple[bool, bool], later: str | None, kind_source: str | None
+) -> FieldResult:
     if spec.style == "grow":
         merged, source = union(state.g or [], state.e or []), spec.source or kind_source
-        return Fate(
+        return FieldResult(
             to_g=UNSET if covers(state.g, merged) or source == G else merged,
             to_e=UNSET if covers(state.e, merged) or source == E else merged,
         )
@@ -115,35 +115,37 @@ def change(
         return NOTHING
     source = spec.source or kind_source
     if source:
-        return carried(source, state, moves)
+        return propagate(source, state, moves)
     if spec.style == "forward":
-        mover, value, baseline = (G, state.g, state.settled_g) if moves[0] else (E, state.e, state.settled_e)
+        mover, value, baseline = (
+            (G, state.g, state.baseline_g) if moves[0] else (E, state.e, state.baseline_e)
+        )
         if change_type != "both moved" and spec.owner != OTHER[mover] and (value, baseline) in FORWARD:
             return CONFLICT  # the owner reverted a status
         return advance(state, moves)
     if change_type == "both moved":
         if (
             spec.owner != "person"
-            and state.settled_g == state.settled_e == UNSET
+            and state.baseline_g == state.baseline_e == UNSET
             and None in (state.g, state.e)
         ):
-            return Fate(to_g=state.e) if state.g is None else Fate(to_e=state.g)
-        return CONFLICT if spec.owner == "person" else carried(WINNER[spec.owner][later], state, moves)
-    return carried(G if change_type == "g moved" else E, state, moves)
+            return FieldResult(to_g=state.e) if state.g is None else FieldResult(to_e=state.g)
+        return CONFLICT if spec.owner == "person" else propagate(WINNER[spec.owner][later], state, moves)
+    return propagate(G if change_type == "g moved" else E, state, moves)
 
 
-def carried(winner: str, state: Shown, moves: tuple[bool, bool]) -> Fate:
+def propagate(winner: str, state: FieldState, moves: tuple[bool, bool]) -> FieldResult:
     """Copy the winner's value to the other side. If that side changed too, record its value as lost."""
     if winner == G:
-        return Fate(to_e=state.g, lost=(G, state.e) if moves[1] else None)
-    return Fate(to_g=state.e, lost=(E, state.g) if moves[0] else None)
+        return FieldResult(to_e=state.g, lost=(G, state.e) if moves[1] else None)
+    return FieldResult(to_g=state.e, lost=(E, state.g) if moves[0] else None)
 
 
-def advance(state: Shown, moves: tuple[bool, bool]) -> Fate:
+def advance(state: FieldState, moves: tuple[bool, bool]) -> FieldResult:
     if state.g is None or (state.g, state.e) in FORWARD:
-        return carried(E, state, moves)
+        return propagate(E, state, moves)
     if state.e is None or (state.e, state.g) in FORWARD:
-        return carried(G, state, moves)
+        return propagate(G, state, moves)
     return CONFLICT
 
 
@@ -176,16 +178,16 @@ Outcome = tuple[Puts, dict[str, tuple[Any, Any]], list[tuple[str, str, Any]], li
 """The writes by side, conflicts, automatic decisions, fields in sync, and invalidated decisions."""
 
 
-def both_here(
-    fields: Sequence[tuple[Spec, Shown]],
-    results: Sequence[Fate | None],
+def merge_record(
+    fields: Sequence[tuple[Spec, FieldState]],
+    results: Sequence[FieldResult | None],
     later: str | None,
     kind_source: str | None,
     clinical: bool,
 ) -> Outcome:
     """Return the result for a record that exists on both sides.
 
-    `results` contains the result of `fate` for each field, or None for a field that follows a leader.
+    `results` contains the result of `merge_field` for each field, or None for a field that follows a leader.
     """
     out: Outcome = ({}, {}, [], [], [])
     for (spec, state), result in zip(fields, results, strict=True):
@@ -199,9 +201,9 @@ def both_here(
     return out
 
 
-def add_result(out: Outcome, name: str, state: Shown, result: Fate) -> None:
+def add_result(out: Outcome, name: str, state: FieldState, result: FieldResult) -> None:
     puts, conflicts, decided, in_sync, void = out
-    if result is LEVEL:
+    if result is IN_SYNC:
         in_sync.append(name)
     if result.conflict:
         conflicts[name] = (state.g, state.e)
@@ -217,12 +219,12 @@ def add_result(out: Outcome, name: str, state: Shown, result: Fate) -> None:
 
 def follower(
     spec: Spec,
-    state: Shown,
+    state: FieldState,
     puts: dict[str, Any],
     conflicts: dict[str, Any],
     later: str | None,
     source: str | None,
-) -> Fate:
+) -> FieldResult:
     """Return the result for a follower, such as the reason for a status.
 
     It is written together with its leader and waits while the leader is in conflict. Otherwise, it is merged
@@ -231,46 +233,46 @@ def follower(
     if spec.leader in conflicts or state.sent:
         return NOTHING
     if state.g == state.e:
-        return LEVEL
+        return IN_SYNC
     target = next((side for side in (G, E) if spec.leader in puts.get(side, ())), None)
     if target and state.wanted == UNSET:
-        moves = moved(state.g, state.settled_g), moved(state.e, state.settled_e)
-        return carried(OTHER[target], state, moves)
-    return fate(spec, state, later, source)
+        moves = moved(state.g, state.baseline_g), moved(state.e, state.baseline_e)
+        return propagate(OTHER[target], state, moves)
+    return merge_field(spec, state, later, source)
 
 
-class Alone(NamedTuple):
+class OneSided(NamedTuple):
     """A record that exists only on the side `here`. The other side never had it or has deleted it."""
 
     here: str
     gone: bool
     fields: Sequence[tuple[Spec, Any, Any]]  # field, current value, and baseline or UNSET
-    ever_settled: bool
-    unanswered_there: bool  # whether a write to the other side is unconfirmed
+    has_baseline: bool
+    unconfirmed_there: bool  # whether a write to the other side is unconfirmed
     creates: tuple[str, ...]
     kind_source: str | None
-    refused_as: Mapping[str, Any]  # the values that mean that the other system rejected the record
+    rejection_values: Mapping[str, Any]  # the values that mean that the other system rejected the record
     wanted: Mapping[str, tuple[Any, tuple[str, ...]]]
 
 
-def alone(record: Alone) -> str | tuple[str, str, dict[str, Any]]:
+def merge_one_sided(record: OneSided) -> str | tuple[str, str, dict[str, Any]]:
     """Return `nothing`, `foreign`, `edit/delete`, or a write as (operation, side, fields)."""
     there, now = OTHER[record.here], {spec.name: value for spec, value, _ in record.fields}
     unchanged = {
-        spec.name: record.ever_settled and not moved(value, baseline)
+        spec.name: record.has_baseline and not moved(value, baseline)
         for spec, value, baseline in record.fields
     }
     if record.gone:
         if record.kind_source:
             return "nothing" if record.kind_source == record.here else ("delete", record.here, {})
-        modified = not record.ever_settled or not all(
+        modified = not record.has_baseline or not all(
             unchanged[spec.name] for spec, _, _ in record.fields if not spec.only
         )
         # The record was deleted before an operator's decision reached that side.
         undelivered = any(there in todo for _, todo in record.wanted.values())
         return (
             "edit/delete"
-            if modified or undelivered or record.unanswered_there
+            if modified or undelivered or record.unconfirmed_there
             else ("delete", record.here, {})
         )
     decided = {
@@ -280,7 +282,7 @@ def alone(record: Alone) -> str | tuple[str, str, dict[str, Any]]:
     }
     if decided:
         return "put", record.here, decided
-    if any(now.get(name) == value for name, value in record.refused_as.items()):
+    if any(now.get(name) == value for name, value in record.rejection_values.items()):
         return "nothing"
     if there not in record.creates or record.kind_source == there:
         return "foreign"

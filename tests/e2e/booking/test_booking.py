@@ -11,16 +11,19 @@ import zeep
 from lxml import etree
 
 from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
-from support.e2e.processes import Running, Systems, ask, medmost, stand, until
+from support.e2e.processes import Running, Systems, medmost, run_operation, simulator_process, until
 
 pytestmark = pytest.mark.slow
 
 
 async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=30) as systems, medmost(systems, poll=(1, 2), **BY_HUB) as running:
-        hub = Hub(running)
+    async with (
+        simulator_process(tmp_path, people=30) as systems,
+        medmost(systems, poll=(1, 2), **BY_HUB) as service,
+    ):
+        hub = Hub(service)
 
-        await until(lambda: everything_read(running), "everything read", 60)
+        await until(lambda: everything_read(service), "everything read", 60)
         before = set(await visits(systems))
         assert (await hub.call("GetPatientInfo", await patient(systems))).findtext(".//{*}Patient_Id")
         first, second, *_ = await hub.free_times()
@@ -39,7 +42,7 @@ async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp
         with pytest.raises(asyncio.TimeoutError):
             await hub.call("CreateAppointment", f"<Slot_Id>{second}</Slot_Id>", seconds=1)
 
-        async def taken_back() -> bool:
+        async def is_withdrawn() -> bool:
             fresh = [
                 visit
                 for ref, visit in (await visits(systems)).items()
@@ -47,12 +50,12 @@ async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp
             ]
             return bool(fresh) and all(visit["status"] in ("REJECTED", "CANCELLED") for visit in fresh)
 
-        await until(taken_back, "the visit that nobody heard of is called off", 30)
-        summary = await ask(systems, "bookings.show")
+        await until(is_withdrawn, "the visit that nobody heard of is called off", 30)
+        summary = await run_operation(systems, "bookings.show")
         counts = {(entry["act"], entry["outcome"]): entry["number"] for entry in summary["counts"]}
         assert counts == {("book", "done"): 1, ("cancel", "done"): 1, ("book", "hung_up"): 1}
         assert summary["called_off"] == 1
-        assert "Госуслуги не дождались ответа" in await page_of(running, systems)
+        assert "Госуслуги не дождались ответа" in await fetch_systems_page(service, systems)
 
 
 async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> None:
@@ -72,21 +75,24 @@ async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> N
             canceled = service.CancelAppointment(Book_Id_Mis=booked.Book_Id_Mis)
         return [booked.Status.Status_Code, canceled.Status.Status_Code]
 
-    async with stand(tmp_path, people=30) as systems, medmost(systems, poll=(1, 2), **BY_HUB) as running:
-        await until(lambda: everything_read(running), "everything read", 60)
+    async with (
+        simulator_process(tmp_path, people=30) as systems,
+        medmost(systems, poll=(1, 2), **BY_HUB) as server,
+    ):
+        await until(lambda: everything_read(server), "everything read", 60)
         before = set(await visits(systems))
         patient_data = {element.tag: element.text for element in etree.fromstring(await patient(systems))}
-        assert await asyncio.to_thread(book_and_cancel, running.url, patient_data) == ["SUCCESS", "SUCCESS"]
+        assert await asyncio.to_thread(book_and_cancel, server.url, patient_data) == ["SUCCESS", "SUCCESS"]
         assert [visit["status"] for ref, visit in (await visits(systems)).items() if ref not in before] == [
             "CANCELLED"
         ]
 
 
 async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=30) as systems:
-        async with medmost(systems, poll=(1, 2), **BY_HUB) as running:
-            hub = Hub(running)
-            await until(lambda: everything_read(running), "everything read", 60)
+    async with simulator_process(tmp_path, people=30) as systems:
+        async with medmost(systems, poll=(1, 2), **BY_HUB) as service:
+            hub = Hub(service)
+            await until(lambda: everything_read(service), "everything read", 60)
             await hub.call("GetPatientInfo", await patient(systems))
             slot, before = (await hub.free_times())[0], set(await visits(systems))
             await systems.faults("emias", {"method": "POST", "path": "/api/v1/visits", "effect": "slow-drip"})
@@ -96,7 +102,7 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
                 return set(await visits(systems)) != before
 
             await until(booked, "the visit in EMIAS, whose response is still in transit")
-            await running.process.kill()
+            await service.process.kill()
             with pytest.raises(aiohttp.ClientError):
                 await calling
         await systems.faults("emias")
@@ -111,13 +117,13 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
             await until(called_off, "the visit that nobody heard of is called off", 60)
 
 
-async def page_of(running: Running, systems: Systems) -> str:
+async def fetch_systems_page(service: Running, systems: Systems) -> str:
     """Return the console's systems page as an operator sees it."""
-    await ask(systems, "user.add", name="ann", role="operator", password="Stand-pult-1")
+    await run_operation(systems, "user.add", name="ann", role="operator", password="Stand-pult-1")
     login = {"name": "ann", "password": "Stand-pult-1"}
-    async with running.session.post(f"{running.url}/api/v1/session", json=login) as response:
+    async with service.session.post(f"{service.url}/api/v1/session", json=login) as response:
         token = (await response.json())["token"]
     headers = {"Authorization": f"Bearer {token}", "Accept": "text/html"}
-    async with running.session.get(f"{running.url}/systems", headers=headers) as response:
+    async with service.session.get(f"{service.url}/systems", headers=headers) as response:
         assert response.status == 200
         return await response.text()

@@ -8,14 +8,14 @@ import pytest
 
 from support.databases import FreshDatabase
 from support.e2e.hub_workers import play
-from support.e2e.processes import stand
+from support.e2e.processes import simulator_process
 
 
 @pytest.mark.slow
 async def test_killed_workers_honor_responses_to_hub(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
-    async with stand(tmp_path, people=30, seed=4) as systems:
+    async with simulator_process(tmp_path, people=30, seed=4) as systems:
         systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
-        story = await play(systems, seconds=15, seed=4)
-        assert story.wrong == [], "\n".join([str(story), *story.lines])
-        assert story.told
-        assert story.kills
+        history = await play(systems, seconds=15, seed=4)
+        assert history.errors == [], "\n".join([str(history), *history.lines])
+        assert history.outcomes
+        assert history.kills

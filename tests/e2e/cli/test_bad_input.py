@@ -23,9 +23,19 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from support.e2e.acting import policies_at_both, settled
-from support.e2e.between import Between, between
-from support.e2e.processes import SYSTEMS, Body, Running, Systems, answered, ask, medmost, stand, until
+from support.e2e.acting import policies_at_both, wait_for_initial_sync
+from support.e2e.between import HttpProxy, http_proxy
+from support.e2e.processes import (
+    SYSTEMS,
+    Body,
+    Running,
+    Systems,
+    medmost,
+    run_operation,
+    simulator_process,
+    try_operation,
+    until,
+)
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 OTHER = {"gosuslugi": "emias", "emias": "gosuslugi"}
@@ -36,7 +46,7 @@ for_each_system = pytest.mark.parametrize("system", SYSTEMS)
 class Environment:
     systems: Systems
     running: Running
-    proxies: dict[str, Between]
+    proxies: dict[str, HttpProxy]
     policies: list[tuple[str, dict[str, str]]]  # policy number, and the record ID in each system
     notifications: list[Body] = field(default_factory=list)
 
@@ -62,11 +72,11 @@ class Environment:
         return record.get("email") if system == "emias" else record.get("Страховая организация")
 
     async def sync(self) -> Body:
-        _, result = await answered(self.systems, "sync", kind="policy")
+        _, result = await try_operation(self.systems, "sync", kind="policy")
         return result
 
     async def get_pair(self, number: str) -> Body:
-        pairs: list[Body] = await ask(self.systems, "pairs.show", kind="policy", key=number)
+        pairs: list[Body] = await run_operation(self.systems, "pairs.show", kind="policy", key=number)
         assert len(pairs) == 1
         return pairs[0]
 
@@ -92,9 +102,11 @@ class Environment:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def bad(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
     async with AsyncExitStack() as stack:
-        systems = await stack.enter_async_context(stand(tmp_path_factory.mktemp("bad"), people=40, seed=13))
+        systems = await stack.enter_async_context(
+            simulator_process(tmp_path_factory.mktemp("bad"), people=40, seed=13)
+        )
         proxies = {
-            system: await stack.enter_async_context(between(systems.urls[system])) for system in SYSTEMS
+            system: await stack.enter_async_context(http_proxy(systems.urls[system])) for system in SYSTEMS
         }
         for system in SYSTEMS:
             await systems.faults(system, {"effect": "webhook-lost"})
@@ -108,17 +120,17 @@ async def bad(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environ
         systems.environ = {
             f"MEDMOST_SYSTEMS__{system.upper()}__BASE_URL": proxies[system].url for system in SYSTEMS
         }
-        running = await stack.enter_async_context(medmost(systems, poll=(3600, 3600)))
-        await settled(running)
+        service = await stack.enter_async_context(medmost(systems, poll=(3600, 3600)))
+        await wait_for_initial_sync(service)
         policies = [
             (number, {"gosuslugi": gosuslugi_ref, "emias": emias_ref})
             for number, gosuslugi_ref, emias_ref in await policies_at_both(systems, 30)
         ]
-        yield Environment(systems, running, proxies, policies, notifications)
+        yield Environment(systems, service, proxies, policies, notifications)
 
 
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def alone(bad: Environment) -> AsyncIterator[None]:
+async def isolate_test(bad: Environment) -> AsyncIterator[None]:
     """Isolate each test.
 
     Before the test, wait until no poll is imminent, because medmost polls sooner after an outage. Afterward,
@@ -133,7 +145,7 @@ async def alone(bad: Environment) -> AsyncIterator[None]:
     yield
     for system in SYSTEMS:
         await bad.systems.faults(system, {"effect": "webhook-lost"})
-        bad.proxies[system].mend()
+        bad.proxies[system].reset()
 
 
 class NotificationServer:
@@ -218,7 +230,7 @@ async def test_invalid_records_do_not_block_page(bad: Environment, system: str) 
         assert len(value or "") < 2 or value not in str(pair) + bad.running.logged()
     assert await bad.count(counter, initial_count) >= initial_count + 3
 
-    bad.proxies[system].mend()
+    bad.proxies[system].reset()
     repaired = [await bad.change(system, refs[system]) for _, refs in invalid]
     result = await bad.sync()
     assert result["status"]["kinds"]["policy"]["invalid"] == before
@@ -242,9 +254,9 @@ INVALID_PAGES: dict[str, tuple[Body | None, Any, str]] = {
 
 
 @for_each_system
-@pytest.mark.parametrize("what", INVALID_PAGES)
-async def test_invalid_page_stops_polling_cycle(bad: Environment, system: str, what: str) -> None:
-    fault, body, code = INVALID_PAGES[what]
+@pytest.mark.parametrize("case", INVALID_PAGES)
+async def test_invalid_page_stops_polling_cycle(bad: Environment, system: str, case: str) -> None:
+    fault, body, code = INVALID_PAGES[case]
     _, refs = bad.policy() if len(bad.policies) > 8 else bad.policies[0]
     cursor = bad.cursor(system)
     expected = await bad.change(system, refs[system])
@@ -252,7 +264,7 @@ async def test_invalid_page_stops_polling_cycle(bad: Environment, system: str, w
     if fault is not None:
         await bad.systems.faults(system, drop_webhooks, fault | {"method": "GET", "path": LIST_PATHS[system]})
     elif body is not None:
-        bad.proxies[system].answer("GET", LIST_PATHS[system], 200, body)
+        bad.proxies[system].respond_with("GET", LIST_PATHS[system], 200, body)
     else:
         bad.proxies[system].edits[refs[system]] = lambda record: {
             k: v for k, v in record.items() if k != "id"
@@ -264,7 +276,7 @@ async def test_invalid_page_stops_polling_cycle(bad: Environment, system: str, w
     if code == "MM-SYS-PAGE":
         await until(lambda: _was_notified(bad, system, code), "a notice of the page")
     await bad.systems.faults(system, drop_webhooks)
-    bad.proxies[system].mend()
+    bad.proxies[system].reset()
     result = await bad.sync()
     assert result["errors"] == {}
     assert bad.cursor(system) != cursor
@@ -298,14 +310,14 @@ async def test_rejected_write_is_not_retried_until_record_changes(bad: Environme
     """`system` rejects a change that was made in the other system."""
     status, body, path = REJECTIONS[system]
     number, refs = bad.policy()
-    rejection = bad.proxies[system].answer("PUT", path, status, body)
+    rejection = bad.proxies[system].respond_with("PUT", path, status, body)
     await bad.change(OTHER[system], refs[OTHER[system]])
     result = await bad.sync()
     numbers = result["status"]["kinds"]["policy"]
     assert numbers["refused"] == 1
     assert numbers["named"]["refused"] == [refs]
     assert not any(result["status"]["deliveries"].values())
-    assert rejection.given == 1
+    assert rejection.hits == 1
     pair = await bad.get_pair(number)
     assert pair["state"] == "refused"
     message = body.get("message") or body["error"]["description"]
@@ -316,8 +328,8 @@ async def test_rejected_write_is_not_retried_until_record_changes(bad: Environme
     await until(lambda: _was_notified(bad, system, code), "a notice of the refusal")
     assert message not in str(bad.notifications)
     await bad.sync()
-    assert rejection.given == 1  # the record is unchanged, so the write is not retried
-    bad.proxies[system].mend()
+    assert rejection.hits == 1  # the record is unchanged, so the write is not retried
+    bad.proxies[system].reset()
     expected = await bad.change(OTHER[system], refs[OTHER[system]])
     result = await bad.sync()
     assert result["status"]["kinds"]["policy"]["refused"] == 0
@@ -374,7 +386,7 @@ async def test_webhook_with_bad_signature_or_timestamp_is_rejected(bad: Environm
     assert await sender.send(message, id_="msg_forged", secret=b"guessed by somebody else") == 401
     assert await sender.send(message, id_="msg_stale", age=3600) == 401
     assert await sender.send(message, id_="msg_future", age=-3600) == 401
-    await bad.running.quiet()
+    await bad.running.wait_until_idle()
     assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != blocked_value
     assert (await bad.get_pair(number))["state"] == "level"
     counter = f'medmost_webhooks_total{{outcome="bad_signature",system="{system}"}}'
@@ -399,7 +411,7 @@ async def test_replayed_webhook_is_ignored(bad: Environment, system: str) -> Non
         assert 200 <= await sender.send(message, id_=f"msg_{system}") < 300
     # Send the same message with a new ID.
     assert 200 <= await sender.send(message, id_=f"msg_{system}_again") < 300
-    await bad.running.quiet()
+    await bad.running.wait_until_idle()
     for name in SYSTEMS:
         assert await bad.systems.effects(name, last_effects[name]) == []
     counter = f'medmost_webhooks_total{{outcome="duplicate",system="{system}"}}'

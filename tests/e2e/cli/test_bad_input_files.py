@@ -14,22 +14,22 @@ import pytest
 import pytest_asyncio
 
 import medmost.mapping
-from support.e2e.processes import Ran, command, stand
+from support.e2e.processes import CommandResult, command, simulator_process
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 BUILTIN_KINDS_DIR = Path(medmost.mapping.__file__).parent / "kinds"
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def sound(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Path]:
+async def valid_config(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Path]:
     """Yield a directory with a valid configuration, as written by the simulator."""
-    async with stand(tmp_path_factory.mktemp("files"), people=10) as systems:
+    async with simulator_process(tmp_path_factory.mktemp("files"), people=10) as systems:
         yield systems.folder
 
 
 @pytest.fixture
-def folder(sound: Path, tmp_path: Path) -> Path:
-    return Path(shutil.copytree(sound, tmp_path / "medmost"))
+def directory(valid_config: Path, tmp_path: Path) -> Path:
+    return Path(shutil.copytree(valid_config, tmp_path / "medmost"))
 
 
 def replace_line(file: Path, old: str, new: str) -> int:
@@ -41,7 +41,7 @@ def replace_line(file: Path, old: str, new: str) -> int:
     return index + 1
 
 
-def error_output(result: Ran) -> str:
+def error_output(result: CommandResult) -> str:
     """Return the error output of a command, asserting exit code 2, an empty stdout and no traceback."""
     assert result.code == 2, str(result)
     assert result.err.startswith("MM-"), str(result)
@@ -74,24 +74,26 @@ INVALID_SETTINGS: dict[str, tuple[tuple[str, str, str, str, str], ...]] = {
 }
 
 
-@pytest.mark.parametrize("what", INVALID_SETTINGS)
-async def test_invalid_setting_is_reported_with_line_number(folder: Path, what: str) -> None:
-    line_numbers = [replace_line(folder / file, old, new) for file, old, new, _, _ in INVALID_SETTINGS[what]]
-    message = error_output(await command(folder, "status"))
-    for (file, _, _, key, allowed), line in zip(INVALID_SETTINGS[what], line_numbers, strict=True):
+@pytest.mark.parametrize("case", INVALID_SETTINGS)
+async def test_invalid_setting_is_reported_with_line_number(directory: Path, case: str) -> None:
+    line_numbers = [
+        replace_line(directory / file, old, new) for file, old, new, _, _ in INVALID_SETTINGS[case]
+    ]
+    message = error_output(await command(directory, "status"))
+    for (file, _, _, key, allowed), line in zip(INVALID_SETTINGS[case], line_numbers, strict=True):
         (error,) = [text for text in message.splitlines() if f"{file}:{line}:" in text]
         assert key in error
         assert allowed in error
     assert "hunter2" not in message
 
 
-async def test_run_refuses_to_start_and_reports_all_errors(folder: Path) -> None:
-    first = replace_line(folder / "systems.toml", "signer", 'signer = "pgp"')
-    second = replace_line(folder / "medmost.toml", "max", 'max = "редко"')
-    message = error_output(await command(folder, "run"))
+async def test_run_refuses_to_start_and_reports_all_errors(directory: Path) -> None:
+    first = replace_line(directory / "systems.toml", "signer", 'signer = "pgp"')
+    second = replace_line(directory / "medmost.toml", "max", 'max = "редко"')
+    message = error_output(await command(directory, "run"))
     assert f"systems.toml:{first}" in message
     assert f"medmost.toml:{second}" in message
-    assert not (folder / "state.db").exists()
+    assert not (directory / "state.db").exists()
 
 
 @pytest.mark.parametrize(
@@ -105,40 +107,40 @@ async def test_run_refuses_to_start_and_reports_all_errors(folder: Path) -> None
     ids=["format at Gosuslugi", "format at EMIAS", "code at Gosuslugi", "word at EMIAS"],
 )
 async def test_invalid_mapping_is_reported_with_line_number(
-    folder: Path, old: str, new: str, allowed: str
+    directory: Path, old: str, new: str, allowed: str
 ) -> None:
-    mapping_file = folder / "kinds" / "visit.yaml"
+    mapping_file = directory / "kinds" / "visit.yaml"
     mapping_file.parent.mkdir(exist_ok=True)
     shutil.copyfile(BUILTIN_KINDS_DIR / "visit.yaml", mapping_file)
     line = replace_line(mapping_file, old, new)
-    message = error_output(await command(folder, "mapping", "check"))
+    message = error_output(await command(directory, "mapping", "check"))
     assert message.startswith("MM-MAP-")
     assert f"{mapping_file}, строка {line}," in message
     assert allowed in message
 
 
-async def test_run_rejects_invalid_mapping(folder: Path) -> None:
-    mapping_file = folder / "kinds" / "visit.yaml"
+async def test_run_rejects_invalid_mapping(directory: Path) -> None:
+    mapping_file = directory / "kinds" / "visit.yaml"
     mapping_file.parent.mkdir(exist_ok=True)
     mapping_file.write_text(
         (BUILTIN_KINDS_DIR / "visit.yaml").read_text().replace("kind: visit", "kind: визит")
     )
-    message = error_output(await command(folder, "run"))
+    message = error_output(await command(directory, "run"))
     assert f"{mapping_file}, строка 2:" in message
     assert "допустимо: visit" in message
 
 
-async def test_world_readable_key_is_rejected(folder: Path) -> None:
-    (folder / "medmost.key").chmod(0o644)
-    message = error_output(await command(folder, "status"))
+async def test_world_readable_key_is_rejected(directory: Path) -> None:
+    (directory / "medmost.key").chmod(0o644)
+    message = error_output(await command(directory, "status"))
     assert "medmost.key" in message
     assert "600" in message
     # The permissions are reported, not silently fixed.
-    assert stat.S_IMODE((folder / "medmost.key").stat().st_mode) == 0o644
+    assert stat.S_IMODE((directory / "medmost.key").stat().st_mode) == 0o644
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "command_line"),
     [
         (("frobnicate",), "Нет такой команды: frobnicate"),
         (("stauts",), "вы имели в виду status?"),
@@ -159,32 +161,32 @@ async def test_world_readable_key_is_rejected(folder: Path) -> None:
     ],
 )
 async def test_invalid_command_prints_one_line_error(
-    sound: Path, arguments: tuple[str, ...], words: str
+    valid_config: Path, arguments: tuple[str, ...], command_line: str
 ) -> None:
-    message = error_output(await command(sound, *arguments))
-    assert words in message
+    message = error_output(await command(valid_config, *arguments))
+    assert command_line in message
     assert len(message.strip().splitlines()) == 1
 
 
-async def test_invalid_link_file_is_reported(sound: Path, tmp_path: Path) -> None:
+async def test_invalid_link_file_is_reported(valid_config: Path, tmp_path: Path) -> None:
     file = tmp_path / "links.csv"
     file.write_text("oid;date\n1000;7700\n")
-    message = error_output(await command(sound, "link", "import", str(file)))
+    message = error_output(await command(valid_config, "link", "import", str(file)))
     assert "строка 1" in message
     assert "policy_number" in message
     file.write_bytes(b"\xff\xfe\x00")
-    assert "CSV" in error_output(await command(sound, "link", "import", str(file)))
+    assert "CSV" in error_output(await command(valid_config, "link", "import", str(file)))
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "cp1251", "latin-1"])
-async def test_error_is_printed_in_any_encoding(sound: Path, encoding: str) -> None:
-    result = await command(sound, "link", "lst", PYTHONIOENCODING=encoding, PYTHONUTF8="0")
+async def test_error_is_printed_in_any_encoding(valid_config: Path, encoding: str) -> None:
+    result = await command(valid_config, "link", "lst", PYTHONIOENCODING=encoding, PYTHONUTF8="0")
     assert result.code == 2
     assert "MM-CLI-USAGE" in result.err
     assert "Traceback" not in result.err
 
 
-async def test_errors_are_in_english_on_request(sound: Path) -> None:
-    message = error_output(await command(sound, "frobnicate", MEDMOST_LANG="en"))
+async def test_errors_are_in_english_on_request(valid_config: Path) -> None:
+    message = error_output(await command(valid_config, "frobnicate", MEDMOST_LANG="en"))
     assert "No such command" in message
     assert "--help for usage" in message

@@ -17,8 +17,18 @@ import pytest_asyncio
 
 from medmost.domain.errors import MedmostError
 from medmost_stand.openssl import has_gost
-from support.e2e.acting import at_other, ok, policies_at_both, settled, webhooks_arrive
-from support.e2e.processes import Body, Running, Systems, ask, command, link_everyone, medmost, stand, until
+from support.e2e.acting import find_record, ok, policies_at_both, wait_for_initial_sync, wait_for_webhooks
+from support.e2e.processes import (
+    Body,
+    Running,
+    Systems,
+    command,
+    link_all_citizens,
+    medmost,
+    run_operation,
+    simulator_process,
+    until,
+)
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 
@@ -36,19 +46,19 @@ class Workspace:
         self, number: str, gosuslugi_ref: str, emias_ref: str, gosuslugi_name: str, emias_name: str
     ) -> Body:
         """Change the last name in both systems and return the resulting open conflict."""
-        await ask(self.systems, "pause", kind="policy", paused=True)
+        await run_operation(self.systems, "pause", kind="policy", paused=True)
         await self.systems.change("gosuslugi", "policies", gosuslugi_ref, Фамилия=gosuslugi_name)
         await self.systems.change("emias", "policies", emias_ref, lastName=emias_name)
 
         async def find_conflict() -> Body | None:
-            rows = await ask(self.systems, "conflicts.list", values=True)
+            rows = await run_operation(self.systems, "conflicts.list", values=True)
             return next(
                 (row for row in rows if (row["gosuslugi"], row["emias"]) == (gosuslugi_name, emias_name)),
                 None,
             )
 
         conflict = await until(find_conflict, f"a conflict about {number}")
-        await ask(self.systems, "pause", kind="policy", paused=False)
+        await run_operation(self.systems, "pause", kind="policy", paused=False)
         assert (conflict["kind"], conflict["field"], conflict["state"]) == ("policy", "last_name", "open")
         return conflict
 
@@ -60,32 +70,35 @@ class Workspace:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def work(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Workspace]:
-    folder = tmp_path_factory.mktemp("commands")
-    async with stand(folder, people=40, seed=17) as systems, medmost(systems, poll=(3600, 3600)) as running:
-        await link_everyone(systems)
-        await settled(running)
-        await webhooks_arrive(systems)
-        waiting = (await running.status())["kinds"]["policy"]["named"]
+    directory = tmp_path_factory.mktemp("commands")
+    async with (
+        simulator_process(directory, people=40, seed=17) as systems,
+        medmost(systems, poll=(3600, 3600)) as service,
+    ):
+        await link_all_citizens(systems)
+        await wait_for_initial_sync(service)
+        await wait_for_webhooks(systems)
+        waiting = (await service.status())["kinds"]["policy"]["named"]
         excluded_refs = {ref for rows in waiting.values() for row in rows for ref in row.values()}
         policies = [
             policy for policy in await policies_at_both(systems, 20) if not excluded_refs & set(policy)
         ]
-        yield Workspace(systems, running, policies)
+        yield Workspace(systems, service, policies)
 
 
 # ---------------------------------------------------------------- a new installation
 async def test_init_creates_observe_only_configuration(tmp_path: Path) -> None:
-    folder = tmp_path / "new"
-    assert (await command(folder, "init", str(folder))).code == 0
-    assert stat.S_IMODE((folder / "medmost.key").stat().st_mode) == 0o600
-    settings = (folder / "medmost.toml").read_text()
+    directory = tmp_path / "new"
+    assert (await command(directory, "init", str(directory))).code == 0
+    assert stat.S_IMODE((directory / "medmost.key").stat().st_mode) == 0o600
+    settings = (directory / "medmost.toml").read_text()
     assert settings.count('= "observe"') == 8
-    assert (folder / "kinds").is_dir()
-    key = (folder / "medmost.key").read_text()
-    second_run = await command(folder, "init", str(folder))
+    assert (directory / "kinds").is_dir()
+    key = (directory / "medmost.key").read_text()
+    second_run = await command(directory, "init", str(directory))
     assert second_run.code == 2
     assert "MM-CFG-EXISTS" in second_run.err
-    assert (folder / "medmost.key").read_text() == key
+    assert (directory / "medmost.key").read_text() == key
 
 
 async def test_config_show_hides_every_secret(work: Workspace) -> None:
@@ -125,7 +138,7 @@ async def test_pairs_show_hides_values_by_default(work: Workspace) -> None:
         for value in (number, record["lastName"], record["snils"], record["phone"])
         if value in str(pair)
     ]
-    (unmasked,) = await ask(work.systems, "pairs.show", kind="policy", key=number, values=True)
+    (unmasked,) = await run_operation(work.systems, "pairs.show", kind="policy", key=number, values=True)
     assert unmasked["sides"]["gosuslugi"]["now"]["last_name"] == record["lastName"]
     missing = await command(work.systems, "pairs", "show", "policy", "7700000000000000")
     assert missing.code == 2
@@ -146,7 +159,7 @@ async def test_conflict_is_resolved_by_choosing_a_side(work: Workspace) -> None:
         lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Вторая", "Вторая")),
         "EMIAS' name at Gosuslugi",
     )
-    assert conflict["id"] not in [row["id"] for row in await ask(work.systems, "conflicts.list")]
+    assert conflict["id"] not in [row["id"] for row in await run_operation(work.systems, "conflicts.list")]
 
 
 async def test_conflict_is_resolved_with_a_new_value(work: Workspace) -> None:
@@ -158,7 +171,7 @@ async def test_conflict_is_resolved_with_a_new_value(work: Workspace) -> None:
     )
 
     async def is_in_sync() -> bool:
-        (pair,) = await ask(work.systems, "pairs.show", kind="policy", key=number)
+        (pair,) = await run_operation(work.systems, "pairs.show", kind="policy", key=number)
         return bool(pair["state"] == "level")
 
     await until(is_in_sync, "medmost knows it, too")
@@ -176,7 +189,7 @@ async def test_resolution_of_stale_conflict_is_rejected(work: Workspace) -> None
     await work.systems.change("emias", "policies", emias_ref, lastName="Новейшая")
 
     async def find_new_conflict() -> Body | None:
-        rows = await ask(work.systems, "conflicts.list", values=True)
+        rows = await run_operation(work.systems, "conflicts.list", values=True)
         return next((row for row in rows if row["emias"] == "Новейшая"), None)
 
     new_conflict = await until(find_new_conflict, "the conflict with the newer value")
@@ -184,7 +197,7 @@ async def test_resolution_of_stale_conflict_is_rejected(work: Workspace) -> None
     assert result.code == 1, str(result)
     assert "MM-CONFLICT-STALE" in result.err
     assert await work.last_names(gosuslugi_ref, emias_ref) == ("Старая", "Новейшая")
-    await ask(work.systems, "conflicts.resolve", id=new_conflict["id"], take="gosuslugi")
+    await run_operation(work.systems, "conflicts.resolve", id=new_conflict["id"], take="gosuslugi")
     await until(
         lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Старая", "Старая")),
         "the answer to the newer question",
@@ -199,10 +212,10 @@ async def test_resolution_with_wrong_field_or_id_is_rejected(work: Workspace) ->
         ({"id": 987654, "take": "emias"}, "MM-CONFLICT-GONE"),
     ):
         with pytest.raises(MedmostError) as raised:
-            await ask(work.systems, "conflicts.resolve", **args)
+            await run_operation(work.systems, "conflicts.resolve", **args)
         assert raised.value.code == code
     assert await work.last_names(gosuslugi_ref, emias_ref) == ("Лево", "Право")
-    await ask(work.systems, "conflicts.resolve", id=conflict["id"], take="gosuslugi")
+    await run_operation(work.systems, "conflicts.resolve", id=conflict["id"], take="gosuslugi")
     await until(
         lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Лево", "Лево")), "the answer that fits"
     )
@@ -223,15 +236,15 @@ async def test_observe_stage_plans_writes_without_sending(work: Workspace) -> No
         return bool(status["kinds"]["policy"]["behind"] == 1 and status["deliveries"]["due"] == 1)
 
     await until(planned, "the write planned")
-    (pair,) = await ask(work.systems, "pairs.show", kind="policy", key=number)
+    (pair,) = await run_operation(work.systems, "pairs.show", kind="policy", key=number)
     assert pair["would_do"] == {"emias": ["put", ["email"]]}
     assert await work.systems.effects("emias", last_effect) == []
-    result = await ask(work.systems, "stage.set", kind="policy", stage="full", actor="anna")
+    result = await run_operation(work.systems, "stage.set", kind="policy", stage="full", actor="anna")
     assert (result["policy"], result["proposed"]) == ("observe", "full")
     assert await work.systems.effects("emias", last_effect) == []
-    await ask(work.systems, "stage.approve", kind="policy", actor="boris")
+    await run_operation(work.systems, "stage.approve", kind="policy", actor="boris")
     await until(
-        lambda: at_other(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
+        lambda: find_record(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
     )
 
 
@@ -245,7 +258,8 @@ async def test_pause_affects_one_kind_until_resumed(work: Workspace) -> None:
     await work.systems.change("emias", "organizations", organization["id"], workTime="Пн-Вс 07:00-21:00")
     expected = {"OID": organization["oid"], "Часы работы": "Пн-Вс 07:00-21:00"}
     await until(
-        lambda: at_other(work.systems, "gosuslugi", "organizations", **expected), "a kind that is not paused"
+        lambda: find_record(work.systems, "gosuslugi", "organizations", **expected),
+        "a kind that is not paused",
     )
 
     async def due() -> bool:
@@ -255,7 +269,7 @@ async def test_pause_affects_one_kind_until_resumed(work: Workspace) -> None:
     assert await work.systems.effects("emias", last_effect, "medmost") == []
     await ok(work.systems, "resume", "policy")
     await until(
-        lambda: at_other(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
+        lambda: find_record(work.systems, "emias", "policies", policyNumber=number, email=email), "the change"
     )
 
 
@@ -269,24 +283,24 @@ async def test_backup_is_complete_and_tampering_is_detected(work: Workspace, tmp
     # The first export is itself recorded, as a single journal entry.
     exported = (await command(work.systems, "journal", "export", "--act", "export")).json()
     assert (exported["what"], exported["count"] > 10) == ("journal", True)
-    folder = tmp_path / "elsewhere"
-    shutil.copytree(work.systems.folder, folder, ignore=shutil.ignore_patterns("state.db*", "*.sock"))
+    directory = tmp_path / "elsewhere"
+    shutil.copytree(work.systems.folder, directory, ignore=shutil.ignore_patterns("state.db*", "*.sock"))
     state = {"MEDMOST_STATE__URL": f"sqlite:///{copy}"}
-    assert (await command(folder, "journal", "verify", **state)).code == 0
+    assert (await command(directory, "journal", "verify", **state)).code == 0
     with closing(sqlite3.connect(copy)) as tampered:
         seq = tampered.execute("SELECT seq FROM journal WHERE entry LIKE '%conflict%' LIMIT 1").fetchone()[0]
         tampered.execute(
             "UPDATE journal SET entry = replace(entry, 'operator', 'nobody') || ' ' WHERE seq = ?", (seq,)
         )
         tampered.commit()
-    result = await command(folder, "journal", "verify", **state)
+    result = await command(directory, "journal", "verify", **state)
     assert result.code == 1, str(result)
     assert str(seq) in result.out
 
 
 async def test_restore_is_rejected_while_server_runs(work: Workspace, tmp_path: Path) -> None:
     copy = tmp_path / "copy.db"
-    await ask(work.systems, "backup", file=str(copy))
+    await run_operation(work.systems, "backup", file=str(copy))
     result = await command(work.systems, "restore", str(copy))
     assert result.code == 2, str(result)
     assert "MM-STATE-BUSY" in result.err
@@ -294,10 +308,14 @@ async def test_restore_is_rejected_while_server_runs(work: Workspace, tmp_path: 
 
 # ---------------------------------------------------------------- runs
 async def test_requested_audit_runs_in_background(work: Workspace) -> None:
-    run_id = (await ask(work.systems, "runs.ask", what="audit", kind="organization", actor="Анна"))["id"]
+    run_id = (await run_operation(work.systems, "runs.ask", what="audit", kind="organization", actor="Анна"))[
+        "id"
+    ]
 
     async def finished_run() -> Body | None:
-        run = next(row for row in await ask(work.systems, "runs.list", what="audit") if row["id"] == run_id)
+        run = next(
+            row for row in await run_operation(work.systems, "runs.list", what="audit") if row["id"] == run_id
+        )
         return run if run["state"] not in ("asked", "running") else None
 
     run = await until(finished_run, "the end of the audit", within=60)
@@ -305,4 +323,4 @@ async def test_requested_audit_runs_in_background(work: Workspace) -> None:
     details = await ok(work.systems, "runs", "show", "audit", str(run_id))
     assert set(details["report"]["kinds"]) == {"organization"}
     with pytest.raises(MedmostError, match="MM-RUN-NONE"):
-        await ask(work.systems, "runs.show", what="migration", id=run_id)
+        await run_operation(work.systems, "runs.show", what="migration", id=run_id)

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from support.e2e.processes import command, stand
-from unit.project.test_documented_commands import PAGES, calls, typed
+from support.e2e.processes import command, simulator_process
+from unit.project.test_documented_commands import PAGES, calls, shell_lines
 
 pytestmark = pytest.mark.slow
 COMMAND_PREFIXES = (
@@ -25,7 +25,7 @@ COMMANDS = sorted(
         tuple(args)
         for page in PAGES
         if page.parent.name == "en" and page.stem not in ("first-hour", "rehearsal", "backup")
-        for line in typed(page)
+        for line in shell_lines(page)
         for program, *args in calls(line)
         if program == "medmost" and " ".join(args).startswith(COMMAND_PREFIXES) and "kinds-new" not in args
     },
@@ -39,7 +39,7 @@ COMMANDS = sorted(
 async def test_documented_commands_run_as_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(COMMANDS) > 12
     monkeypatch.chdir(tmp_path)
-    async with stand(tmp_path, people=12) as systems:
+    async with simulator_process(tmp_path, people=12) as systems:
         failures = {}
         for args in COMMANDS:
             if "referral" in args:

@@ -51,13 +51,13 @@ class PreviousRelease:
 
 
 @asynccontextmanager
-async def previous_release(folder: Path) -> AsyncIterator[PreviousRelease]:
+async def previous_release(directory: Path) -> AsyncIterator[PreviousRelease]:
     urls = {system: f"http://127.0.0.1:{free_port()}" for system in SYSTEMS}
     ports = [
         argument for name, url in urls.items() for argument in (f"--{name}-port", url.rpartition(":")[2])
     ]
-    console, config = f"http://127.0.0.1:{free_port()}", folder / "medmost"
-    with (folder / "stand.log").open("wb") as log:
+    console, config = f"http://127.0.0.1:{free_port()}", directory / "medmost"
+    with (directory / "stand.log").open("wb") as log:
         process = await asyncio.create_subprocess_exec(
             f"{PREVIOUS_BIN}/medmost-stand",
             "--people",
@@ -93,7 +93,7 @@ async def _is_up(session: aiohttp.ClientSession, url: str) -> bool:
 async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
     async with previous_release(tmp_path) as previous:
         systems = previous.systems
-        linked = [person for person in await systems.people() if person["trusted"]][:5]
+        linked = [person for person in await systems.citizens() if person["trusted"]][:5]
         with (tmp_path / "links.csv").open("w", newline="") as file:
             writer = csv.writer(file)
             writer.writerow(["oid", "policy_number", "consent"])

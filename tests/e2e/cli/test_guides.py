@@ -17,7 +17,7 @@ import psycopg
 import pytest
 
 from support.e2e.guides import read_guide, run_shell, shell_blocks
-from support.e2e.processes import stand
+from support.e2e.processes import simulator_process
 from support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -93,7 +93,7 @@ async def test_backup_restore_and_upgrade(tmp_path: Path, database_urls: list[st
     script += "medmost journal export > ../restored.txt\nsystemctl stop\n"
     for name in ("backup", "keys"):
         (tmp_path / name).mkdir()
-    async with stand(tmp_path, people=10) as systems:
+    async with simulator_process(tmp_path, people=10) as systems:
         environ = reader_environment() | {"CONSOLE": systems.console}
         code, output = await run_shell(script, systems.folder, environ, 540)
         assert code == 0, output

@@ -13,8 +13,8 @@ import pytest
 import pytest_asyncio
 
 from medmost.store.backends.sqlite_lock import COMMAND, StateLock
-from support.e2e.acting import settled
-from support.e2e.processes import Systems, command, medmost, stand
+from support.e2e.acting import wait_for_initial_sync
+from support.e2e.processes import Systems, command, medmost, simulator_process
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 VOLATILE_FIELDS = ("token_seconds", "last_ok", "skew_seconds", "calls_per_minute")
@@ -35,7 +35,7 @@ FORBIDDEN_MODULES = (
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    async with stand(tmp_path_factory.mktemp("start"), people=12, seed=5) as simulator:
+    async with simulator_process(tmp_path_factory.mktemp("start"), people=12, seed=5) as simulator:
         yield simulator
 
 
@@ -60,8 +60,8 @@ async def run_status(systems: Systems, module: str = "medmost.cli.start") -> tup
 
 
 async def test_status_from_running_process_imports_no_heavy_modules(systems: Systems) -> None:
-    async with medmost(systems, poll=(3600, 3600)) as running:
-        await settled(running)
+    async with medmost(systems, poll=(3600, 3600)) as service:
+        await wait_for_initial_sync(service)
         result, loaded = await run_status(systems)
         assert result["kinds"]["policy"]["pairs"] > 0
         assert not loaded
@@ -74,5 +74,5 @@ async def test_service_starts_while_a_command_holds_the_database(systems: System
     probe = StateLock(systems.folder / "state.db")
     probe.take(for_command=True)
     asyncio.get_running_loop().call_later(2, probe.release)
-    async with medmost(systems, poll=(3600, 3600)) as running:
-        assert (await running.status())["kinds"]
+    async with medmost(systems, poll=(3600, 3600)) as service:
+        assert (await service.status())["kinds"]

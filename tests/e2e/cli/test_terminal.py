@@ -19,8 +19,15 @@ import pytest_asyncio
 
 from medmost.terminal import control_client
 from support.e2e import prefork
-from support.e2e.acting import policies_at_both, settled
-from support.e2e.processes import Systems, ask, command, link_everyone, medmost, stand
+from support.e2e.acting import policies_at_both, wait_for_initial_sync
+from support.e2e.processes import (
+    Systems,
+    command,
+    link_all_citizens,
+    medmost,
+    run_operation,
+    simulator_process,
+)
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 WIDTH = 80
@@ -40,10 +47,13 @@ ALLOWED_KEYWORDS = re.compile(r"\((?:[a-z-]+|\d+ %)\)|medmost [a-z-]+.*")
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    folder = tmp_path_factory.mktemp("terminal")
-    async with stand(folder, people=40, seed=5) as systems, medmost(systems, poll=(3600, 3600)) as running:
-        await link_everyone(systems)
-        await settled(running)
+    directory = tmp_path_factory.mktemp("terminal")
+    async with (
+        simulator_process(directory, people=40, seed=5) as systems,
+        medmost(systems, poll=(3600, 3600)) as service,
+    ):
+        await link_all_citizens(systems)
+        await wait_for_initial_sync(service)
         yield systems
 
 
@@ -53,9 +63,11 @@ async def run_in_terminal(systems: Systems, lang: str, arguments: str, width: in
     fcntl.ioctl(follower, termios.TIOCSWINSZ, struct.pack("HHHH", 40, width, 0, 0))
     environ = {**os.environ, **systems.environ, "MEDMOST_CONFIG": str(systems.folder), "TERM": "xterm"}
     environ.pop("COLUMNS", None)
-    words = ["--lang", lang, *arguments.split(" ")]
+    command_line = ["--lang", lang, *arguments.split(" ")]
     with TemporaryFile() as errors:
-        process = await prefork.start("medmost.cli.main", words, environ, follower, errors.fileno(), follower)
+        process = await prefork.start(
+            "medmost.cli.main", command_line, environ, follower, errors.fileno(), follower
+        )
     os.close(follower)
     output = await to_thread(_read_all, leader)
     assert await process.wait() in (0, 1), f"{arguments}: {output}"
@@ -101,7 +113,7 @@ async def test_pair_is_found_by_any_identifier(systems: Systems) -> None:
     for name in (gosuslugi, pair_id[0], pair_id[1], f"Полис {number}"):
         assert await run_in_terminal(systems, "ru", f"pairs show {name}") == output, name
     assert pair_id[1] in await run_in_terminal(systems, "ru", f"pairs show {number}")
-    conflicts = await ask(systems, "conflicts.list")
+    conflicts = await run_operation(systems, "conflicts.list")
     masked = await run_in_terminal(systems, "ru", f"pairs show {conflicts[0]['key']}")
     assert str(conflicts[0]["pair"]) in masked
     result = await command(systems, "pairs", "show", "nothing")
@@ -109,13 +121,13 @@ async def test_pair_is_found_by_any_identifier(systems: Systems) -> None:
 
 
 @pytest.mark.parametrize("arguments", ["conflicts list", "link list", "runs list", "audit --period 7"])
-async def test_pipe_gets_the_same_words_as_a_terminal(systems: Systems, arguments: str) -> None:
+async def test_pipe_gets_the_same_text_as_a_terminal(systems: Systems, arguments: str) -> None:
     in_terminal = await run_in_terminal(systems, "ru", arguments, width=300)
     assert (await command(systems, *arguments.split())).out.split() == in_terminal.split()
 
 
-async def test_truncated_conflict_list_says_so(systems: Systems) -> None:
-    total = len(await ask(systems, "conflicts.list"))
+async def test_truncated_conflict_list_prints_a_warning(systems: Systems) -> None:
+    total = len(await run_operation(systems, "conflicts.list"))
     assert total > 1
     assert f"Показано 1 из {total}" in (await command(systems, "conflicts", "list", "--limit", "1")).out
     result = await command(systems, "conflicts", "list", "--limit", "1", "--json")
@@ -126,8 +138,8 @@ async def test_journal_names_the_system_user_and_counts_imported_links(systems: 
     await command(systems, "resume", "visit", USER="", SUDO_USER="")
     entry = orjson.loads((await command(systems, "journal", "export", "--act", "resume")).out.splitlines()[0])
     assert (entry["actor"], entry["cli_uid"]) == (pwd.getpwuid(os.getuid()).pw_name, os.getuid())
-    counts = {row["act"]: row["count"] for row in (await ask(systems, "shift.show"))["acts"]}
-    assert counts["link.add"] == len(await ask(systems, "link.list")) > 1
+    counts = {row["act"]: row["count"] for row in (await run_operation(systems, "shift.show"))["acts"]}
+    assert counts["link.add"] == len(await run_operation(systems, "link.list")) > 1
 
 
 async def test_pair_option_accepts_the_prefix(systems: Systems) -> None:

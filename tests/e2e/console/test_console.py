@@ -25,7 +25,7 @@ from medmost.metrics import Metrics
 from medmost.operations.base import Attention
 from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
-from support.console.users import gate_with_people, sign_in
+from support.console.users import auth_with_accounts, sign_in
 
 ZERO_COUNTS: dict[str, Any] = dict.fromkeys(
     ("behind", "conflict", "invalid", "ambiguous", "quarantined", "refused", "no_consent", "foreign"), 0
@@ -33,8 +33,8 @@ ZERO_COUNTS: dict[str, Any] = dict.fromkeys(
 
 
 def status() -> dict[str, Any]:
-    end = {"reachable": True, "breaker": "closed", "token_seconds": 3100, "calls_per_minute": 40}
-    end |= {"certificate_days": None, "last_ok": "2026-11-23T07:00:01Z"}
+    system_status = {"reachable": True, "breaker": "closed", "token_seconds": 3100, "calls_per_minute": 40}
+    system_status |= {"certificate_days": None, "last_ok": "2026-11-23T07:00:01Z"}
     policy = {
         **ZERO_COUNTS,
         "stage": "full",
@@ -49,14 +49,17 @@ def status() -> dict[str, Any]:
     visit |= {"next_poll_seconds": None}
     return {
         "healthy": True,
-        "systems": {"emias": end, "gosuslugi": {**end, "certificate_days": 12, "signer": "openssl-gost"}},
+        "systems": {
+            "emias": system_status,
+            "gosuslugi": {**system_status, "certificate_days": 12, "signer": "openssl-gost"},
+        },
         "kinds": {"policy": policy, "visit": visit},
         "deliveries": {"due": 1, "in_flight": 2, "waiting": 3, "awaiting_answer": 4, "dead": 5},
         "decided_conflicts": 31,
     }
 
 
-class House:
+class FakeBackend:
     """A fake console backend whose responses a test can set."""
 
     def __init__(self) -> None:
@@ -96,7 +99,7 @@ class House:
 
 
 @asynccontextmanager
-async def signed_in_client(context: House) -> AsyncIterator[aiohttp.ClientSession]:
+async def signed_in_client(context: FakeBackend) -> AsyncIterator[aiohttp.ClientSession]:
     stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
     server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
@@ -110,9 +113,9 @@ async def signed_in_client(context: House) -> AsyncIterator[aiohttp.ClientSessio
 
 
 @pytest.fixture
-async def context(tmp_path: Path) -> AsyncIterator[House]:
-    async with gate_with_people(tmp_path) as gate:
-        context = House()
+async def context(tmp_path: Path) -> AsyncIterator[FakeBackend]:
+    async with auth_with_accounts(tmp_path) as gate:
+        context = FakeBackend()
         context.gate = gate
         yield context
 
@@ -134,7 +137,7 @@ async def read_live_overview(client: aiohttp.ClientSession) -> str:
 
 
 @pytest.fixture
-async def client(context: House) -> AsyncIterator[aiohttp.ClientSession]:
+async def client(context: FakeBackend) -> AsyncIterator[aiohttp.ClientSession]:
     async with signed_in_client(context) as session:
         yield session
 
@@ -144,7 +147,9 @@ async def fetch(client: aiohttp.ClientSession, path: str, **headers: str) -> tup
         return response.status, await response.text(), response.headers
 
 
-async def test_liveness_is_independent_of_readiness(client: aiohttp.ClientSession, context: House) -> None:
+async def test_liveness_is_independent_of_readiness(
+    client: aiohttp.ClientSession, context: FakeBackend
+) -> None:
     assert (await fetch(client, "/health/live"))[:2] == (200, '{"live":true}')
     assert (await fetch(client, "/health/ready"))[0] == 200
     context.reasons = ["ЕМИАС: нет связи с 10:00"]
@@ -155,7 +160,7 @@ async def test_liveness_is_independent_of_readiness(client: aiohttp.ClientSessio
     assert (await fetch(client, "/health/live"))[0] == 200
 
 
-async def test_readiness_check_can_be_async(context: House) -> None:
+async def test_readiness_check_can_be_async(context: FakeBackend) -> None:
     async def ready() -> list[str]:
         return ["состояние не пишется"]
 
@@ -166,12 +171,12 @@ async def test_readiness_check_can_be_async(context: House) -> None:
         assert (await fetch(client, "/health/ready"))[0] == 503
 
 
-async def test_status_is_returned_unchanged(client: aiohttp.ClientSession, context: House) -> None:
+async def test_status_is_returned_unchanged(client: aiohttp.ClientSession, context: FakeBackend) -> None:
     code, text, _ = await fetch(client, "/api/v1/status")
     assert (code, json.loads(text)) == (200, context.current_status)
 
 
-async def test_metrics_use_prometheus_format(client: aiohttp.ClientSession, context: House) -> None:
+async def test_metrics_use_prometheus_format(client: aiohttp.ClientSession, context: FakeBackend) -> None:
     context.metrics.webhook("emias", "accepted")
     code, text, headers = await fetch(client, "/metrics")
     assert code == 200
@@ -199,7 +204,7 @@ async def test_openapi_documents_every_public_route(client: aiohttp.ClientSessio
 
 @pytest.mark.parametrize("side", list(Side))
 async def test_webhook_is_passed_on_unchanged(
-    client: aiohttp.ClientSession, context: House, side: Side
+    client: aiohttp.ClientSession, context: FakeBackend, side: Side
 ) -> None:
     body = b'{"collection": "visits",\n  "id":"\xd1\x8f"}'
     async with client.post(f"/hooks/{side}", data=body, headers={"Webhook-Id": "msg_1"}) as response:
@@ -209,7 +214,7 @@ async def test_webhook_is_passed_on_unchanged(
 
 
 async def test_rejected_webhook_returns_problem_details(
-    client: aiohttp.ClientSession, context: House
+    client: aiohttp.ClientSession, context: FakeBackend
 ) -> None:
     context.hook_status = 401
     async with client.post("/hooks/emias", data=b"{}") as response:
@@ -218,7 +223,7 @@ async def test_rejected_webhook_returns_problem_details(
 
 
 async def test_webhook_with_unknown_system_or_method_is_rejected(
-    client: aiohttp.ClientSession, context: House
+    client: aiohttp.ClientSession, context: FakeBackend
 ) -> None:
     async with client.post("/hooks/mos-ru", data=b"{}") as response:
         assert response.status == 404
@@ -230,7 +235,7 @@ async def test_webhook_with_unknown_system_or_method_is_rejected(
 
 @pytest.mark.parametrize("chunked", [False, True])
 async def test_webhook_over_one_megabyte_is_rejected(
-    client: aiohttp.ClientSession, context: House, chunked: bool
+    client: aiohttp.ClientSession, context: FakeBackend, chunked: bool
 ) -> None:
     async def chunks() -> AsyncIterator[bytes]:
         for _ in range(11):
@@ -252,13 +257,17 @@ async def test_problem_details_use_requested_language(client: aiohttp.ClientSess
         assert "nothing at this address" in (await fetch(client, f"/api/v1/nothing{path}", **headers))[1]
 
 
-async def test_application_error_code_is_returned(client: aiohttp.ClientSession, context: House) -> None:
+async def test_application_error_code_is_returned(
+    client: aiohttp.ClientSession, context: FakeBackend
+) -> None:
     context.status_error = Transient("MM-STO-BUSY", "состояние занято", "the state is busy")
     code, text, _ = await fetch(client, "/api/v1/status")
     assert (code, json.loads(text)["code"]) == (503, "MM-STO-BUSY")
 
 
-async def test_unexpected_error_does_not_leak_data(client: aiohttp.ClientSession, context: House) -> None:
+async def test_unexpected_error_does_not_leak_data(
+    client: aiohttp.ClientSession, context: FakeBackend
+) -> None:
     context.status_error = RuntimeError("Иванова Анна 112-233-445 95")
     with capture_logs() as logs:
         code, text, _ = await fetch(client, "/api/v1/status")
@@ -297,7 +306,7 @@ async def test_page_is_in_english_on_request(client: aiohttp.ClientSession) -> N
 
 
 async def test_outage_and_non_gost_signature_are_highlighted(
-    client: aiohttp.ClientSession, context: House
+    client: aiohttp.ClientSession, context: FakeBackend
 ) -> None:
     context.current_status["healthy"] = False
     context.current_status["systems"]["emias"] |= {
@@ -315,7 +324,9 @@ async def test_outage_and_non_gost_signature_are_highlighted(
     assert "<li>ЕМИАС: нет связи</li>" in html
 
 
-async def test_retries_and_maintenance_are_displayed(client: aiohttp.ClientSession, context: House) -> None:
+async def test_retries_and_maintenance_are_displayed(
+    client: aiohttp.ClientSession, context: FakeBackend
+) -> None:
     normal = await read_live_overview(client)
     assert "Повторов" not in normal
     assert "Плановые работы" not in normal
@@ -339,7 +350,9 @@ async def test_live_update_is_html_fragment(client: aiohttp.ClientSession) -> No
     assert 'data-kind="policy"' in html
 
 
-async def test_attention_list_is_masked_and_escaped(client: aiohttp.ClientSession, context: House) -> None:
+async def test_attention_list_is_masked_and_escaped(
+    client: aiohttp.ClientSession, context: FakeBackend
+) -> None:
     context.attention = [
         {"what": "conflict", "kind": "policy", "key": "7700008123456789", "since": "2026-11-23T07:00:00Z"},
         {"what": "refused", "kind": "visit", "system": "emias", "code": "SIM_<b>X</b>", "count": 7},
@@ -355,7 +368,9 @@ async def test_attention_list_is_masked_and_escaped(client: aiohttp.ClientSessio
     assert 'data-what="other"' in html
 
 
-async def test_similar_items_are_grouped_in_one_row(client: aiohttp.ClientSession, context: House) -> None:
+async def test_similar_items_are_grouped_in_one_row(
+    client: aiohttp.ClientSession, context: FakeBackend
+) -> None:
     context.attention = [{"what": "invalid", "kind": "slot", "key": f"№ {n}"} for n in range(70)]
     _, html, _ = await fetch(client, "/")
     assert html.count('data-what="invalid"') == 1
@@ -422,7 +437,7 @@ async def test_static_files_prevent_path_traversal(client: aiohttp.ClientSession
             assert (response.status, response.url.raw_path) == (404, path)
 
 
-async def test_server_stops_despite_keep_alive_connection(context: House) -> None:
+async def test_server_stops_despite_keep_alive_connection(context: FakeBackend) -> None:
     stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
     server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
@@ -433,7 +448,7 @@ async def test_server_stops_despite_keep_alive_connection(context: House) -> Non
         await asyncio.wait_for(server_task, 30)
 
 
-async def test_canceled_server_releases_port(context: House) -> None:
+async def test_canceled_server_releases_port(context: FakeBackend) -> None:
     stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
     server_task = asyncio.create_task(
         serve(make_console(context.ports()), "127.0.0.1", 0, stop, bound=port.set_result)
@@ -447,7 +462,7 @@ async def test_canceled_server_releases_port(context: House) -> None:
         listener.bind(("127.0.0.1", port_number))
 
 
-async def test_port_in_use_raises_clear_error(context: House) -> None:
+async def test_port_in_use_raises_clear_error(context: FakeBackend) -> None:
     with socket.socket() as listener:
         listener.bind(("127.0.0.1", 0))
         listener.listen()

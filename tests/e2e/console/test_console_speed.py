@@ -15,7 +15,7 @@ from medmost.domain.record import Pair, Side, SideState
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 
 PAIRS, CONFLICTS = 20_000, 500
 MAX_INSTRUCTIONS = 2 * PAIRS
@@ -55,9 +55,9 @@ FAST_COUNT_QUERY = "SELECT COUNT(*) FROM delivery"
 """SQLite counts a table without decoding its rows, at about a million rows in 20 ms."""
 
 
-def add_pairs(tx: Transaction, here: Office, pair_count: int, conflict_count: int) -> None:
+def add_pairs(tx: Transaction, env: ConsoleEnv, pair_count: int, conflict_count: int) -> None:
     """Insert `pair_count` policy pairs, of which the first `conflict_count` have an open conflict."""
-    context, cipher = here.town.context, here.town.context.cipher
+    context, cipher = env.backend.context, env.backend.context.cipher
     rows = []
     for id_ in range(1, pair_count + 1):
         fields = {
@@ -104,21 +104,21 @@ def add_pairs(tx: Transaction, here: Office, pair_count: int, conflict_count: in
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
-async def test_overview_does_not_scan_large_tables(here: Office, tmp_path: Path) -> None:
+async def test_overview_does_not_scan_large_tables(env: ConsoleEnv, tmp_path: Path) -> None:
     """Check SQLite's query plan for every query that the overview runs."""
-    await here.town.database.write(lambda tx: add_pairs(tx, here, 300, 20))
+    await env.backend.database.write(lambda tx: add_pairs(tx, env, 300, 20))
     statements: list[str] = []
-    await here.town.database.read(lambda tx: tx.set_trace_callback(statements.append))  # type: ignore[attr-defined]
-    async with here.browser("viewer") as client:
+    await env.backend.database.read(lambda tx: tx.set_trace_callback(statements.append))  # type: ignore[attr-defined]
+    async with env.browser("viewer") as client:
         statements.clear()
         for path in ("/", "/counts", "/api/v1/status"):
-            assert (await client.ask("GET", path))[0] == 200
-    await here.town.database.read(lambda tx: tx.set_trace_callback(None))  # type: ignore[attr-defined]
+            assert (await client.request("GET", path))[0] == 200
+    await env.backend.database.read(lambda tx: tx.set_trace_callback(None))  # type: ignore[attr-defined]
     selects = [
         statement
         for statement in dict.fromkeys(statements)
@@ -133,40 +133,40 @@ async def test_overview_does_not_scan_large_tables(here: Office, tmp_path: Path)
             assert scans == [], query
 
 
-async def test_tallies_match_row_counts(here: Office) -> None:
-    await here.disagree(3)
-    await here.does("conflicts.resolve", id=1, take="emias", actor="operator")
+async def test_tallies_match_row_counts(env: ConsoleEnv) -> None:
+    await env.create_conflicts(3)
+    await env.operate("conflicts.resolve", id=1, take="emias", actor="operator")
 
     def read_counts(tx: Transaction) -> tuple[set[tuple[object, ...]], set[tuple[object, ...]]]:
         stored = tx.execute("SELECT what, kind, state, number FROM tally WHERE number <> 0").fetchall()
-        counted = [
+        row_counts = [
             (table, *row)
             for table in ("pair", "conflict")
             for row in tx.execute(f"SELECT kind, state, COUNT(*) FROM {table} GROUP BY kind, state")  # noqa: S608  # table names are constants
         ]
-        return set(stored), set(counted)
+        return set(stored), set(row_counts)
 
-    stored, counted = await here.town.database.read(read_counts)
-    assert stored == counted
+    stored, row_counts = await env.backend.database.read(read_counts)
+    assert stored == row_counts
     assert len(stored) > 2
 
 
 @pytest.mark.full
-async def test_no_page_does_work_for_every_pair(here: Office) -> None:
+async def test_no_page_does_work_for_every_pair(env: ConsoleEnv) -> None:
     """Count SQLite's instructions. Unlike time, the count does not depend on the machine."""
-    await here.town.database.write(lambda tx: add_pairs(tx, here, PAIRS, CONFLICTS))
+    await env.backend.database.write(lambda tx: add_pairs(tx, env, PAIRS, CONFLICTS))
     counter = itertools.count()
 
     def count_instructions(tx: Any) -> None:
         tx.set_progress_handler(lambda: next(counter) < 0, INSTRUCTIONS_PER_CALL)
 
-    await here.town.database.read(count_instructions)
-    await here.town.database.write(count_instructions)
+    await env.backend.database.read(count_instructions)
+    await env.backend.database.write(count_instructions)
     instructions = {}
-    async with here.browser("senior") as client:
+    async with env.browser("senior") as client:
         for path in PAGES:
             before = next(counter)
-            assert (await client.ask("GET", path))[0] == 200, path
+            assert (await client.request("GET", path))[0] == 200, path
             instructions[path] = (next(counter) - before - 1) * INSTRUCTIONS_PER_CALL
     assert instructions["/conflicts"] > 0
     assert {path: count for path, count in instructions.items() if count > MAX_INSTRUCTIONS} == {}

@@ -10,8 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from support.e2e.processes import Running, Systems, answered, ask, command, medmost, stand, until
-from support.e2e.smtp_server import Letters, mail_server, mailbox
+from support.e2e.processes import (
+    Running,
+    Systems,
+    command,
+    medmost,
+    run_operation,
+    simulator_process,
+    try_operation,
+    until,
+)
+from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
 pytestmark = [
     pytest.mark.slow,
@@ -31,51 +40,55 @@ after = 0.1
 """
 
 
-def subjects(inbox: Letters) -> list[str]:
-    return [str(message["Subject"]) for message in inbox.taken]
+def subjects(inbox: MailHandler) -> list[str]:
+    return [str(message["Subject"]) for message in inbox.messages]
 
 
-async def wait_for_mail(inbox: Letters, count: int, description: str) -> None:
+async def wait_for_mail(inbox: MailHandler, count: int, description: str) -> None:
     async def arrived() -> bool:
-        return len(inbox.taken) >= count
+        return len(inbox.messages) >= count
 
     await until(arrived, description, TIMEOUT_SECONDS)
 
 
-async def reachable(running: Running) -> bool:
-    return bool((await running.status())["systems"]["emias"]["reachable"])
+async def reachable(service: Running) -> bool:
+    return bool((await service.status())["systems"]["emias"]["reachable"])
 
 
-async def stop_emias(systems: Systems, running: Running) -> None:
+async def stop_emias(systems: Systems, service: Running) -> None:
     """Kill the EMIAS simulator after medmost has connected to it."""
-    await until(lambda: reachable(running), "both systems in touch", TIMEOUT_SECONDS)
+    await until(lambda: reachable(service), "both systems in touch", TIMEOUT_SECONDS)
     await systems.processes["emias"].kill()
 
 
 @pytest.mark.timeout(300)
 async def test_outage_escalates_to_second_contact(tmp_path: Path) -> None:
-    duty, senior = Letters(), Letters()
+    duty, senior = MailHandler(), MailHandler()
     with mail_server(duty) as duty_port, mail_server(senior) as senior_port:
-        async with stand(tmp_path, people=10, seed=4, apart=True) as systems:
+        async with simulator_process(tmp_path, people=10, seed=4, apart=True) as systems:
             settings = systems.folder / "medmost.toml"
             contacts = CONTACTS_TOML.format(first=mailbox(duty_port), second=mailbox(senior_port))
             settings.write_text(settings.read_text(encoding="utf-8") + contacts, encoding="utf-8")
-            async with medmost(systems, poll=(2, 2), MEDMOST_NOTICES__QUIET="2") as running:
+            async with medmost(systems, poll=(2, 2), MEDMOST_NOTICES__QUIET="2") as service:
                 result = await command(systems, "notify", "test", "--json")
                 assert (result.code, [row["taken"] for row in result.json()]) == (0, [True, True])
                 await wait_for_mail(senior, 1, "the test notice")
-                await stop_emias(systems, running)
+                await stop_emias(systems, service)
                 await wait_for_mail(duty, 2, "the outage, to the person on duty")
                 await wait_for_mail(senior, 2, "the outage, to the second contact")
-                code, (incident,) = await answered(systems, "notices.list")
+                code, (incident,) = await try_operation(systems, "notices.list")
                 assert (code, incident["event"], incident["system"]) == (1, "unreachable", "emias")
-                assert await ask(systems, "notices.acknowledge", actor="дежурный") == {
+                assert await run_operation(systems, "notices.acknowledge", actor="дежурный") == {
                     "acknowledged": ["outage|emias"]
                 }
-                assert (await ask(systems, "notices.list"))[0]["acknowledged"]
+                assert (await run_operation(systems, "notices.list"))[0]["acknowledged"]
                 await systems.start("emias")
                 await wait_for_mail(duty, 3, "the all-clear")
                 await wait_for_mail(senior, 3, "the all-clear of the second contact")
-                assert await ask(systems, "notices.list") == []
-    down, up = "medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"
-    assert subjects(duty) == subjects(senior) == ["medmost: проверка уведомлений", down, up]
+                assert await run_operation(systems, "notices.list") == []
+    outage_subject, recovery_subject = "medmost: ЕМИАС: нет связи", "medmost: ЕМИАС: связь восстановлена"
+    assert (
+        subjects(duty)
+        == subjects(senior)
+        == ["medmost: проверка уведомлений", outage_subject, recovery_subject]
+    )

@@ -12,36 +12,36 @@ import pytest
 from e2e.documents.test_document_pages import waiting_document
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.i18n.journal_entries import act_name, actor_name, sentence
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 from support.paths import ROOT
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
-async def pages(here: Office, role: str, *paths: str) -> list[str]:
-    async with here.browser(role) as client:
-        return [(await client.ask("GET", path))[1].decode() for path in paths]
+async def pages(env: ConsoleEnv, role: str, *paths: str) -> list[str]:
+    async with env.browser(role) as client:
+        return [(await client.request("GET", path))[1].decode() for path in paths]
 
 
-def text_of(html: str) -> str:
+def strip_tags(html: str) -> str:
     return " ".join(unescape(re.sub("<[^>]+>", " ", html)).split())
 
 
 async def test_journal_describes_records_within_the_role_s_rights(
-    here: Office, monkeypatch: pytest.MonkeyPatch
+    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await waiting_document(here)
-    (masked,) = map(text_of, await pages(here, "auditor", "/journal"))
+    await waiting_document(env)
+    (masked,) = map(strip_tags, await pages(env, "auditor", "/journal"))
     assert re.search(r"Результаты исследований: \S+, полис \d\d\*+\d{4} P-\d+", masked)
     assert "Воробьёва" not in masked
     assert "анализ крови" not in masked
     monkeypatch.setitem(RIGHTS, Role.AUDITOR, RIGHTS[Role.AUDITOR] | {Right.VALUES})
-    (named,) = map(text_of, await pages(here, "auditor", "/journal"))
-    assert "Результаты исследований: Воробьёва А. И. · Общий (клинический) анализ крови" in named
+    (journal_text,) = map(strip_tags, await pages(env, "auditor", "/journal"))
+    assert "Результаты исследований: Воробьёва А. И. · Общий (клинический) анализ крови" in journal_text
 
 
 def test_journal_entries_have_translated_titles_actors_and_counts() -> None:
@@ -54,39 +54,39 @@ def test_journal_entries_have_translated_titles_actors_and_counts() -> None:
     assert (actor_name("citizen", "ru"), actor_name("anna", "ru")) == ("гражданин", "anna")
 
 
-async def test_audit_results_are_a_table(here: Office) -> None:
-    await here.disagree(2)
-    await here.does("audit")
-    (html,) = await pages(here, "operator", "/runs/audit/1")
+async def test_audit_results_are_a_table(env: ConsoleEnv) -> None:
+    await env.create_conflicts(2)
+    await env.operate("audit")
+    (html,) = await pages(env, "operator", "/runs/audit/1")
     rows = dict(re.findall(r'data-count-of="(\w+)">(.*?)</tr>', html))
     cells = dict(re.findall(r'data-label="([^"]+)">(?:<strong>)?(\d+)', rows["differing"]))
     assert (cells["Полисы"], cells["Талоны"], cells["Всего"]) == ("2", "0", "2")
     assert "duplicate" not in rows
 
 
-async def test_all_causes_are_listed(here: Office) -> None:
+async def test_all_causes_are_listed(env: ConsoleEnv) -> None:
     for number in range(11):
-        here.town.emias.put("policy", policy(number) | {"status": f"CLOSED{number}"})
-    await here.town.engine.poll_once(["policy"])
-    everything, invalid = await pages(here, "senior", "/waiting", "/waiting?state=invalid")
-    assert len(re.findall(r"state=invalid#cause-\d+", everything)) == invalid.count("data-cause=") == 11
-    assert "ACTIVE, CLOSED" in everything
+        env.backend.emias.put("policy", policy(number) | {"status": f"CLOSED{number}"})
+    await env.backend.engine.poll_once(["policy"])
+    unfiltered, invalid = await pages(env, "senior", "/waiting", "/waiting?state=invalid")
+    assert len(re.findall(r"state=invalid#cause-\d+", unfiltered)) == invalid.count("data-cause=") == 11
+    assert "ACTIVE, CLOSED" in unfiltered
 
 
-async def test_release_is_offered_only_for_a_held_field(here: Office) -> None:
-    here.town.emias.put("policy", policy(1) | {"status": "PAUSED"})
-    await here.town.engine.poll_once(["policy"])
-    (new_code,) = await pages(here, "senior", "/drift")
+async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None:
+    env.backend.emias.put("policy", policy(1) | {"status": "PAUSED"})
+    await env.backend.engine.poll_once(["policy"])
+    (new_code,) = await pages(env, "senior", "/drift")
     assert ("Показать записи" in new_code, "Снять блокировку" in new_code) == (True, False)
-    await here.town.database.write(lambda tx: tx.execute("UPDATE drift SET risk = 'breaking'"))
-    assert "Снять блокировку" in (await pages(here, "senior", "/drift"))[0]
+    await env.backend.database.write(lambda tx: tx.execute("UPDATE drift SET risk = 'breaking'"))
+    assert "Снять блокировку" in (await pages(env, "senior", "/drift"))[0]
 
 
-async def test_empty_lists_name_the_next_step(here: Office) -> None:
+async def test_empty_lists_name_the_next_step(env: ConsoleEnv) -> None:
     paths = ("/conflicts", "/waiting", "/dead", "/bulk", "/entries/corrections", "/conflicts?kind=visit")
     steps = [
         re.findall(r'class="card nothing">.*?href="([^"]+)">([^<]+)</a>\s*</div>', html, re.DOTALL)
-        for html in await pages(here, "operator", *paths)
+        for html in await pages(env, "operator", *paths)
     ]
     assert [step[0][0] for step in steps] == [
         "/waiting",

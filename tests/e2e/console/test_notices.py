@@ -24,8 +24,8 @@ from medmost.features.notifications.sender import apprise_send, is_valid_url, re
 from medmost.features.notifications.service import check_hosts
 from medmost.features.notifications.silences import ConsoleContact, NotifyPreferences, Silence
 from medmost.features.notifications.state import Event, NotifierState, decode, encode
-from support.console.server import office
-from support.e2e.smtp_server import Letters, mail_server, mailbox
+from support.console.server import console_env
+from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
 # Apprise imports the deprecated `imghdr` module.
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
@@ -215,36 +215,36 @@ async def test_rejections_are_reported_once_per_hour() -> None:
 
 
 @pytest.mark.parametrize(
-    ("event", "code", "notice"),
+    ("event", "code", "notification"),
     [
         ("quarantined", "MM-OTHER-PERSON", "MM-NTF-STRANGER"),
         ("reassigned", "MM-PATIENT-CORRECTED", "MM-NTF-CORRECTED"),
     ],
 )
-async def test_patient_mismatch_notifies_security_officer(event: str, code: str, notice: str) -> None:
+async def test_patient_mismatch_notifies_security_officer(event: str, code: str, notification: str) -> None:
     """The notification is sent even at night, but not to contacts who subscribe only to outages."""
-    people = (
+    recipients = (
         Person(name="Безопасность", urls=("duty://security",), events=("patient",)),
         Person(name="Связь", urls=("duty://network",), events=("outage",)),
     )
-    harness = NotifierHarness(Contacts(people=people), night="daily 00:00-23:59")
+    harness = NotifierHarness(Contacts(people=recipients), night="daily 00:00-23:59")
     with capture_logs() as lines:
         for _ in range(3):
             await harness.emit(event, system="emias", object_kind="result", code=code)
         await harness.advance(seconds=20)
-    assert [line["code"] for line in lines if line["event"] == "notification created"] == [notice]
+    assert [line["code"] for line in lines if line["event"] == "notification created"] == [notification]
     assert [url for url, _, _ in harness.sent] == ["duty://security"]
     assert "(3)" in harness.sent[0][1]
     await harness.advance(3 * 3600, step=60)
     harness.restart()
     (incident,) = await harness.notifier.open_incidents()
-    assert (incident["notice"], incident["code"], incident["acknowledged"]) == (notice, code, False)
+    assert (incident["notice"], incident["code"], incident["acknowledged"]) == (notification, code, False)
     assert await harness.notifier.unacknowledged() == [f"patient|emias|result|{code}"]
     await harness.set_preferences(acknowledged=harness.now)
     assert await harness.notifier.open_incidents() == []
     await harness.emit(event, system="emias", object_kind="result", code=code)
     await harness.advance(seconds=20)
-    assert [item["notice"] for item in await harness.notifier.open_incidents()] == [notice]
+    assert [item["notice"] for item in await harness.notifier.open_incidents()] == [notification]
 
 
 async def test_many_rejections_are_saved_once() -> None:
@@ -313,8 +313,8 @@ async def test_recovery_is_never_sent_before_its_alert() -> None:
 
 
 async def test_failing_channel_does_not_block_others() -> None:
-    people = Person(name="А", urls=("duty://one", "duty://two")), Person(name="Б", urls=("duty://three",))
-    harness = NotifierHarness(Contacts(people=people))
+    recipients = Person(name="А", urls=("duty://one", "duty://two")), Person(name="Б", urls=("duty://three",))
+    harness = NotifierHarness(Contacts(people=recipients))
     harness.failing_urls = {"duty://one"}
     await harness.emit("brake", object_kind="policy")
     await harness.advance(2)
@@ -331,11 +331,11 @@ async def test_abandoned_notification_is_logged_as_error() -> None:
 
 
 async def test_contact_receives_only_subscribed_events() -> None:
-    people = (
+    recipients = (
         Person(name="Сеть", urls=("duty://net",), events=("outage",)),
         Person(name="Данные", urls=("duty://data",), events=("refused", "brake")),
     )
-    harness = NotifierHarness(Contacts(people=people))
+    harness = NotifierHarness(Contacts(people=recipients))
     await harness.emit("unreachable")
     await harness.emit("brake", object_kind="policy")
     await harness.advance(20)
@@ -345,7 +345,7 @@ async def test_contact_receives_only_subscribed_events() -> None:
     }
 
 
-TWO = Contacts(
+TWO_CONTACTS = Contacts(
     people=(
         Person(name="Первый", urls=("duty://one",)),
         Person(name="Второй", urls=("duty://two",), after=15),
@@ -354,7 +354,7 @@ TWO = Contacts(
 
 
 async def test_unacknowledged_incident_is_escalated() -> None:
-    harness = NotifierHarness(TWO)
+    harness = NotifierHarness(TWO_CONTACTS)
     await harness.emit("unreachable")
     await harness.advance(14 * 60)
     assert {url for url, _, _ in harness.sent} == {"duty://one"}
@@ -367,7 +367,7 @@ async def test_unacknowledged_incident_is_escalated() -> None:
 
 
 async def test_acknowledged_incident_is_not_escalated() -> None:
-    harness = NotifierHarness(TWO)
+    harness = NotifierHarness(TWO_CONTACTS)
     await harness.emit("unreachable")
     await harness.advance(60)
     assert await harness.notifier.unacknowledged() == ["outage|emias"]
@@ -383,7 +383,7 @@ async def test_acknowledged_incident_is_not_escalated() -> None:
 
 
 async def test_acknowledgment_does_not_cover_later_incident() -> None:
-    harness = NotifierHarness(TWO)
+    harness = NotifierHarness(TWO_CONTACTS)
     await harness.emit("unreachable")
     await harness.advance(20)
     await harness.set_preferences(acknowledged=harness.now)
@@ -430,40 +430,40 @@ async def test_contact_added_in_console_is_notified() -> None:
 
 async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
     private = {"name": "Дежурный", "urls": ["json://10.0.0.5/"], "actor": "anna"}
-    async with office(tmp_path, environment=Environment(name="test")) as here:
+    async with console_env(tmp_path, environment=Environment(name="test")) as env:
         with pytest.raises(Refused, match=r"10\.0\.0\.5.*notices\.hosts"):
-            await here.does("notices.contact", **private)
-        assert not here.app.notifier.people
+            await env.operate("notices.contact", **private)
+        assert not env.app.notifier.people
         legacy_contact = Person(name="Сменщик", urls=("json://10.0.0.5/",))  # as stored by 0.1.0
-        cipher = here.town.context.cipher
-        await here.town.database.write(
+        cipher = env.backend.context.cipher
+        await env.backend.database.write(
             lambda tx: contacts.save(
                 tx, cipher, legacy_contact.name, msgspec.json.encode(legacy_contact), "anna", 0
             )
         )
     (other_dir := tmp_path / "named").mkdir()
-    async with office(other_dir, notices=Notices(hosts=("10.0.0.5",))) as here:
-        await here.does("notices.contact", **private)
-        (person,) = here.app.notifier.people.values()
+    async with console_env(other_dir, notices=Notices(hosts=("10.0.0.5",))) as env:
+        await env.operate("notices.contact", **private)
+        (person,) = env.app.notifier.people.values()
         assert isinstance(person, ConsoleContact)
         assert person.checked
 
 
 async def test_production_warns_about_missing_host_allowlist(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
+    async with console_env(tmp_path) as env:
         for environment, hosts, warns in (
             ("production", None, True),
             ("production", (), False),
             ("test", None, False),
         ):
-            here.app.config = msgspec.structs.replace(
-                here.app.config, environment=Environment(name=environment), notices=Notices(hosts=hosts)
+            env.app.config = msgspec.structs.replace(
+                env.app.config, environment=Environment(name=environment), notices=Notices(hosts=hosts)
             )
-            assert bool(check_hosts(here.app)) is warns
+            assert bool(check_hosts(env.app)) is warns
 
 
 async def test_incident_resolved_in_time_is_not_escalated() -> None:
-    harness = NotifierHarness(TWO)
+    harness = NotifierHarness(TWO_CONTACTS)
     await harness.emit("unreachable")
     await harness.advance(5 * 60, step=5)
     await harness.emit("reachable")
@@ -473,11 +473,11 @@ async def test_incident_resolved_in_time_is_not_escalated() -> None:
 
 async def test_only_on_call_contact_is_notified() -> None:
     """`START` is 10:00 in Moscow."""
-    people = (
+    recipients = (
         Person(name="День", urls=("duty://day",), duty=("daily 08:00-20:00",)),
         Person(name="Ночь", urls=("duty://night",), duty=("daily 20:00-08:00",)),
     )
-    harness = NotifierHarness(Contacts(people=people))
+    harness = NotifierHarness(Contacts(people=recipients))
     await harness.emit("token")
     await harness.advance(10)
     harness.now += timedelta(hours=12)
@@ -498,11 +498,11 @@ async def test_only_critical_notifications_are_sent_at_night() -> None:
 
 
 async def test_contact_filters_by_kind_system_and_severity() -> None:
-    people = (
+    recipients = (
         Person(name="Визиты", urls=("duty://visits",), kinds=("visit",)),
         Person(name="Тяжёлое", urls=("duty://grave",), least="critical", systems=("emias",)),
     )
-    harness = NotifierHarness(Contacts(people=people))
+    harness = NotifierHarness(Contacts(people=recipients))
     await harness.emit("drift", object_kind="policy", code="MM-DRIFT-LOST")
     await harness.emit("drift", object_kind="visit", code="MM-DRIFT-LOST")
     await harness.emit("token", "gosuslugi")
@@ -552,8 +552,8 @@ async def test_low_disk_space_is_reported_once() -> None:
 
 
 async def test_trial_notification_reports_result_per_address() -> None:
-    people = (Person(name="Дежурный", urls=("duty://one", "duty://two")),)
-    harness = NotifierHarness(Contacts(people=people))
+    recipients = (Person(name="Дежурный", urls=("duty://one", "duty://two")),)
+    harness = NotifierHarness(Contacts(people=recipients))
     harness.failing_urls = {"duty://two"}
     results = await harness.notifier.trial()
     assert [(result["channel"], result["taken"]) for result in results] == [("duty", True), ("duty", False)]
@@ -588,7 +588,7 @@ async def test_personal_data_in_a_code_is_masked() -> None:
 
 
 async def test_outage_is_delivered_by_smtp() -> None:
-    inbox = Letters()
+    inbox = MailHandler()
     with mail_server(inbox) as port:
         url = mailbox(port)
         assert is_valid_url(url)
@@ -605,7 +605,7 @@ async def test_outage_is_delivered_by_smtp() -> None:
         await notifier.event(Event(kind="unreachable", at=now, system="gosuslugi", code="MM-SYS-CONNECT"))
         now = START + timedelta(seconds=20)
         await asyncio.wait_for(notifier.tick(), 20)
-    (message,) = inbox.taken
+    (message,) = inbox.messages
     body = message.get_body(("plain",))
     assert message["Subject"] == "medmost: Госуслуги: нет связи"
     assert message["To"] == "duty@example.org"

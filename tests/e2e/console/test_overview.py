@@ -17,16 +17,16 @@ from medmost.features.status.live_counts import show_traffic
 from medmost.features.status.schemas import ShowTraffic
 from medmost.store.controls import brakes, stages
 from medmost.store.history import activity, incidents
-from support.console.server import CONFIG, Client, Office, app_of, office, policy
+from support.console.server import CONFIG, Client, ConsoleEnv, app_of, console_env, policy
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
-async def page_of(client: Client, path: str) -> str:
+async def fetch_page(client: Client, path: str) -> str:
     async with client.session.get(path, headers={"Accept": "text/html"}) as response:
         return await response.text()
 
@@ -40,48 +40,48 @@ def banners(html: str) -> list[str]:
     return texts(html, r'data-banner="\w+">(.*?)</span>')
 
 
-async def start_outage(here: Office, changes: int) -> None:
+async def start_outage(env: ConsoleEnv, changes: int) -> None:
     """Take Gosuslugi down, queue changes for it and count the failed poll as a running medmost does."""
-    town = here.town
-    refs = [town.emias.put("policy", policy(number)) for number in range(changes + 1)]
-    await town.settles()
-    town.gosuslugi.goes_down()
+    backend = env.backend
+    refs = [backend.emias.put("policy", policy(number)) for number in range(changes + 1)]
+    await backend.synchronize()
+    backend.gosuslugi.start_outage()
     for ref in refs[:changes]:
-        town.emias.edit("policy", ref, phone="+79161112233")
-    count_poll = poll_metrics_callback(here.app.metrics, here.app.pulse)
-    for (side, kind), result in (await town.engine.poll_once(["policy"])).items():
+        backend.emias.edit("policy", ref, phone="+79161112233")
+    count_poll = poll_metrics_callback(env.app.metrics, env.app.pulse)
+    for (side, kind), result in (await backend.engine.poll_once(["policy"])).items():
         count_poll(side, kind, result, 0.1)
 
 
-async def test_outage_is_described_on_every_page_until_it_ends(here: Office) -> None:
-    await start_outage(here, 3)
-    async with here.browser("operator") as client:
+async def test_outage_is_described_on_every_page_until_it_ends(env: ConsoleEnv) -> None:
+    await start_outage(env, 3)
+    async with env.browser("operator") as client:
         for path in ("/", "/conflicts", "/help", "/own", "/wall"):
-            (banner,) = banners(await page_of(client, path))
+            (banner,) = banners(await fetch_page(client, path))
             assert re.fullmatch(r"Госуслуги: нет связи с [\d.: ]+ · в очереди: 3", banner), path
-        exchange = (await client.ask("GET", "/counts"))[1]["exchange"]
+        exchange = (await client.request("GET", "/counts"))[1]["exchange"]
         assert (exchange["word"], banners(exchange["banners"])) == ("Госуслуги: нет связи", [banner])
-        here.town.gosuslugi.comes_back()
-        await here.town.engine.poll_once(["policy"])
-        assert banners(await page_of(client, "/conflicts")) == []
+        env.backend.gosuslugi.end_outage()
+        await env.backend.engine.poll_once(["policy"])
+        assert banners(await fetch_page(client, "/conflicts")) == []
 
 
-async def test_safety_stop_and_pause_have_different_banners(here: Office) -> None:
+async def test_safety_stop_and_pause_have_different_banners(env: ConsoleEnv) -> None:
     hold = partial(brakes.hold, code="MM-BRAKE-DELETES", system="emias", kind="visit", detail="", at=0.0)
-    await here.town.database.write(hold)
-    await here.does("pause", paused=True, actor="anna", reason="<b>работы</b>")
-    async with here.browser("viewer") as client:
-        assert banners(await page_of(client, "/dead?lang=en")) == [
+    await env.backend.database.write(hold)
+    await env.operate("pause", paused=True, actor="anna", reason="<b>работы</b>")
+    async with env.browser("viewer") as client:
+        assert banners(await fetch_page(client, "/dead?lang=en")) == [
             "Safety stop since 1970-01-01 03:00 · Visits · too many deletes in one polling cycle",
             "Sending is paused all data types · anna: &lt;b&gt;работы&lt;/b&gt;",
         ]
-        assert banners(await page_of(client, "/wall"))[1] == "Sending is paused all data types"
+        assert banners(await fetch_page(client, "/wall"))[1] == "Sending is paused all data types"
 
 
-async def test_overview_starts_with_figures_and_problems(here: Office) -> None:
-    await start_outage(here, 3)
-    async with here.browser("viewer") as client:
-        html = await page_of(client, "/?lang=en")
+async def test_overview_starts_with_figures_and_problems(env: ConsoleEnv) -> None:
+    await start_outage(env, 3)
+    async with env.browser("viewer") as client:
+        html = await fetch_page(client, "/?lang=en")
     in_sync, waiting, oldest, review = texts(html, r'data-figure="\w+">(.*?)</div>')
     assert (in_sync, waiting) == ("In sync 25.0 % 1 of 4 records", "Waiting 3 of which failed: 0")
     assert re.match(r"Oldest waiting \d+ (s|min)", oldest)
@@ -90,44 +90,44 @@ async def test_overview_starts_with_figures_and_problems(here: Office) -> None:
     assert order == sorted(order)
 
 
-async def test_charts_have_backlog_errors_and_outages(here: Office) -> None:
-    await start_outage(here, 3)
-    await save_activity(here.app, samples_backlog=True)
-    await save_activity(here.app, samples_backlog=True)  # a second sample must not double the backlog
-    traffic = await show_traffic(here.app, ShowTraffic("hour"))
+async def test_charts_have_backlog_errors_and_outages(env: ConsoleEnv) -> None:
+    await start_outage(env, 3)
+    await save_activity(env.app, samples_backlog=True)
+    await save_activity(env.app, samples_backlog=True)  # a second sample must not double the backlog
+    traffic = await show_traffic(env.app, ShowTraffic("hour"))
     assert (traffic.gosuslugi.whole.backlog, traffic.gosuslugi.whole.errors) == (3, 1)
     assert (max(traffic.gosuslugi.backlog), sum(traffic.gosuslugi.errors)) == (3, 1)
     assert (traffic.emias.whole.backlog, traffic.emias.whole.errors) == (0, 0)
     assert [(outage.system, outage.until) for outage in traffic.outages] == [("gosuslugi", None)]
-    next_month = here.town.context.clock.now() + 32 * 86_400
-    await here.town.database.write(partial(activity.purge, now=next_month))
-    assert (await show_traffic(here.app, ShowTraffic("month"))).gosuslugi.whole.backlog == 0
+    next_month = env.backend.context.clock.now() + 32 * 86_400
+    await env.backend.database.write(partial(activity.purge, now=next_month))
+    assert (await show_traffic(env.app, ShowTraffic("month"))).gosuslugi.whole.backlog == 0
 
 
 async def test_outage_that_ended_while_medmost_was_stopped_is_closed(
-    here: Office, monkeypatch: pytest.MonkeyPatch
+    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    started = here.town.context.clock.now() - 600
-    await here.town.database.write(
+    started = env.backend.context.clock.now() - 600
+    await env.backend.database.write(
         lambda tx: incidents.record_event(tx, started, "unreachable", "emias", "", "")
     )
-    assert not await end_outage_from_last_run(here.app, Side.EMIAS), "the system has not responded yet"
-    health = msgspec.structs.replace(here.town.emias.health(), last_ok="2026-11-23T07:00:01Z")
-    monkeypatch.setattr(here.town.emias, "health", lambda: health)
-    assert await end_outage_from_last_run(here.app, Side.EMIAS)
-    (outage,) = (await show_traffic(here.app, ShowTraffic("hour"))).outages
+    assert not await end_outage_from_last_run(env.app, Side.EMIAS), "the system has not responded yet"
+    health = msgspec.structs.replace(env.backend.emias.health(), last_ok="2026-11-23T07:00:01Z")
+    monkeypatch.setattr(env.backend.emias, "health", lambda: health)
+    assert await end_outage_from_last_run(env.app, Side.EMIAS)
+    (outage,) = (await show_traffic(env.app, ShowTraffic("hour"))).outages
     assert outage.until is not None
 
 
-async def test_menu_omits_unused_features(here: Office, tmp_path: Path) -> None:
-    async with here.browser("operator") as client:
-        html = await page_of(client, "/")
+async def test_menu_omits_unused_features(env: ConsoleEnv, tmp_path: Path) -> None:
+    async with env.browser("operator") as client:
+        html = await fetch_page(client, "/")
         assert 'href="/documents"' not in html
         assert 'href="/entries"' not in html
-        await here.town.database.write(lambda tx: stages.set_stage(tx, "visit", "double-entry"))
-        assert 'href="/entries"' in await page_of(client, "/")
+        await env.backend.database.write(lambda tx: stages.set_stage(tx, "visit", "double-entry"))
+        assert 'href="/entries"' in await fetch_page(client, "/")
     gosuslugi = msgspec.structs.replace(CONFIG.systems.gosuslugi, channels={"result": "remd"})
     config = msgspec.structs.replace(
         CONFIG, systems=msgspec.structs.replace(CONFIG.systems, gosuslugi=gosuslugi)
     )
-    assert "/documents" not in (await current_conditions(app_of(here.town, tmp_path, config))).unused_pages
+    assert "/documents" not in (await current_conditions(app_of(env.backend, tmp_path, config))).unused_pages

@@ -10,9 +10,9 @@ import pytest
 from medmost.auth.roles import RIGHTS, Role
 from medmost.crypto import cipher
 from medmost.store.transaction import Transaction
-from support.console.populated import something_everywhere
-from support.console.routes import address_of, people_routes
-from support.console.server import office
+from support.console.populated import populate_all_pages
+from support.console.routes import address_of, user_routes
+from support.console.server import console_env
 
 ROWS = 200_000 if os.environ.get("MEDMOST_FULL") == "1" else 3000
 MAX_PAGE_BYTES = 200_000
@@ -69,20 +69,20 @@ async def test_page_size_is_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         "_associated_data",
         lambda keys, kid, table, _row, _patient: associated_data(keys, kid, table, "", None),
     )
-    async with office(tmp_path) as here:
-        paths = await something_everywhere(here)
+    async with console_env(tmp_path) as env:
+        paths = await populate_all_pages(env)
         for table, overrides in UNIQUE_COLUMNS.items():
-            await here.town.database.write(
+            await env.backend.database.write(
                 lambda tx, table=table, overrides=overrides: copy_rows(tx, table, overrides)
             )
-        pages, _ = people_routes(here.console)
+        pages, _ = user_routes(env.console)
         remaining, oversized = dict(pages), {}
         for role in (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR, Role.DOCTOR):
-            async with here.browser(role.value) as client:
-                routes = [route for route, right in remaining.items() if right in RIGHTS[role]]
+            async with env.browser(role.value) as client:
+                routes = [route for route, permission in remaining.items() if permission in RIGHTS[role]]
                 views = VIEWS if role is Role.SENIOR else ()
                 for path in [*(address_of(route, paths) for route in routes), *views]:
-                    status, body = await client.ask("GET", path)
+                    status, body = await client.request("GET", path)
                     assert status == 200, path
                     print(f"{path:34} {len(body) / 1000:7.1f} kB")  # noqa: T201  # report the measurement
                     if len(body) > MAX_PAGE_BYTES:

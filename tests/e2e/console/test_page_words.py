@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from support.console.populated import something_everywhere
-from support.console.server import Office, office
+from support.console.populated import populate_all_pages
+from support.console.server import ConsoleEnv, console_env
 
 PAGES = (
     "/", "/conflicts", "/conflicts?state=resolved", "/waiting", "/dead", "/entries", "/entries/corrections",
@@ -44,14 +44,14 @@ pytestmark = [
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def busy(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[Office, list[str]]]:
-    async with office(tmp_path_factory.mktemp("office")) as here:
-        paths = await something_everywhere(here)
+async def busy(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[ConsoleEnv, list[str]]]:
+    async with console_env(tmp_path_factory.mktemp("office")) as env:
+        paths = await populate_all_pages(env)
         excluded = ("/help", "/codes", "/entries/")  # documentation, and items without their own page
-        yield here, [*PAGES, *(path for path in paths.values() if not path.startswith(excluded))]
+        yield env, [*PAGES, *(path for path in paths.values() if not path.startswith(excluded))]
 
 
-def words(page: str) -> str:
+def visible_text(page: str) -> str:
     """Return the text that a user reads on a page.
 
     `code` and `pre` elements are omitted, because they contain codes, commands and raw text from the systems.
@@ -64,47 +64,47 @@ def words(page: str) -> str:
     return re.sub(r"\w*\*+\w*", " ", text)  # masked IDs can end in arbitrary letters
 
 
-async def page_text(here: Office, path: str, lang: str) -> str:
+async def page_text(env: ConsoleEnv, path: str, lang: str) -> str:
     if (path, lang) not in _PAGE_TEXTS:
-        _PAGE_TEXTS[path, lang] = await _fetch_page_text(here, path, lang)
+        _PAGE_TEXTS[path, lang] = await _fetch_page_text(env, path, lang)
     return _PAGE_TEXTS[path, lang]
 
 
-async def _fetch_page_text(here: Office, path: str, lang: str) -> str:
+async def _fetch_page_text(env: ConsoleEnv, path: str, lang: str) -> str:
     options = {"params": {"lang": lang}, "headers": {"Accept": "text/html"}}
     async with (
-        here.browser(ROLES.get(path, "senior")) as client,
+        env.browser(ROLES.get(path, "senior")) as client,
         client.session.get(path, **options) as response,
     ):
         assert response.status == 200, path
-        return words(await response.text())
+        return visible_text(await response.text())
 
 
 async def test_russian_pages_have_no_untranslated_words(
-    busy: tuple[Office, list[str]], tmp_path: Path
+    busy: tuple[ConsoleEnv, list[str]], tmp_path: Path
 ) -> None:
-    here, paths = busy
-    found = {
-        path: set(re.findall(r"[A-Za-z][\w.\[\]-]+\w", await page_text(here, path, "ru")))
+    env, paths = busy
+    latin_words = {
+        path: set(re.findall(r"[A-Za-z][\w.\[\]-]+\w", await page_text(env, path, "ru")))
         - ALLOWED_LATIN_WORDS
         for path in paths
     }
-    assert {path: names for path, names in found.items() if names} == {}
+    assert {path: names for path, names in latin_words.items() if names} == {}
 
 
-async def test_each_language_uses_one_date_format(busy: tuple[Office, list[str]]) -> None:
-    here, paths = busy
+async def test_each_language_uses_one_date_format(busy: tuple[ConsoleEnv, list[str]]) -> None:
+    env, paths = busy
     other_format = {"ru": r"\d{4}-\d\d-\d\d", "en": r"\d\d\.\d\d\.\d{4}|\d\dT\d\d:"}
-    found = {
-        (path, lang): set(re.findall(pattern, await page_text(here, path, lang)))
+    matches = {
+        (path, lang): set(re.findall(pattern, await page_text(env, path, lang)))
         - {"31.02.1980"}  # an invalid value, quoted as the system sent it
         for path in paths
         for lang, pattern in other_format.items()
     }
-    assert {page: dates for page, dates in found.items() if dates} == {}
+    assert {page: dates for page, dates in matches.items() if dates} == {}
 
 
-async def test_english_pages_have_no_internal_names(busy: tuple[Office, list[str]]) -> None:
-    here, paths = busy
-    found = {path: set(INTERNAL_NAME.findall(await page_text(here, path, "en"))) for path in paths}
-    assert {path: names for path, names in found.items() if names} == {}
+async def test_english_pages_have_no_internal_names(busy: tuple[ConsoleEnv, list[str]]) -> None:
+    env, paths = busy
+    internal_names = {path: set(INTERNAL_NAME.findall(await page_text(env, path, "en"))) for path in paths}
+    assert {path: names for path, names in internal_names.items() if names} == {}

@@ -7,7 +7,7 @@ from pathlib import Path
 from medmost.domain.record import Side
 from medmost.systems.adapter.definition.language import Changed, Record, Version
 from medmost.systems.adapter.record import RecordForm
-from support.console.server import office
+from support.console.server import console_env
 
 
 def test_record_author_is_parsed_if_present() -> None:
@@ -25,20 +25,20 @@ def test_record_author_is_parsed_if_present() -> None:
 
 
 async def test_conflict_includes_change_time_of_both_sides(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await here.disagree(1)
-        emias = here.town.emias
+    async with console_env(tmp_path) as env:
+        await env.create_conflicts(1)
+        emias = env.backend.emias
         (ref,) = emias.refs("policy")
-        changed_at = emias.seen("policy", ref).stamp
+        changed_at = emias.observation("policy", ref).stamp
         emias.edit("policy", ref, phone="+79990000001")
-        await here.town.settles()
-        _, page = await here.does("conflicts.page", values=True)
+        await env.backend.synchronize()
+        _, page = await env.operate("conflicts.page", values=True)
         (row,) = page["rows"]
         assert row["edits"]["emias"] == {"what": "field", "at": changed_at.timestamp(), "by": ""}
         assert row["edits"]["gosuslugi"]["what"] == "field"
 
-        async with here.browser("operator") as client:
+        async with env.browser("operator") as client:
             for path in ("/conflicts", f"/conflicts/{row['id']}"):
-                _, body = await client.ask("GET", path)
+                _, body = await client.request("GET", path)
                 assert body.decode().count("изменено <time>") == 2, path
             assert "Автор изменения неизвестен." in body.decode()

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from medmost.config.settings import Notices
-from support.console.server import Client, office
-from support.e2e.smtp_server import Letters, mail_server
+from support.console.server import Client, console_env
+from support.e2e.smtp_server import MailHandler, mail_server
 
 pytestmark = pytest.mark.filterwarnings(
     "ignore:'imghdr' is deprecated:DeprecationWarning"
@@ -17,25 +17,25 @@ pytestmark = pytest.mark.filterwarnings(
 
 
 async def add_contact(client: Client, **fields: str) -> tuple[int, str]:
-    form = {"name": "Анна", "least": "warning", "after": "0", "_csrf": client.mark} | fields
+    form = {"name": "Анна", "least": "warning", "after": "0", "_csrf": client.csrf_token} | fields
     async with client.session.post("/notices/contacts", data=form) as response:
         return response.status, await response.text()
 
 
 async def test_contact_with_only_email_is_notified(tmp_path: Path) -> None:
-    inbox = Letters()
+    inbox = MailHandler()
     with mail_server(inbox) as port:
         url_template = f"mailto://127.0.0.1:{port}?from=medmost@example.org&to={{to}}&mode=insecure"
         async with (
-            office(tmp_path, notices=Notices(mail=url_template)) as here,
-            here.browser("senior") as client,
+            console_env(tmp_path, notices=Notices(mail=url_template)) as env,
+            env.browser("senior") as client,
         ):
             status, page = await add_contact(client, mail=" anna@example.org ")
             assert (status, '<td data-label="Каналы">Почта</td>' in page) == (200, True)
-            assert (await here.does("notices.test"))[1] == [
+            assert (await env.operate("notices.test"))[1] == [
                 {"name": "Анна", "channel": "mail", "taken": True}
             ]
-    assert [message["to"] for message in inbox.taken] == ["anna@example.org"]
+    assert [message["to"] for message in inbox.messages] == ["anna@example.org"]
 
 
 INVALID_CONTACTS = (
@@ -51,7 +51,7 @@ INVALID_CONTACTS = (
 
 async def test_invalid_field_displays_error(tmp_path: Path) -> None:
     settings = Notices(mail="mailto://127.0.0.1?to={to}", telegram="json://127.0.0.1/{to}")
-    async with office(tmp_path, notices=settings) as here, here.browser("senior") as client:
+    async with console_env(tmp_path, notices=settings) as env, env.browser("senior") as client:
         for fields, field, expected in INVALID_CONTACTS:
             status, page = await add_contact(client, **fields)
             assert status == 400, fields
@@ -59,4 +59,4 @@ async def test_invalid_field_displays_error(tmp_path: Path) -> None:
             assert expected in message
             assert page.count("aria-invalid=true") == 1, fields
             assert all(text in page for text in fields.values()), "the input is preserved"
-            assert not here.app.notifier.people
+            assert not env.app.notifier.people

@@ -8,45 +8,45 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def here(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Office]:
-    async with office(tmp_path_factory.mktemp("names"), people=12) as server:
-        await server.disagree(2)
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path_factory.mktemp("names"), people=12) as server:
+        await server.create_conflicts(2)
         yield server
 
 
-async def fetch_page(here: Office, role: str, path: str, **form: str) -> str:
-    async with here.browser(role) as client:
+async def fetch_page(env: ConsoleEnv, role: str, path: str, **form: str) -> str:
+    async with env.browser(role) as client:
         method = "POST" if form else "GET"
-        headers = {"X-CSRF-Token": client.mark}
+        headers = {"X-CSRF-Token": client.csrf_token}
         async with client.session.request(method, path, data=form or None, headers=headers) as response:
             assert response.status == 200
             return await response.text()
 
 
 @pytest.mark.asyncio(loop_scope="module")
-async def test_patient_name_is_visible_only_to_authorized_roles(here: Office) -> None:
-    _, conflicts = await here.does("conflicts.page", kind="policy")
+async def test_patient_name_is_visible_only_to_authorized_roles(env: ConsoleEnv) -> None:
+    _, conflicts = await env.operate("conflicts.page", kind="policy")
     for path in ("/conflicts?kind=policy", f"/conflicts/{conflicts['rows'][-1]['id']}"):
-        assert "Чижова А." in await fetch_page(here, "operator", path), path
-        assert "Чижова" not in await fetch_page(here, "viewer", path), path
+        assert "Чижова А." in await fetch_page(env, "operator", path), path
+        assert "Чижова" not in await fetch_page(env, "viewer", path), path
 
 
 @pytest.mark.asyncio(loop_scope="module")
-async def test_label_contains_patient_or_subject(here: Office) -> None:
-    rows = await here.town.database.read(
+async def test_label_contains_patient_or_subject(env: ConsoleEnv) -> None:
+    rows = await env.backend.database.read(
         lambda tx: tx.execute("SELECT kind, MIN(id) FROM pair WHERE state = 'level' GROUP BY kind").fetchall()
     )
     ids = dict(rows)
-    _, labels = await here.does("pairs.name", pairs=list(ids.values()))
+    _, labels = await env.operate("pairs.name", pairs=list(ids.values()))
     by_pair = {label["pair"]: label for label in labels}
     assert re.fullmatch(r"[А-ЯЁ][\w-]+( [А-ЯЁ]\.){1,2}", by_pair[ids["policy"]]["person"])
     assert len(by_pair[ids["schedule"]]["about"]) == 2
     assert by_pair[ids["slot"]]["person"] == ""
-    async with here.browser("operator") as client:
-        assert (await client.ask("POST", "/api/v1/pairs/names", {"pairs": [ids["policy"]]}))[1] == [
+    async with env.browser("operator") as client:
+        assert (await client.request("POST", "/api/v1/pairs/names", {"pairs": [ids["policy"]]}))[1] == [
             by_pair[ids["policy"]]
         ]

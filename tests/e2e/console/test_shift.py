@@ -9,24 +9,24 @@ from typing import Any
 import pytest
 
 from medmost.store.history import events
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 
 HOUR = 3600.0
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
-async def record_event(here: Office, hours_ago: float, *event: str) -> None:
-    at = here.app.context.clock.now() - hours_ago * HOUR
-    await here.app.database.write(lambda tx: events.add_event(tx, at, *event))
+async def record_event(env: ConsoleEnv, hours_ago: float, *event: str) -> None:
+    at = env.app.context.clock.now() - hours_ago * HOUR
+    await env.app.database.write(lambda tx: events.add_event(tx, at, *event))
 
 
-async def get_report(here: Office, hours: float = 12.0) -> dict[str, Any]:
-    return (await here.does("shift.show", hours=hours))[1]
+async def get_report(env: ConsoleEnv, hours: float = 12.0) -> dict[str, Any]:
+    return (await env.operate("shift.show", hours=hours))[1]
 
 
 def incident_summaries(report: dict[str, Any]) -> list[tuple[str, str, float | None, int]]:
@@ -45,57 +45,57 @@ def incident_summaries(report: dict[str, Any]) -> list[tuple[str, str, float | N
     ]
 
 
-async def test_outage_is_reported_with_duration(here: Office) -> None:
-    await record_event(here, 9, "unreachable", "emias", "", "MM-SYS-DOWN")
-    await record_event(here, 6.5, "reachable", "emias")
-    await record_event(here, 2, "brake", "gosuslugi", "policy", "MM-BRAKE-DELETES")
-    assert incident_summaries(await get_report(here)) == [
+async def test_outage_is_reported_with_duration(env: ConsoleEnv) -> None:
+    await record_event(env, 9, "unreachable", "emias", "", "MM-SYS-DOWN")
+    await record_event(env, 6.5, "reachable", "emias")
+    await record_event(env, 2, "brake", "gosuslugi", "policy", "MM-BRAKE-DELETES")
+    assert incident_summaries(await get_report(env)) == [
         ("brake", "gosuslugi", None, 1),
         ("unreachable", "emias", 2.5, 1),
     ]
-    assert incident_summaries(await get_report(here, 4)) == [("brake", "gosuslugi", None, 1)], (
+    assert incident_summaries(await get_report(env, 4)) == [("brake", "gosuslugi", None, 1)], (
         "the outage ended earlier"
     )
 
 
-async def test_recovery_closes_only_matching_incident(here: Office) -> None:
+async def test_recovery_closes_only_matching_incident(env: ConsoleEnv) -> None:
     for code in ("MM-BRAKE-DELETES", "MM-BRAKE-EMPTY"):
-        await record_event(here, 3, "brake", "emias", "policy", code)
-    await record_event(here, 2, "brake-ok", "emias", "policy", "MM-BRAKE-EMPTY")
+        await record_event(env, 3, "brake", "emias", "policy", code)
+    await record_event(env, 2, "brake-ok", "emias", "policy", "MM-BRAKE-EMPTY")
     open_codes = [
-        incident["code"] for incident in (await get_report(here))["troubles"] if incident["until"] is None
+        incident["code"] for incident in (await get_report(env))["troubles"] if incident["until"] is None
     ]
     assert open_codes == ["MM-BRAKE-DELETES"]
 
 
-async def test_similar_rejections_are_grouped(here: Office) -> None:
+async def test_similar_rejections_are_grouped(env: ConsoleEnv) -> None:
     for hours in (11, 3, 2.9, 2.8):
-        await record_event(here, hours, "refused", "emias", "visit", "MM-X")
-    assert [(incident["event"], incident["count"]) for incident in (await get_report(here))["troubles"]] == [
+        await record_event(env, hours, "refused", "emias", "visit", "MM-X")
+    assert [(incident["event"], incident["count"]) for incident in (await get_report(env))["troubles"]] == [
         ("refused", 3),
         ("refused", 1),
     ]
 
 
-async def test_actions_are_counted_per_user(here: Office) -> None:
-    await here.disagree(3)
-    rows = (await here.does("conflicts.page"))[1]["rows"]
+async def test_actions_are_counted_per_user(env: ConsoleEnv) -> None:
+    await env.create_conflicts(3)
+    rows = (await env.operate("conflicts.page"))[1]["rows"]
     for row in rows:
-        await here.does("conflicts.resolve", id=row["id"], take="emias", actor="anna")
-    await here.does("pause", kind="visit", paused=True, actor="boris", reason="сверяем")
-    actions = [(entry["actor"], entry["act"], entry["count"]) for entry in (await get_report(here))["acts"]]
+        await env.operate("conflicts.resolve", id=row["id"], take="emias", actor="anna")
+    await env.operate("pause", kind="visit", paused=True, actor="boris", reason="сверяем")
+    actions = [(entry["actor"], entry["act"], entry["count"]) for entry in (await get_report(env))["acts"]]
     assert actions == [("boris", "pause", 1), ("anna", "conflict.resolve", 3)]
 
 
-async def test_report_is_available_as_page_and_api(here: Office) -> None:
-    await record_event(here, 9, "unreachable", "emias", "", "MM-SYS-DOWN")
-    await record_event(here, 6.5, "reachable", "emias")
-    await here.does("pause", kind="visit", paused=True, actor="boris", reason="сверяем")
-    async with here.browser("viewer") as client, client.session.get("/shift?hours=24&lang=ru") as response:
+async def test_report_is_available_as_page_and_api(env: ConsoleEnv) -> None:
+    await record_event(env, 9, "unreachable", "emias", "", "MM-SYS-DOWN")
+    await record_event(env, 6.5, "reachable", "emias")
+    await env.operate("pause", kind="visit", paused=True, actor="boris", reason="сверяем")
+    async with env.browser("viewer") as client, client.session.get("/shift?hours=24&lang=ru") as response:
         page = await response.text()
     assert response.status == 200
     for text in ("система не отвечает", "2 ч 30 мин", "boris", "Приостановлено", "Требует проверки"):
         assert text in page
-    async with here.browser("viewer") as client:
-        status, report = await client.ask("GET", "/api/v1/shift?hours=24")
+    async with env.browser("viewer") as client:
+        status, report = await client.request("GET", "/api/v1/shift?hours=24")
     assert (status, report["troubles"][0]["event"]) == (200, "unreachable")

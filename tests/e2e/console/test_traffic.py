@@ -13,19 +13,19 @@ from medmost_stand.traffic.masking import Mask
 from medmost_stand.traffic.recorder import Recorder
 from medmost_stand.traffic.replay import Replay
 from stand.test_traffic import served
-from support.e2e.processes import SYSTEMS, Ran, command, stand
+from support.e2e.processes import SYSTEMS, CommandResult, command, simulator_process
 
 pytestmark = pytest.mark.slow
 
 
-async def run_migration(folder: Path, addresses: dict[str, str]) -> Ran:
+async def run_migration(directory: Path, addresses: dict[str, str]) -> CommandResult:
     environ = {f"MEDMOST_SYSTEMS__{name.upper()}__BASE_URL": url for name, url in addresses.items()}
     # With concurrent writes, changes would be batched differently in each run.
     sequential = {"MEDMOST_DELIVER__IN_FLIGHT": "1"}
-    return await command(folder, "migrate", "--json", **environ, **sequential)
+    return await command(directory, "migrate", "--json", **environ, **sequential)
 
 
-def state_counts(result: Ran) -> dict[str, dict[str, int]]:
+def state_counts(result: CommandResult) -> dict[str, dict[str, int]]:
     """Return the number of pairs in each state, by kind."""
     names = (
         "pairs",
@@ -44,8 +44,11 @@ def state_counts(result: Ran) -> dict[str, dict[str, int]]:
 
 async def test_recorded_session_is_replayed_without_systems(tmp_path: Path) -> None:
     mask, tapes = Mask(b"one key for both systems"), {name: tmp_path / f"{name}.tape" for name in SYSTEMS}
-    async with stand(tmp_path, people=14, seed=3) as systems, contextlib.AsyncExitStack() as recording:
-        people = await systems.people()
+    async with (
+        simulator_process(tmp_path, people=14, seed=3) as systems,
+        contextlib.AsyncExitStack() as recording,
+    ):
+        citizens = await systems.citizens()
         replay_dir = tmp_path / "replayed"
         shutil.copytree(systems.folder, replay_dir)
         addresses = {
@@ -58,7 +61,7 @@ async def test_recorded_session_is_replayed_without_systems(tmp_path: Path) -> N
         assert recorded.code == 0, str(recorded)
     for file in tapes.values():
         text = file.read_text(encoding="utf-8")
-        assert not [person for person in people if person["policy_number"] in text]
+        assert not [person for person in citizens if person["policy_number"] in text]
     replays = {name: Replay(tape.read(file)) for name, file in tapes.items()}
     async with contextlib.AsyncExitStack() as replaying:
         addresses = {

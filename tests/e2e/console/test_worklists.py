@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from medmost.features.assignments.service import ASSIGNMENT_SECONDS
 from medmost.sync.engine.housekeeping import run_housekeeping
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 from unit.store.test_retention import Always
 
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.8001", "1.2.643.5.1.13.13.12.2.77.8002")
@@ -18,61 +18,61 @@ NAMES = {CLINICS[0]: "ГП 8", CLINICS[1]: "ГП 9"}
 
 
 @pytest_asyncio.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
     """Create four patients in two clinics, with conflicts on every last name and on one first name."""
-    async with office(tmp_path) as server:
-        town = server.town
+    async with console_env(tmp_path) as server:
+        backend = server.backend
         for oid, name in NAMES.items():
-            town.emias.put("organization", {"oid": oid, "nameFull": name, "lpuShortName": name})
+            backend.emias.put("organization", {"oid": oid, "nameFull": name, "lpuShortName": name})
         refs = []
         for number in range(4):
             doc = {**policy(number), "attachment": {"lpuOid": CLINICS[number % 2]}}
-            refs.append(town.emias.put("policy", doc))
-        await town.settles()
+            refs.append(backend.emias.put("policy", doc))
+        await backend.synchronize()
         for ref in refs:
-            town.emias.edit("policy", ref, lastName="Ежова")
-        town.emias.edit("policy", refs[0], firstName="Елена")
-        for ref in town.gosuslugi.refs("policy"):
-            number = town.gosuslugi.doc("policy", ref)["Номер полиса"]
+            backend.emias.edit("policy", ref, lastName="Ежова")
+        backend.emias.edit("policy", refs[0], firstName="Елена")
+        for ref in backend.gosuslugi.refs("policy"):
+            number = backend.gosuslugi.doc("policy", ref)["Номер полиса"]
             first_name = {"Имя": "Ирина"} if number.endswith("0") else {}
-            town.gosuslugi.edit("policy", ref, Фамилия="Чижова", **first_name)
-        await town.settles()
+            backend.gosuslugi.edit("policy", ref, Фамилия="Чижова", **first_name)
+        await backend.synchronize()
         yield server
 
 
-async def conflict_ids(here: Office, **filters: object) -> list[int]:
-    _, page = await here.does("conflicts.page", **filters)
+async def conflict_ids(env: ConsoleEnv, **filters: object) -> list[int]:
+    _, page = await env.operate("conflicts.page", **filters)
     assert page["count"] == len(page["rows"]) or page["more"]
     return [row["id"] for row in page["rows"]]
 
 
-def advance_clock(here: Office, monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
-    now = here.town.context.clock.now() + seconds
-    monkeypatch.setattr(here.town.context.clock, "now", lambda: now)
+def advance_clock(env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
+    now = env.backend.context.clock.now() + seconds
+    monkeypatch.setattr(env.backend.context.clock, "now", lambda: now)
 
 
 async def test_list_is_filtered_by_field_clinic_and_age(
-    here: Office, monkeypatch: pytest.MonkeyPatch
+    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    all_ids = await conflict_ids(here)
+    all_ids = await conflict_ids(env)
     assert len(all_ids) == 5
-    assert len(await conflict_ids(here, field="last_name")) == 4
-    assert len(await conflict_ids(here, field="first_name")) == 1
-    in_clinics = [await conflict_ids(here, clinic=clinic) for clinic in CLINICS]
+    assert len(await conflict_ids(env, field="last_name")) == 4
+    assert len(await conflict_ids(env, field="first_name")) == 1
+    in_clinics = [await conflict_ids(env, clinic=clinic) for clinic in CLINICS]
     assert [len(ids) for ids in in_clinics] == [3, 2]
     assert sorted(in_clinics[0] + in_clinics[1]) == all_ids
-    assert await conflict_ids(here, clinic="1.2.3") == []
-    assert await conflict_ids(here, older=1) == []
-    advance_clock(here, monkeypatch, 7200)
-    assert await conflict_ids(here, older=1) == all_ids
+    assert await conflict_ids(env, clinic="1.2.3") == []
+    assert await conflict_ids(env, older=1) == []
+    advance_clock(env, monkeypatch, 7200)
+    assert await conflict_ids(env, older=1) == all_ids
 
 
-async def test_pagination_returns_each_row_once_in_every_order(here: Office) -> None:
-    all_ids = await conflict_ids(here)
+async def test_pagination_returns_each_row_once_in_every_order(env: ConsoleEnv) -> None:
+    all_ids = await conflict_ids(env)
     for order in ("oldest", "newest", "field"):
         rows, after = [], None
         while True:
-            _, page = await here.does("conflicts.page", order=order, limit=2, after=after)
+            _, page = await env.operate("conflicts.page", order=order, limit=2, after=after)
             rows += [(row["field"], row["id"]) for row in page["rows"]]
             after = page["more"]
             if after is None:
@@ -87,79 +87,79 @@ async def test_pagination_returns_each_row_once_in_every_order(here: Office) -> 
         assert ids == expected[order]
 
 
-async def test_filter_options_have_display_names(here: Office) -> None:
-    _, clinics = await here.does("clinics.list")
+async def test_filter_options_have_display_names(env: ConsoleEnv) -> None:
+    _, clinics = await env.operate("clinics.list")
     assert [(clinic["oid"], clinic["name"]) for clinic in clinics] == list(NAMES.items())
-    _, fields = await here.does("conflicts.fields")
+    _, fields = await env.operate("conflicts.fields")
     assert [(field["field"], field["title"]["ru"]) for field in fields] == [
         ("first_name", "Имя"),
         ("last_name", "Фамилия"),
     ]
 
 
-async def test_housekeeping_backfills_clinics_of_old_records(here: Office) -> None:
-    await here.town.database.write(lambda tx: tx.execute("DELETE FROM record_clinic"))
-    assert await conflict_ids(here, clinic=CLINICS[0]) == []
-    await run_housekeeping(here.town.context, here.town.database, Always())
-    assert len(await conflict_ids(here, clinic=CLINICS[0])) == 3
+async def test_housekeeping_backfills_clinics_of_old_records(env: ConsoleEnv) -> None:
+    await env.backend.database.write(lambda tx: tx.execute("DELETE FROM record_clinic"))
+    assert await conflict_ids(env, clinic=CLINICS[0]) == []
+    await run_housekeeping(env.backend.context, env.backend.database, Always())
+    assert len(await conflict_ids(env, clinic=CLINICS[0])) == 3
 
 
-async def test_assigned_record_is_resolved_only_by_assignee(here: Office) -> None:
-    (first, second, *_) = await conflict_ids(here, field="last_name")
-    _, conflict = await here.does("conflicts.show", id=first)
+async def test_assigned_record_is_resolved_only_by_assignee(env: ConsoleEnv) -> None:
+    (first, second, *_) = await conflict_ids(env, field="last_name")
+    _, conflict = await env.operate("conflicts.show", id=first)
     pair = conflict["pair"]
-    async with here.browser("operator") as anna, here.browser("senior") as boris:
-        status, assignment = await anna.ask("POST", f"/api/v1/pairs/{pair}/take", {})
+    async with env.browser("operator") as anna, env.browser("senior") as boris:
+        status, assignment = await anna.request("POST", f"/api/v1/pairs/{pair}/take", {})
         assert (status, assignment["person"]) == (200, "operator")
         assert assignment["until"] - assignment["since"] == ASSIGNMENT_SECONDS
-        assert (await boris.ask("GET", "/api/v1/assignments"))[1] == [assignment]
-        status, problem = await boris.ask("POST", f"/api/v1/conflicts/{first}", {"take": "emias"})
+        assert (await boris.request("GET", "/api/v1/assignments"))[1] == [assignment]
+        status, problem = await boris.request("POST", f"/api/v1/conflicts/{first}", {"take": "emias"})
         assert (status, problem["code"]) == (409, "MM-RECORD-TAKEN")
         assert "operator" in problem["detail"]
-        assert (await boris.ask("POST", f"/api/v1/pairs/{pair}/take", {}))[0] == 409
-        status, _ = await boris.ask("POST", f"/api/v1/pairs/{pair}/take", {"instead_of": "operator"})
+        assert (await boris.request("POST", f"/api/v1/pairs/{pair}/take", {}))[0] == 409
+        status, _ = await boris.request("POST", f"/api/v1/pairs/{pair}/take", {"instead_of": "operator"})
         assert status == 200
-        assert (await anna.ask("POST", f"/api/v1/conflicts/{first}", {"take": "emias"}))[0] == 409
-        assert (await boris.ask("POST", f"/api/v1/conflicts/{first}", {"take": "emias"}))[0] == 200
-        assert (await anna.ask("POST", f"/api/v1/conflicts/{second}", {"take": "emias"}))[0] == 200
+        assert (await anna.request("POST", f"/api/v1/conflicts/{first}", {"take": "emias"}))[0] == 409
+        assert (await boris.request("POST", f"/api/v1/conflicts/{first}", {"take": "emias"}))[0] == 200
+        assert (await anna.request("POST", f"/api/v1/conflicts/{second}", {"take": "emias"}))[0] == 200
 
 
 async def test_assignment_ends_on_resolution_release_or_expiry(
-    here: Office, monkeypatch: pytest.MonkeyPatch
+    env: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ids = (await conflict_ids(here, field="last_name", clinic=CLINICS[1]))[:2]
-    pairs = [(await here.does("conflicts.show", id=id_))[1]["pair"] for id_ in ids]
+    ids = (await conflict_ids(env, field="last_name", clinic=CLINICS[1]))[:2]
+    pairs = [(await env.operate("conflicts.show", id=id_))[1]["pair"] for id_ in ids]
 
     async def assigned_pairs() -> list[int]:
-        return [assignment["pair"] for assignment in (await here.does("assignments.list"))[1]]
+        return [assignment["pair"] for assignment in (await env.operate("assignments.list"))[1]]
 
     for pair in pairs:
-        await here.does("assignments.take", pair=pair, actor="anna")
+        await env.operate("assignments.take", pair=pair, actor="anna")
     assert await assigned_pairs() == pairs
-    assert await conflict_ids(here, assigned_to="anna") == ids
-    assert not set(await conflict_ids(here, assigned_to="")) & set(ids)
-    await here.does("conflicts.resolve", id=ids[0], take="emias", actor="anna", alone=False)
+    assert await conflict_ids(env, assigned_to="anna") == ids
+    assert not set(await conflict_ids(env, assigned_to="")) & set(ids)
+    await env.operate("conflicts.resolve", id=ids[0], take="emias", actor="anna", alone=False)
     assert await assigned_pairs() == pairs[1:]
-    await here.does("assignments.end", pair=pairs[1], actor="boris")
+    await env.operate("assignments.end", pair=pairs[1], actor="boris")
     assert await assigned_pairs() == pairs[1:], "only the assignee can release it"
-    await here.does("assignments.end", pair=pairs[1], actor="anna")
+    await env.operate("assignments.end", pair=pairs[1], actor="anna")
     assert await assigned_pairs() == []
-    await here.does("assignments.take", pair=pairs[1], actor="anna")
-    advance_clock(here, monkeypatch, ASSIGNMENT_SECONDS + 1)
+    await env.operate("assignments.take", pair=pairs[1], actor="anna")
+    advance_clock(env, monkeypatch, ASSIGNMENT_SECONDS + 1)
     assert await assigned_pairs() == []
-    await here.does("assignments.take", pair=pairs[1], actor="boris")
+    await env.operate("assignments.take", pair=pairs[1], actor="boris")
 
 
-async def test_next_conflict_respects_filters_and_assignments(here: Office) -> None:
+async def test_next_conflict_respects_filters_and_assignments(env: ConsoleEnv) -> None:
     """Every redirect from the conflict page preserves the list's filters."""
-    first, second, third, last = await conflict_ids(here, field="last_name")
-    assigned_pair = (await here.does("conflicts.show", id=second))[1]["pair"]
-    await here.does("assignments.take", pair=assigned_pair, actor="senior")
+    first, second, third, last = await conflict_ids(env, field="last_name")
+    assigned_pair = (await env.operate("conflicts.show", id=second))[1]["pair"]
+    await env.operate("assignments.take", pair=assigned_pair, actor="senior")
     decision = {"answer": "emias", "then": "next"}
-    async with here.browser("operator") as anna:
+    async with env.browser("operator") as anna:
 
         async def resolve(id_: int, filters: str = "?field=last_name") -> str:
-            form = decision | {"_csrf": anna.mark}
+            form = decision | {"_csrf": anna.csrf_token}
             async with anna.session.post(f"/conflicts/{id_}{filters}", data=form) as response:
                 assert response.status == 200
                 return response.url.path_qs
@@ -173,68 +173,68 @@ async def test_next_conflict_respects_filters_and_assignments(here: Office) -> N
         )
 
 
-async def test_next_conflict_can_be_assigned_to_current_user(here: Office) -> None:
-    ids = await conflict_ids(here)
+async def test_next_conflict_can_be_assigned_to_current_user(env: ConsoleEnv) -> None:
+    ids = await conflict_ids(env)
     for id_ in ids[1:]:
-        pair = (await here.does("conflicts.show", id=id_))[1]["pair"]
-        await here.does("assignments.take", pair=pair, actor="operator")
-    async with here.browser("operator") as anna:
-        form = {"answer": "emias", "then": "next", "_csrf": anna.mark}
+        pair = (await env.operate("conflicts.show", id=id_))[1]["pair"]
+        await env.operate("assignments.take", pair=pair, actor="operator")
+    async with env.browser("operator") as anna:
+        form = {"answer": "emias", "then": "next", "_csrf": anna.csrf_token}
         async with anna.session.post(f"/conflicts/{ids[0]}", data=form) as response:
             assert response.url.path == f"/conflicts/{ids[1]}"
 
 
-async def test_consent_search_does_not_put_numbers_in_url(here: Office) -> None:
+async def test_consent_search_does_not_put_numbers_in_url(env: ConsoleEnv) -> None:
     numbers = [policy(number)["policyNumber"] for number in range(2)]
-    await here.town.links(*numbers)
-    async with here.browser("link-officer") as officer:
+    await env.backend.link(*numbers)
+    async with env.browser("link-officer") as officer:
         typed = f" {numbers[1][:4]} {numbers[1][4:]}"
-        status, links = await officer.ask("POST", "/api/v1/links/search", {"text": typed})
+        status, links = await officer.request("POST", "/api/v1/links/search", {"text": typed})
         assert (status, [link["policy_number"][-4:] for link in links]) == (200, [numbers[1][-4:]])
         (link,) = links
-        assert (await officer.ask("POST", "/api/v1/links/search", {"text": link["oid"]}))[1] == links
-        assert (await officer.ask("POST", "/api/v1/links/search", {"text": "7700000000009999"}))[1] == []
-        status, problem = await officer.ask("POST", "/api/v1/links/search", {"text": "Чижова"})
+        assert (await officer.request("POST", "/api/v1/links/search", {"text": link["oid"]}))[1] == links
+        assert (await officer.request("POST", "/api/v1/links/search", {"text": "7700000000009999"}))[1] == []
+        status, problem = await officer.request("POST", "/api/v1/links/search", {"text": "Чижова"})
         assert (status, problem["code"]) == (400, "MM-CLI-SEARCH")
-        form = {"text": numbers[1], "_csrf": officer.mark}
+        form = {"text": numbers[1], "_csrf": officer.csrf_token}
         async with officer.session.post("/links/search", data=form) as response:
             page = await response.text()
             assert (response.url.path, dict(response.url.query)) == ("/links", {"patient": str(link["id"])})
         assert page.count("data-link=") == 1
 
 
-async def test_printed_list_displays_filters_and_is_journaled(here: Office) -> None:
-    async with here.browser("viewer") as viewer:
-        status, page = await viewer.ask("GET", f"/print/conflicts?clinic={CLINICS[0]}&whose=free")
+async def test_printed_list_displays_filters_and_is_journaled(env: ConsoleEnv) -> None:
+    async with env.browser("viewer") as viewer:
+        status, page = await viewer.request("GET", f"/print/conflicts?clinic={CLINICS[0]}&whose=free")
         text = page.decode()
         assert (status, text.count("<tr><td>")) == (200, 3)
         assert "ГП 8 · В работе: не назначено" in text
         assert "Чижова" not in text, "printouts for viewers must not contain values"
-        assert (await viewer.ask("GET", "/print/users"))[0] == 404
-    async with here.browser("security") as officer:
-        _, journal = await officer.ask("GET", "/api/v1/journal?act=export")
+        assert (await viewer.request("GET", "/print/users"))[0] == 404
+    async with env.browser("security") as officer:
+        _, journal = await officer.request("GET", "/api/v1/journal?act=export")
     assert [(entry["actor"], entry["what"], entry["count"]) for entry in journal["rows"]] == [
         ("viewer", "conflicts", 3)
     ]
 
 
-async def test_menu_counts_depend_on_current_user(here: Office) -> None:
-    ids = await conflict_ids(here)
-    await here.does("bulk.propose", act="conflicts.resolve", ids=ids[:1], take="emias", actor="senior")
-    await here.does("bulk.propose", act="conflicts.resolve", ids=ids[1:2], take="emias", actor="operator")
+async def test_menu_counts_depend_on_current_user(env: ConsoleEnv) -> None:
+    ids = await conflict_ids(env)
+    await env.operate("bulk.propose", act="conflicts.resolve", ids=ids[:1], take="emias", actor="senior")
+    await env.operate("bulk.propose", act="conflicts.resolve", ids=ids[1:2], take="emias", actor="operator")
     counts = {}
     for role in ("senior", "operator"):
-        async with here.browser(role) as client:
-            counts[role] = (await client.ask("GET", "/counts"))[1]
+        async with env.browser(role) as client:
+            counts[role] = (await client.request("GET", "/counts"))[1]
     assert [counts[role]["/bulk"] for role in counts] == [1, 0]
     assert {"/documents": 0, "/entries": 0, "/conflicts": 5}.items() <= counts["senior"].items()
 
 
-async def test_bulk_action_applies_to_filtered_list(here: Office) -> None:
-    ids = await conflict_ids(here, field="last_name", clinic=CLINICS[0])
+async def test_bulk_action_applies_to_filtered_list(env: ConsoleEnv) -> None:
+    ids = await conflict_ids(env, field="last_name", clinic=CLINICS[0])
     args = {"act": "conflicts.resolve", "field": "last_name", "clinic": CLINICS[0], "take": "emias"}
-    _, proposal = await here.does("bulk.propose", **args, actor="anna")
+    _, proposal = await env.operate("bulk.propose", **args, actor="anna")
     assert [line["id"] for line in proposal["lines"]] == ids
-    await here.does("assignments.take", pair=proposal["lines"][0]["pair"], actor="vera")
-    _, approved = await here.does("bulk.approve", id=proposal["id"], actor="boris")
+    await env.operate("assignments.take", pair=proposal["lines"][0]["pair"], actor="vera")
+    _, approved = await env.operate("bulk.approve", id=proposal["id"], actor="boris")
     assert approved["result"] == {"done": 1, "skipped": [{"id": ids[0], "code": "MM-RECORD-TAKEN"}]}

@@ -24,33 +24,33 @@ from medmost.store.records import links, pairs
 from medmost.store.settings import set_setting
 from medmost.sync.inbound.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
-from support.console.server import Client, Office, office
+from support.console.server import Client, ConsoleEnv, console_env
 from support.documents.samples import samples
 from support.documents.unsigned import MINIMAL_FILE
 from support.memory.app import mappings
-from support.memory.visits import ANNA, anna_arrives
+from support.memory.visits import ANNA, register_anna
 from support.signing_keys import ecdsa_files
 
 DOCTOR = "08765430300"
 
 
-async def waiting_document(here: Office) -> int:
+async def waiting_document(env: ConsoleEnv) -> int:
     """Create an unsigned document for Anna's lab result and return its ID."""
-    town, drafts = here.town, here.app.drafts
-    await anna_arrives(town)
+    backend, drafts = env.backend, env.app.drafts
+    await register_anna(backend)
     mapping = mappings()["result"]
     result_doc = mapping.rule.sample.shown(Side.EMIAS) | {
         "policyNumber": ANNA,
         "lpuOid": "1.2.643.5.1.13.13.12.2.77.10425",
     }
-    town.emias.put("result", result_doc)
-    await town.settles()
-    anna = links.patient_index(town.context.cipher, ANNA)
+    backend.emias.put("result", result_doc)
+    await backend.synchronize()
+    anna = links.patient_index(backend.context.cipher, ANNA)
 
-    def keep(tx: Any) -> int:
+    def store_document(tx: Any) -> int:
         for sample in samples().values():
-            import_dictionary(tx, town.context, sample, "anna")
-        (row,) = pairs.by_ids(tx, town.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
+            import_dictionary(tx, backend.context, sample, "anna")
+        (row,) = pairs.by_ids(tx, backend.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
         file = drafts.make(tx, row, 1).body or MINIMAL_FILE
         document = StoredDocument(
             id=0, uid="u", pair=row.pair.id, kind="result", edition="186", version=1,
@@ -58,74 +58,79 @@ async def waiting_document(here: Office) -> int:
             patient=row.patient_index, contents=Contents(file=file, doctor=DOCTOR,
             doctor_name="Зверев Артём"),
         )  # fmt: skip
-        return documents.add(tx, town.context.cipher, document).id
+        return documents.add(tx, backend.context.cipher, document).id
 
-    return await town.database.write(keep)
+    return await backend.database.write(store_document)
 
 
-async def bring(client: Client, id_: int, signature: bytes) -> tuple[int, str]:
+async def upload_signature(client: Client, id_: int, signature: bytes) -> tuple[int, str]:
     form = aiohttp.FormData()
-    form.add_field("_csrf", client.mark)
+    form.add_field("_csrf", client.csrf_token)
     form.add_field("signature", BytesIO(signature), filename="1.sig")
     async with client.session.post(f"/documents/{id_}/sign", data=form, allow_redirects=False) as response:
         return response.status, await response.text()
 
 
 async def test_signature_is_uploaded_through_page(tmp_path: Path) -> None:
-    async with office(tmp_path) as env, env.browser("operator") as client:
+    async with console_env(tmp_path) as env, env.browser("operator") as client:
         id_ = await waiting_document(env)
-        assert f'data-document="{id_}"' in (await client.ask("GET", "/documents"))[1].decode()
-        status, file = await client.ask("GET", f"/documents/{id_}/file")
+        assert f'data-document="{id_}"' in (await client.request("GET", "/documents"))[1].decode()
+        status, file = await client.request("GET", f"/documents/{id_}/file")
         assert status == 200
         signer = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path, DOCTOR)))
-        for wrong in (b"", b"hello", b"0" * (MAX_SIGNATURE_BYTES + 1), await signer.sign_cms(file + b" ")):
-            status, page = await bring(client, id_, wrong)
+        for invalid_signature in (
+            b"",
+            b"hello",
+            b"0" * (MAX_SIGNATURE_BYTES + 1),
+            await signer.sign_cms(file + b" "),
+        ):
+            status, page = await upload_signature(client, id_, invalid_signature)
             assert (status, "MM-DOC-SIGNATURE" in page) == (400, True)
-        assert (await bring(client, id_, await signer.sign_cms(file)))[0] == 303
-        assert "data-document" not in (await client.ask("GET", "/documents"))[1].decode()
+        assert (await upload_signature(client, id_, await signer.sign_cms(file)))[0] == 303
+        assert "data-document" not in (await client.request("GET", "/documents"))[1].decode()
         async with env.browser("viewer") as viewer:
-            assert (await viewer.ask("GET", "/documents"))[0] == 200
-            assert (await viewer.ask("GET", f"/documents/{id_}/file"))[0] == 403
+            assert (await viewer.request("GET", "/documents"))[0] == 200
+            assert (await viewer.request("GET", f"/documents/{id_}/file"))[0] == 403
 
 
 async def test_withdrawn_consent_blocks_access_to_registered_file(tmp_path: Path) -> None:
-    async with office(tmp_path) as env, env.browser("operator") as client:
+    async with console_env(tmp_path) as env, env.browser("operator") as client:
         id_ = await waiting_document(env)
-        cipher = env.town.context.cipher
+        cipher = env.backend.context.cipher
 
         def register(tx: Any) -> None:
             document = documents.by_id(tx, cipher, id_)
             assert document is not None
             documents.save(tx, cipher, msgspec.structs.replace(document, state=DocumentState.REGISTERED))
 
-        await env.town.database.write(register)
-        assert (await client.ask("GET", f"/documents/{id_}/file"))[0] == 200
-        (link,) = await env.town.database.read(lambda tx: links.list_all(tx, cipher))
-        await env.town.database.write(lambda tx: close_link(tx, env.town.context, link.id, "anna"))
+        await env.backend.database.write(register)
+        assert (await client.request("GET", f"/documents/{id_}/file"))[0] == 200
+        (link,) = await env.backend.database.read(lambda tx: links.list_all(tx, cipher))
+        await env.backend.database.write(lambda tx: close_link(tx, env.backend.context, link.id, "anna"))
         for address in (f"/documents/{id_}/file", f"/api/v1/documents/{id_}"):
-            status, response = await client.ask("GET", address)
+            status, response = await client.request("GET", address)
             assert (status, response["code"], "file" in response) == (403, "MM-DOC-CONSENT", False)
-        assert 'data-withheld="1"' in (await client.ask("GET", "/documents"))[1].decode()
+        assert 'data-withheld="1"' in (await client.request("GET", "/documents"))[1].decode()
 
 
 async def test_records_are_checked_before_documents_exist(tmp_path: Path) -> None:
-    async with office(tmp_path) as env:
+    async with console_env(tmp_path) as env:
         await waiting_document(env)
         checked = await check_documents(env.app, CheckDocuments())
         assert (checked.whole, checked.lacking) == (0, 1)
-        assert {lack.kind for lack in checked.lacks} == {"result"}
-        assert all(lack.records == 1 and lack.why["ru"] for lack in checked.lacks)
+        assert {missing.kind for missing in checked.lacks} == {"result"}
+        assert all(missing.records == 1 and missing.why["ru"] for missing in checked.lacks)
 
 
 async def test_shadow_stage_page_lists_missing_document_fields(tmp_path: Path) -> None:
-    async with office(tmp_path) as env, env.browser("viewer") as client:
+    async with console_env(tmp_path) as env, env.browser("viewer") as client:
 
         def plan(tx: Any) -> None:
             stages.set_stage(tx, "result", "shadow")
-            lacks = [{"ru": "Врач, СНИЛС: нет значения", "en": "Doctor, SNILS: none", "records": 3}]
-            summary = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": lacks}
+            missing_fields = [{"ru": "Врач, СНИЛС: нет значения", "en": "Doctor, SNILS: none", "records": 3}]
+            summary = {"at": 0.0, "whole": 5, "lacking": 3, "lacks": missing_fields}
             set_setting(tx, f"{SETTING_PREFIX}.result", json.dumps(summary))
 
-        await env.town.database.write(plan)
-        status, page = await client.ask("GET", "/gates/result")
+        await env.backend.database.write(plan)
+        status, page = await client.request("GET", "/gates/result")
         assert (status, "Врач, СНИЛС: нет значения" in page.decode()) == (200, True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from support.e2e.acting import cabinet_page
-from support.e2e.processes import link_everyone, medmost, stand, until
+from support.e2e.processes import link_all_citizens, medmost, simulator_process, until
 from support.e2e.register_kills import DOCUMENTS, analyses
 
 FAULTS = [
@@ -21,23 +21,23 @@ FAULTS = [
 
 async def test_lab_result_is_registered_despite_remd_faults(tmp_path: Path) -> None:
     """Inject different faults for each version of one lab result."""
-    async with stand(tmp_path, people=10, arguments=["--documents"]) as systems:
+    async with simulator_process(tmp_path, people=10, arguments=["--documents"]) as systems:
         logins = {
             citizen["policy_number"]: citizen["login"]
-            for citizen in await systems.people()
+            for citizen in await systems.citizens()
             if citizen["trusted"]
         }
         results = (await analyses(systems)).items()
         ref, patient = next((ref, patient) for ref, patient in results if patient in logins)
-        await link_everyone(systems, logins.keys() - {patient})
+        await link_all_citizens(systems, logins.keys() - {patient})
 
-        async def shown() -> bool:
-            return words in (await cabinet_page(systems, logins[patient])).partition(DOCUMENTS)[2]
+        async def is_visible() -> bool:
+            return conclusion in (await cabinet_page(systems, logins[patient])).partition(DOCUMENTS)[2]
 
         async with medmost(systems, poll=(1, 1)):
             for number, faults in enumerate(FAULTS):
                 await systems.faults("gosuslugi", *faults)
-                words = f"Заключение {number}"
-                await systems.change("emias", "results", ref, conclusion=words)
-                await until(shown, f"the document in the cabinet despite {faults[0]['effect']}", 60)
+                conclusion = f"Заключение {number}"
+                await systems.change("emias", "results", ref, conclusion=conclusion)
+                await until(is_visible, f"the document in the cabinet despite {faults[0]['effect']}", 60)
                 assert await systems.fired("gosuslugi") >= len(faults)

@@ -10,13 +10,13 @@ from pathlib import Path
 
 from support.documents.schematron import FOLDER
 from support.e2e.acting import cabinet_page
-from support.e2e.processes import command, link_everyone, medmost, stand, until
+from support.e2e.processes import command, link_all_citizens, medmost, simulator_process, until
 
 
 async def test_lab_result_appears_on_portal_as_document(tmp_path: Path) -> None:
     rules = ["--semd-rules", str(FOLDER)] if FOLDER.is_dir() else []
-    async with stand(tmp_path, people=10, arguments=["--documents", *rules]) as systems:
-        linked = {citizen["policy_number"]: citizen["login"] for citizen in await link_everyone(systems)}
+    async with simulator_process(tmp_path, people=10, arguments=["--documents", *rules]) as systems:
+        linked = {citizen["policy_number"]: citizen["login"] for citizen in await link_all_citizens(systems)}
         results = await systems.export("emias", "results")
         ref, result = next(
             (ref, record)
@@ -26,16 +26,16 @@ async def test_lab_result_appears_on_portal_as_document(tmp_path: Path) -> None:
         )
         login = linked[result["policyNumber"]]
 
-        async def shown(words: str) -> bool:
-            return words in (await cabinet_page(systems, login)).partition("Медицинские документы")[2]
+        async def is_visible(text: str) -> bool:
+            return text in (await cabinet_page(systems, login)).partition("Медицинские документы")[2]
 
         async with medmost(systems, poll=(1, 2)):
             await until(
-                lambda: shown("Протокол лабораторного исследования"), "the document in the cabinet", 90
+                lambda: is_visible("Протокол лабораторного исследования"), "the document in the cabinet", 90
             )
             await systems.change("emias", "results", ref, conclusion="Исправлено лабораторией")
-            await until(lambda: shown("Исправлено лабораторией"), "its correction", 90)
-            assert await shown("версия 2")
+            await until(lambda: is_visible("Исправлено лабораторией"), "its correction", 90)
+            assert await is_visible("версия 2")
             await systems.change("emias", "results", ref, status="CANCELLED")
 
             async def needs_an_operator() -> bool:

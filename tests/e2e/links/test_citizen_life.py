@@ -22,7 +22,7 @@ from medmost.features.citizen.sessions import Visit
 from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
-from support.memory.app import Town, mappings, town
+from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages
 
 NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"
@@ -33,12 +33,12 @@ ANNA: dict[str, Any] = {
 
 
 @dataclass
-class Life:
-    here: Town
+class Scenario:
+    env: MemoryEnv
     page: Linking
     refs: dict[Side, str] = field(default_factory=dict)
 
-    def comes(self, *numbers: str, oid: str = "1000000001") -> Visit:
+    def sign_in(self, *numbers: str, oid: str = "1000000001") -> Visit:
         """Return a session for Anna's account `oid`, for which ESIA lists these policies."""
         policies = tuple(Policy(number=policy_number, verified=True) for policy_number in numbers)
         account = EsiaAccount(
@@ -48,10 +48,10 @@ class Life:
         )
         return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
 
-    async def agrees(self, visit: Visit, at: int = 0) -> None:
+    async def give_consent(self, visit: Visit, at: int = 0) -> None:
         await self.page.agree(visit, at, self.page.document("ru").sha256, "ru")
 
-    async def stands(self, visit: Visit) -> list[str]:
+    async def link_states(self, visit: Visit) -> list[str]:
         return [
             "linked" if entry.link else "other" if entry.other else "free"
             for entry in await self.page.choices(visit)
@@ -60,15 +60,15 @@ class Life:
     async def gets_analysis(self, document: str, number: str = NUMBER) -> bool:
         """Create a lab result in EMIAS and return whether it reaches Gosuslugi."""
         fields = _example("result") | {"policy_number": number, "document_id": document}
-        self.here.emias.put("result", mappings()["result"].write(Side.EMIAS, fields, None))
+        self.env.emias.put("result", mappings()["result"].write(Side.EMIAS, fields, None))
         return await self.has(document)
 
     async def has(self, document: str) -> bool:
-        await self.here.settles()
-        system = self.here.gosuslugi
+        await self.env.synchronize()
+        system = self.env.gosuslugi
         return document in {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
 
-    async def sees(self, visit: Visit) -> int:
+    async def listed_results(self, visit: Visit) -> int:
         """Return the number of synchronized lab results listed on the page."""
         history = await self.page.story(visit, 0, "ru")
         return sum((entry.kind, entry.state) == ("result", "both") for entry in history.flowed)
@@ -79,94 +79,94 @@ def _example(kind: str) -> dict[str, Any]:
 
 
 @asynccontextmanager
-async def life(folder: Path, *numbers: str) -> AsyncIterator[Life]:
+async def make_scenario(directory: Path, *numbers: str) -> AsyncIterator[Scenario]:
     """Create Anna's policies in both systems."""
-    async with town(folder) as env:
+    async with memory_env(directory) as env:
         page = citizen_pages(env)
-        scenario = Life(env, page)
+        scenario = Scenario(env, page)
         for number in numbers:
             for side in BOTH:
                 fields = _example("policy") | ANNA | {"policy_number": number}
                 scenario.refs[side] = env.systems[side].put(
                     "policy", mappings()["policy"].write(side, fields, None)
                 )
-        await env.settles()
+        await env.synchronize()
         yield scenario
 
 
 async def test_renewed_consent_delivers_missed_records(tmp_path: Path) -> None:
-    async with life(tmp_path, NUMBER) as anna:
-        visit = anna.comes(NUMBER)
-        await anna.agrees(visit)
+    async with make_scenario(tmp_path, NUMBER) as anna:
+        visit = anna.sign_in(NUMBER)
+        await anna.give_consent(visit)
         assert await anna.gets_analysis("d-1")
         await anna.page.withdraw(visit, 0)
-        assert await anna.stands(visit) == ["free"]
+        assert await anna.link_states(visit) == ["free"]
         assert not await anna.gets_analysis("d-2")
-        await anna.agrees(visit)
+        await anna.give_consent(visit)
         assert await anna.has("d-2")
-        assert await anna.sees(visit) == 2
+        assert await anna.listed_results(visit) == 2
 
 
 async def test_second_account_takes_over_without_new_writes(tmp_path: Path) -> None:
-    async with life(tmp_path, NUMBER) as anna:
-        first, second = anna.comes(NUMBER), anna.comes(NUMBER, oid="1000000002")
-        await anna.agrees(first)
+    async with make_scenario(tmp_path, NUMBER) as anna:
+        first, second = anna.sign_in(NUMBER), anna.sign_in(NUMBER, oid="1000000002")
+        await anna.give_consent(first)
         assert await anna.gets_analysis("d-1")
-        written = len(anna.here.gosuslugi.written())
-        await anna.agrees(second)
-        assert (await anna.stands(first), await anna.stands(second)) == (["free"], ["linked"])
-        journal_entries = await anna.here.database.read(lambda tx: journal.newest(tx, act="link.add"))
+        written = len(anna.env.gosuslugi.written())
+        await anna.give_consent(second)
+        assert (await anna.link_states(first), await anna.link_states(second)) == (["free"], ["linked"])
+        journal_entries = await anna.env.database.read(lambda tx: journal.newest(tx, act="link.add"))
         assert '"ended":[1]' in journal_entries[0]
-        assert (await anna.sees(second), len(anna.here.gosuslugi.written())) == (1, written)
+        assert (await anna.listed_results(second), len(anna.env.gosuslugi.written())) == (1, written)
         assert await anna.gets_analysis("d-2")
 
 
 async def test_a_corrected_number_keeps_link_and_records(tmp_path: Path) -> None:
     """The page lists the records under either number, and a search by the old number finds them."""
-    async with life(tmp_path, NUMBER) as anna:
-        await anna.agrees(anna.comes(NUMBER))
+    async with make_scenario(tmp_path, NUMBER) as anna:
+        await anna.give_consent(anna.sign_in(NUMBER))
         assert await anna.gets_analysis("d-1")
-        anna.here.emias.edit("policy", anna.refs[Side.EMIAS], policyNumber=CORRECTED)
+        anna.env.emias.edit("policy", anna.refs[Side.EMIAS], policyNumber=CORRECTED)
         assert await anna.gets_analysis("d-2", CORRECTED)
-        for visit in (anna.comes(NUMBER), anna.comes(CORRECTED)):
-            assert await anna.stands(visit) == ["linked"]
-            assert await anna.sees(visit) == 2
-        assert await anna.stands(anna.comes(CORRECTED, NUMBER)) == ["linked"], (
+        for visit in (anna.sign_in(NUMBER), anna.sign_in(CORRECTED)):
+            assert await anna.link_states(visit) == ["linked"]
+            assert await anna.listed_results(visit) == 2
+        assert await anna.link_states(anna.sign_in(CORRECTED, NUMBER)) == ["linked"], (
             "the policy must be listed once"
         )
-        found = {row["kind"] for row in await _found(anna.here, NUMBER)}
-        assert found == {"policy", "result"}
+        kinds = {row["kind"] for row in await _find_pairs(anna.env, NUMBER)}
+        assert kinds == {"policy", "result"}
 
 
-async def _found(here: Town, number: str) -> list[dict[str, Any]]:
-    app: Any = SimpleNamespace(context=here.context, database=here.database)
+async def _find_pairs(env: MemoryEnv, number: str) -> list[dict[str, Any]]:
+    app: Any = SimpleNamespace(context=env.context, database=env.database)
     return list((await operate(app, "pairs.find", {"policy_number": number}))[1])
 
 
 async def test_only_one_of_several_policies_can_be_linked(tmp_path: Path) -> None:
-    async with life(tmp_path, OLD, NUMBER) as anna:
-        visit = anna.comes(OLD, NUMBER)
-        await anna.agrees(visit, 1)
-        assert await anna.stands(visit) == ["other", "linked"]
+    async with make_scenario(tmp_path, OLD, NUMBER) as anna:
+        visit = anna.sign_in(OLD, NUMBER)
+        await anna.give_consent(visit, 1)
+        assert await anna.link_states(visit) == ["other", "linked"]
         with pytest.raises(Refused, match="MM-LINK-OTHER"):
-            await anna.agrees(visit, 0)
+            await anna.give_consent(visit, 0)
         await anna.page.withdraw(visit, 1)
-        assert await anna.stands(visit) == ["free", "free"]
-        await anna.agrees(visit, 0)
-        assert await anna.stands(visit) == ["linked", "other"]
+        assert await anna.link_states(visit) == ["free", "free"]
+        await anna.give_consent(visit, 0)
+        assert await anna.link_states(visit) == ["linked", "other"]
 
 
 async def test_a_temporary_certificate_is_linked_like_a_policy(tmp_path: Path) -> None:
     number = "012345678"
-    async with life(tmp_path, number) as anna:
-        visit = anna.comes(number)
-        await anna.agrees(visit)
-        assert await anna.stands(visit) == ["linked"]
+    async with make_scenario(tmp_path, number) as anna:
+        visit = anna.sign_in(number)
+        await anna.give_consent(visit)
+        assert await anna.link_states(visit) == ["linked"]
         assert await anna.gets_analysis("d-1", number)
 
 
 async def test_consent_requires_configured_data_controller(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         page = citizen_pages(env, operator="")
         with pytest.raises(Refused, match="MM-LINK-CLOSED"):
             page.document("ru")

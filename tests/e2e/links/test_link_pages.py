@@ -10,13 +10,13 @@ import pytest
 
 from medmost.features.links import api as links_api
 from medmost.features.links.create import LinkRequest, open_link
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 
 COUNT = 120
 TEMPORARY = "012345678"
 
 
-async def _link_many(here: Office) -> None:
+async def _link_many(env: ConsoleEnv) -> None:
     def add(tx: Any) -> None:
         for number in range(COUNT):
             request = LinkRequest(
@@ -25,86 +25,93 @@ async def _link_many(here: Office) -> None:
                 consent={"text": "на бумаге"},
                 consent_hash="",
             )
-            open_link(tx, here.app.context, request)
+            open_link(tx, env.app.context, request)
 
-    await here.app.database.write(add)
+    await env.app.database.write(add)
 
 
 async def test_api_returns_all_links_or_one_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async with office(tmp_path) as env, env.browser("link-officer") as client:
-        assert (await client.ask("GET", "/api/v1/links"))[1] == []
+    async with console_env(tmp_path) as env, env.browser("link-officer") as client:
+        assert (await client.request("GET", "/api/v1/links"))[1] == []
         await _link_many(env)
         rows, after = [], 0
-        while page := (await client.ask("GET", f"/api/v1/links?after={after}"))[1]:
+        while page := (await client.request("GET", f"/api/v1/links?after={after}"))[1]:
             assert len(page) <= 50
             rows, after = rows + page, page[-1]["id"]
         assert len({row["id"] for row in rows}) == COUNT
-        assert (await client.ask("GET", "/api/v1/links?limit=7"))[1] == rows[:7]
-        assert (await client.ask("GET", "/api/v1/links?after=5&limit=7"))[1] == rows[5:12]
-        assert (await client.ask("GET", "/api/v1/links?limit=0"))[0] == 400
-        assert (await env.does("link.list"))[1] == rows
+        assert (await client.request("GET", "/api/v1/links?limit=7"))[1] == rows[:7]
+        assert (await client.request("GET", "/api/v1/links?after=5&limit=7"))[1] == rows[5:12]
+        assert (await client.request("GET", "/api/v1/links?limit=0"))[0] == 400
+        assert (await env.operate("link.list"))[1] == rows
         # Read in one batch, in several batches, and in batches that divide the list exactly.
         for part in (500, 50, COUNT, COUNT // 2):
             monkeypatch.setattr(links_api, "_PART", part)
-            assert await client.ask("GET", "/api/v1/links") == (200, rows)
+            assert await client.request("GET", "/api/v1/links") == (200, rows)
 
 
 async def test_console_paginates_links(tmp_path: Path) -> None:
-    async with office(tmp_path) as env, env.browser("link-officer") as client:
+    async with console_env(tmp_path) as env, env.browser("link-officer") as client:
         await _link_many(env)
         inserted, address = 0, "/links"
         for size in (50, 50, 20):
-            text = (await client.ask("GET", address))[1].decode()
+            text = (await client.request("GET", address))[1].decode()
             assert text.count("data-link=") == size
             inserted += size
             address = f"/links?after={inserted}"
             assert (f'href="?after={inserted}"' in text) == (size == 50)
-        _, file = await client.ask("POST", "/api/v1/exports/links", {})
+        _, file = await client.request("POST", "/api/v1/exports/links", {})
         assert len(file.decode().splitlines()) == COUNT + 1
 
 
-@pytest.mark.parametrize("way", ["form", "api", "list"])
-async def test_a_temporary_certificate_is_linked(tmp_path: Path, way: str) -> None:
-    async with office(tmp_path) as env, env.browser("link-officer") as client:
-        own = {"policyNumber": TEMPORARY, "policyType": "2", "lastName": "Рыбова", "firstName": "Алёна"}
-        env.town.emias.put("policy", own | {"birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE"})
-        await env.town.settles()
+@pytest.mark.parametrize("method", ["form", "api", "list"])
+async def test_a_temporary_certificate_is_linked(tmp_path: Path, method: str) -> None:
+    async with console_env(tmp_path) as env, env.browser("link-officer") as client:
+        policy_fields = {
+            "policyNumber": TEMPORARY,
+            "policyType": "2",
+            "lastName": "Рыбова",
+            "firstName": "Алёна",
+        }
+        env.backend.emias.put(
+            "policy", policy_fields | {"birthDate": "1979-11-08", "sex": "F", "status": "ACTIVE"}
+        )
+        await env.backend.synchronize()
         row = {
             "oid": "1000000001",
             "policy_number": TEMPORARY,
             "birth_date": date(1979, 11, 8).strftime("%d.%m.%Y"),
         }
-        if way == "form":
-            form = row | {"paper": "№ 1", "_csrf": client.mark}
+        if method == "form":
+            form = row | {"paper": "№ 1", "_csrf": client.csrf_token}
             async with client.session.post(
-                "/links", data=form, headers={"X-CSRF-Token": client.mark}
+                "/links", data=form, headers={"X-CSRF-Token": client.csrf_token}
             ) as response:
                 assert response.status == 200
-        elif way == "api":
-            status, response = await client.ask(
+        elif method == "api":
+            status, response = await client.request(
                 "POST", "/api/v1/links", {"rows": [row | {"consent": {"paper": "№ 1"}}]}
             )
             assert (status, response["refused"]) == (200, [])
         else:
-            _, told = await env.does("link.import", rows=[row | {"consent": {"text": "на бумаге"}}])
-            assert told["refused"] == []
-        ((link,), found) = (
-            (await env.does("link.list"))[1],
-            (await env.does("pairs.find", policy_number=TEMPORARY))[1],
+            _, result = await env.operate("link.import", rows=[row | {"consent": {"text": "на бумаге"}}])
+            assert result["refused"] == []
+        ((link,), pairs) = (
+            (await env.operate("link.list"))[1],
+            (await env.operate("pairs.find", policy_number=TEMPORARY))[1],
         )
         assert link["policy_number"] == "*****5678"
-        assert [one["kind"] for one in found] == ["policy"]
+        assert [pair["kind"] for pair in pairs] == ["policy"]
 
 
 async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> None:
-    async with office(tmp_path) as env, env.browser("link-officer") as client:
+    async with console_env(tmp_path) as env, env.browser("link-officer") as client:
         for number in (1, 2):
-            env.town.emias.put("policy", policy(number))
-        await env.town.settles()
+            env.backend.emias.put("policy", policy(number))
+        await env.backend.synchronize()
 
         async def erase(number: str) -> tuple[int, str]:
             form = {"policy_number": number, "reason": "Требование от 23.12", "sure": "yes"}
-            headers = {"X-CSRF-Token": client.mark}
+            headers = {"X-CSRF-Token": client.csrf_token}
             async with client.session.post("/links/erase", data=form, headers=headers) as response:
                 return response.status, await response.text()
 
@@ -116,17 +123,17 @@ async def test_officer_erases_patient_and_gets_certificate(tmp_path: Path) -> No
         status, page = await erase(f"{number[:4]} {number[4:]}")
         assert status == 200
         assert all(
-            word in page for word in (number, "Рыбова", "Требование от 23.12", "person.erase", "link-officer")
+            text in page for text in (number, "Рыбова", "Требование от 23.12", "person.erase", "link-officer")
         )
         (file,) = (tmp_path / "acts").iterdir()
         assert (file.stat().st_mode & 0o777, file.parent.stat().st_mode & 0o777) == (0o600, 0o700)
-        async with client.session.get(f"/links/acts/{file.stem}") as act:
-            assert await act.read() == file.read_bytes()
-            assert "attachment" in act.headers["Content-Disposition"]
+        async with client.session.get(f"/links/acts/{file.stem}") as certificate:
+            assert await certificate.read() == file.read_bytes()
+            assert "attachment" in certificate.headers["Content-Disposition"]
         for other in ("20261223-none", "..%2Fmedmost", "%2Fetc%2Fpasswd", "%00"):
-            async with client.session.get(f"/links/acts/{other}") as act:
-                assert act.status in (400, 404, 409), other
-        status, problem = await client.ask("GET", "/api/v1/links/acts/20261223-none")
+            async with client.session.get(f"/links/acts/{other}") as certificate:
+                assert certificate.status in (400, 404, 409), other
+        status, problem = await client.request("GET", "/api/v1/links/acts/20261223-none")
         assert (status, str(tmp_path) in str(problem)) == (404, False)
-        assert (await env.does("pairs.find", policy_number=number))[1] == []
-        assert len((await env.does("pairs.find", policy_number=str(policy(2)["policyNumber"])))[1]) == 1
+        assert (await env.operate("pairs.find", policy_number=number))[1] == []
+        assert len((await env.operate("pairs.find", policy_number=str(policy(2)["policyNumber"])))[1]) == 1

@@ -9,22 +9,22 @@ from typing import Any
 import pytest
 
 from medmost.domain.record import Observation
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 
 NUMBER = "7700000000000010"
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as env:
+async def harness(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as env:
         yield env
 
 
 async def test_search_result_with_another_number_does_not_confirm_policy(
-    here: Office, monkeypatch: pytest.MonkeyPatch
+    harness: ConsoleEnv, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Some servers ignore unknown search parameters and return unrelated records."""
-    emias = here.town.emias
+    emias = harness.backend.emias
     ref = emias.put("policy", policy(1))
     born = policy(1)["birthDate"]
 
@@ -35,10 +35,10 @@ async def test_search_result_with_another_number_does_not_confirm_policy(
 
     monkeypatch.setattr(emias, "find", ignores_the_search)
     row = {"oid": "1001", "policy_number": NUMBER, "consent": {"text": "на бумаге"}}
-    code, response = await here.does("link.import", rows=[row])
+    code, response = await harness.operate("link.import", rows=[row])
     assert (code, response["linked"]) == (1, [])
     assert [(rejection["code"], rejection["field"]) for rejection in response["refused"]] == [
         ("MM-LINK-PERSON", "birth_date")
     ]
-    _, response = await here.does("link.import", rows=[row | {"birth_date": born}])
+    _, response = await harness.operate("link.import", rows=[row | {"birth_date": born}])
     assert len(response["linked"]) == 1, "a number that has changed is confirmed by the birth date"

@@ -20,17 +20,24 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.store.records import pairs
 from support.e2e import prefork
-from support.e2e.acting import analysis, at_other, ok, settled, vaccination, webhooks_arrive
+from support.e2e.acting import (
+    analysis,
+    find_record,
+    ok,
+    vaccination,
+    wait_for_initial_sync,
+    wait_for_webhooks,
+)
 from support.e2e.processes import (
     SYSTEMS,
     Body,
     Running,
     Systems,
-    answered,
-    ask,
     command,
     medmost,
-    stand,
+    run_operation,
+    simulator_process,
+    try_operation,
     until,
 )
 
@@ -55,14 +62,14 @@ class Linking:
     async def unread(self, policy_number: str) -> str:
         """Create a lab result for an unlinked citizen, wait until it is skipped, and return its ID."""
         before = (await self.running.status())["kinds"]["result"]["no_consent"]
-        oid = (await at_other(self.systems, "emias", "schedules") or {})["lpuOid"]
-        entered = await self.systems.act("emias", "POST", "results", analysis(policy_number, oid))
+        oid = (await find_record(self.systems, "emias", "schedules") or {})["lpuOid"]
+        created = await self.systems.as_user("emias", "POST", "results", analysis(policy_number, oid))
 
         async def noticed() -> bool:
             return (await self.running.status())["kinds"]["result"]["no_consent"] > before
 
         await until(noticed, "an analysis without consent")
-        return str(entered["documentId"])
+        return str(created["documentId"])
 
     async def link(self, citizen: Body) -> int:
         row = {
@@ -70,26 +77,29 @@ class Linking:
             "policy_number": citizen["policy_number"],
             "consent": {"text": "на бумаге"},
         }
-        response = await ask(self.systems, "link.import", rows=[row])
+        response = await run_operation(self.systems, "link.import", rows=[row])
         return int(response["linked"][0])
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def linking(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Linking]:
-    folder = tmp_path_factory.mktemp("links")
-    async with stand(folder, people=40, seed=9) as systems, medmost(systems, poll=(3600, 3600)) as running:
-        await settled(running)
-        await webhooks_arrive(systems)
+    directory = tmp_path_factory.mktemp("links")
+    async with (
+        simulator_process(directory, people=40, seed=9) as systems,
+        medmost(systems, poll=(3600, 3600)) as service,
+    ):
+        await wait_for_initial_sync(service)
+        await wait_for_webhooks(systems)
         results = [record["policyNumber"] for record in (await systems.export("emias", "results")).values()]
         trusted = [
-            citizen for citizen in await systems.people() if citizen["trusted"] and not citizen["planted"]
+            citizen for citizen in await systems.citizens() if citizen["trusted"] and not citizen["planted"]
         ]
         yield Linking(
-            systems, running, [citizen for citizen in trusted if citizen["policy_number"] in results]
+            systems, service, [citizen for citizen in trusted if citizen["policy_number"] in results]
         )
 
 
-def stored(systems: Systems, policy_number: str | None = None) -> list[pairs.PairRow]:
+def stored_pairs(systems: Systems, policy_number: str | None = None) -> list[pairs.PairRow]:
     """Return the decrypted personal pairs of one policy or, by default, those without consent."""
     config = load_config(systems.folder, {})
     cipher = cipher_of(config)
@@ -102,8 +112,8 @@ def stored(systems: Systems, policy_number: str | None = None) -> list[pairs.Pai
                 (cipher.blind("patient", policy_number),),
             )
         ids = [row[0] for row in state.execute(query, args)]
-        found = pairs.by_ids(state, cipher, ids).values()
-    return [row for row in found if row.pair.kind in PERSONAL]
+        pair_rows = pairs.by_ids(state, cipher, ids).values()
+    return [row for row in pair_rows if row.pair.kind in PERSONAL]
 
 
 def bodies(rows: list[pairs.PairRow]) -> int:
@@ -122,7 +132,7 @@ async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
     status = await linking.running.status()
     assert all(status["kinds"][kind]["no_consent"] > 0 for kind in PERSONAL)
     assert all(status["kinds"][kind]["level"] == 0 for kind in PERSONAL)
-    rows = stored(linking.systems)
+    rows = stored_pairs(linking.systems)
     assert {row.pair.kind for row in rows} == set(PERSONAL)
     assert bodies(rows) == 0
     plain = b"".join(
@@ -131,10 +141,10 @@ async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
         if not file.name.endswith("lock")
     )
     results = (await linking.systems.export("emias", "results")).values()
-    told_by_results = [
+    result_values = [
         str(record[name]) for record in results for name in ("policyNumber", "documentId", "doctorFio")
     ]
-    assert not [value for value in told_by_results if value.encode() in plain]
+    assert not [value for value in result_values if value.encode() in plain]
     for system in SYSTEMS:
         effects = await linking.systems.effects(system, client="medmost")
         assert not [
@@ -155,7 +165,7 @@ async def test_backlog_is_delivered_after_the_link(linking: Linking) -> None:
         return document in await results_at_gosuslugi(systems, number)
 
     await until(arrived, "the backlog of a new link")
-    status = await linking.running.quiet()
+    status = await linking.running.wait_until_idle()
     assert status["kinds"]["result"]["behind"] == 0
 
 
@@ -179,8 +189,8 @@ async def test_duplicate_policy_or_account_is_rejected(linking: Linking) -> None
     for oid, policy in ((other["oid"], holder["policy_number"]), (holder["oid"], other["policy_number"])):
         row = {"oid": oid, "policy_number": policy, "consent": {"text": "на бумаге"}}
         with pytest.raises(AssertionError, match="MM-LINK-TAKEN"):
-            await ask(systems, "link.import", rows=[row])
-    listed = await ask(systems, "link.list", values=True)
+            await run_operation(systems, "link.import", rows=[row])
+    listed = await run_operation(systems, "link.list", values=True)
     assert [row["oid"] for row in listed if row["policy_number"] == holder["policy_number"]] == [
         str(holder["oid"])
     ]
@@ -189,7 +199,7 @@ async def test_duplicate_policy_or_account_is_rejected(linking: Linking) -> None
 
 async def test_list_masks_numbers_by_default(linking: Linking) -> None:
     masked_rows = await ok(linking.systems, "link", "list", "--json")
-    full_rows = await ask(linking.systems, "link.list", values=True)
+    full_rows = await run_operation(linking.systems, "link.list", values=True)
     assert len(masked_rows) == len(full_rows) >= 2
     for masked, row in zip(masked_rows, full_rows, strict=True):
         number = row["policy_number"]
@@ -200,26 +210,26 @@ async def test_list_masks_numbers_by_default(linking: Linking) -> None:
 
 async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linking) -> None:
     systems, file = linking.systems, linking.systems.folder.parent / "many.csv"
-    chosen = [linking.citizen() for _ in range(3)]
+    selected = [linking.citizen() for _ in range(3)]
     with file.open("w", newline="", encoding="utf-8-sig") as lines:
         writer = csv.writer(lines)
         writer.writerow(["oid", "policy_number", "consent"])
         writer.writerows(
-            [citizen["oid"], citizen["policy_number"], "на бумаге"] for citizen in [*chosen, chosen[0]]
+            [citizen["oid"], citizen["policy_number"], "на бумаге"] for citizen in [*selected, selected[0]]
         )
-        writer.writerow([chosen[0]["oid"], chosen[1]["policy_number"], "чужой полис"])
+        writer.writerow([selected[0]["oid"], selected[1]["policy_number"], "чужой полис"])
         writer.writerow(["1000", "7700 1234", "номер не тот"])
-    before = await ask(systems, "link.list")
-    foreseen = await command(systems, "link", "import", str(file), "--dry-run")
-    assert (foreseen.json()["would_link"], foreseen.json()["present"], foreseen.json()["linked"]) == (
+    before = await run_operation(systems, "link.list")
+    dry_run = await command(systems, "link", "import", str(file), "--dry-run")
+    assert (dry_run.json()["would_link"], dry_run.json()["present"], dry_run.json()["linked"]) == (
         3,
         1,
         [],
     )
-    assert await ask(systems, "link.list") == before
+    assert await run_operation(systems, "link.list") == before
     result = await command(systems, "link", "import", str(file))
     assert result.code == 1, str(result)
-    assert result.json()["refused"] == foreseen.json()["refused"]
+    assert result.json()["refused"] == dry_run.json()["refused"]
     assert (len(result.json()["linked"]), result.json()["present"]) == (3, 1)
     assert [(row["row"], row["code"]) for row in result.json()["refused"]] == [
         (5, "MM-LINK-TAKEN"),
@@ -229,9 +239,11 @@ async def test_import_links_valid_rows_and_reports_rejected_rows(linking: Linkin
     assert "16 цифр" in result.err
     environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ}
     log = file.with_suffix(".log")
-    with log.open("wb") as both:
-        words = ("link", "import", str(file))
-        process = await prefork.start("medmost.cli.main", words, environ, both.fileno(), both.fileno())
+    with log.open("wb") as log_file:
+        arguments = ("link", "import", str(file))
+        process = await prefork.start(
+            "medmost.cli.main", arguments, environ, log_file.fileno(), log_file.fileno()
+        )
         await process.wait()
     assert log.read_text().count("16 цифр") == 1, "each rejection must appear once in combined output"
 
@@ -251,12 +263,12 @@ async def test_policy_unknown_to_emias_is_not_linked(linking: Linking) -> None:
             "consent": consent,
         },
     ]
-    code, response = await answered(systems, "link.import", rows=rows)
+    code, response = await try_operation(systems, "link.import", rows=rows)
     assert (code, len(response["linked"]), response["rounded"]) == (1, 1, False)
     codes = [(row["row"], row["code"], row["field"]) for row in response["refused"]]
     assert codes == [(1, "MM-LINK-PERSON", "policy_number"), (2, "MM-LINK-PERSON", "policy_number"),
                      (3, "MM-LINK-POLICY", "policy_number")]  # fmt: skip
-    assert (await answered(systems, "link.import", rows=[rows[0], rows[2]]))[1]["rounded"]
+    assert (await try_operation(systems, "link.import", rows=[rows[0], rows[2]]))[1]["rounded"]
 
 
 async def test_link_requires_consent(linking: Linking) -> None:
@@ -270,28 +282,28 @@ async def test_link_requires_consent(linking: Linking) -> None:
         {"file": "a.pdf", "sha256": sha256().hexdigest()},
     ):
         with pytest.raises(AssertionError, match="MM-LINK-CONSENT"):
-            await ask(systems, "link.import", rows=[names | {"consent": consent}])
+            await run_operation(systems, "link.import", rows=[names | {"consent": consent}])
     empty = systems.folder.parent / "failed-scan.pdf"
     empty.touch()
     arguments = ("--oid", str(citizen["oid"]), "--policy", citizen["policy_number"], "--consent", str(empty))
     result = await command(systems, "link", "add", *arguments)
     assert (result.code, "failed-scan.pdf" in result.err) == (2, True), str(result)
     assert citizen["policy_number"] not in [
-        row["policy_number"] for row in await ask(systems, "link.list", values=True)
+        row["policy_number"] for row in await run_operation(systems, "link.list", values=True)
     ]
 
 
 async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
-    number, oid = citizen["policy_number"], (await at_other(systems, "emias", "schedules") or {})["lpuOid"]
+    number, oid = citizen["policy_number"], (await find_record(systems, "emias", "schedules") or {})["lpuOid"]
     link = await linking.link(citizen)
-    await linking.running.quiet()
+    await linking.running.wait_until_idle()
     await systems.faults(
         "gosuslugi", {"effect": "status", "code": 503, "method": "POST", "collection": "results"}
     )
-    await ask(systems, "pause", kind="vaccination", paused=True)
-    entered = await systems.act("emias", "POST", "results", analysis(number, oid))
-    vaccine_record = await systems.act(
+    await run_operation(systems, "pause", kind="vaccination", paused=True)
+    created = await systems.as_user("emias", "POST", "results", analysis(number, oid))
+    vaccine_record = await systems.as_user(
         "emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-Р")
     )
 
@@ -302,11 +314,11 @@ async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
     await until(queued, "one delivery refused for now, one held by a pause")
     before = await systems.last_effect("gosuslugi")
     await ok(systems, "link", "revoke", str(link))
-    await ask(systems, "pause", kind="vaccination", paused=False)
+    await run_operation(systems, "pause", kind="vaccination", paused=False)
     await systems.faults("gosuslugi")
-    await systems.change("emias", "results", entered["id"], conclusion="Без особенностей")
-    await webhooks_arrive(systems)
-    await linking.running.quiet()
+    await systems.change("emias", "results", created["id"], conclusion="Без особенностей")
+    await wait_for_webhooks(systems)
+    await linking.running.wait_until_idle()
     written = [
         effect
         for effect in await systems.effects("gosuslugi", before, "medmost")
@@ -314,7 +326,7 @@ async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
     ]
     assert written == []
     assert (
-        await at_other(
+        await find_record(
             systems,
             "gosuslugi",
             "vaccinations",
@@ -322,14 +334,14 @@ async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
         )
         is None
     )
-    rows = stored(systems, number)
+    rows = stored_pairs(systems, number)
     assert {row.state for row in rows} == {"no_consent"}
     assert bodies(rows) == 0
 
 
 async def test_revoking_unknown_link_reports_error(linking: Linking) -> None:
     with pytest.raises(MedmostError) as raised:
-        await ask(linking.systems, "link.revoke", id=987654)
+        await run_operation(linking.systems, "link.revoke", id=987654)
     assert raised.value.code == "MM-LINK-NONE"
     assert "987654" in raised.value.ru
 
@@ -344,9 +356,9 @@ async def test_import_can_be_repeated_during_emias_outage(linking: Linking) -> N
         "birth_date": born,
         "consent": {"text": "№ 1"},
     }
-    assert len((await ask(systems, "link.import", rows=[row], again=True))["linked"]) == 1
+    assert len((await run_operation(systems, "link.import", rows=[row], again=True))["linked"]) == 1
     await systems.faults("emias", {"effect": "status", "code": 503, "path": "/api/v1/*"})
-    response = await ask(systems, "link.import", rows=[row], again=True)
+    response = await run_operation(systems, "link.import", rows=[row], again=True)
     await systems.faults("emias")
     assert (response["linked"], response["present"], response["refused"]) == ([], 1, [])
 
@@ -357,7 +369,7 @@ async def test_backlog_is_delivered_after_outage(linking: Linking) -> None:
     document = await linking.unread(number)
     await systems.faults("emias", {"effect": "status", "code": 503, "path": "/api/v1/*"})
     row = {"oid": citizen["oid"], "policy_number": number, "consent": {"text": "на бумаге"}}
-    response = await ask(systems, "link.import", rows=[row])
+    response = await run_operation(systems, "link.import", rows=[row])
     assert response["later"] == "MM-SYS-DOWN"
     await systems.faults("emias")
 

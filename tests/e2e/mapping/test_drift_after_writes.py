@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import POLICY, begun, held, partner, reshape
+from e2e.mapping.test_drift import POLICY, create_policies, held_fields, partner, reshape
 from medmost.domain.record import Doc, Observation, Side
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import repair
@@ -21,91 +21,91 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import local_limit_error
 from support.console.conflicts import listed_conflicts
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.systems import MemorySystem
 
 
 @contextmanager
-def shows(system: MemorySystem, change: Callable[[Doc], Any]) -> Iterator[None]:
+def altered_responses(system: MemorySystem, change: Callable[[Doc], Any]) -> Iterator[None]:
     """Temporarily apply `change` to the records that the system returns, but not to stored ones."""
-    usual = system._shown
+    original = system._to_observation
 
-    def shown(kind: str, stored: Any) -> Observation:
-        observation = usual(kind, stored)
+    def transform(kind: str, stored: Any) -> Observation:
+        observation = original(kind, stored)
         if observation.doc is not None:
             change(observation.doc)
         return observation
 
-    system._shown = shown  # type: ignore[method-assign]  # simulate a faulty release
+    system._to_observation = transform  # type: ignore[method-assign]  # simulate a faulty release
     yield
-    system._shown = usual  # type: ignore[method-assign]  # roll the release back
+    system._to_observation = original  # type: ignore[method-assign]  # roll the release back
 
 
-def hides(field: str) -> Callable[[Doc], Any]:
+def hide_field(field: str) -> Callable[[Doc], Any]:
     return lambda doc: doc.pop(field, None)
 
 
-def newcomer(here: Town, number: str) -> str:
+def create_policy(env: MemoryEnv, number: str) -> str:
     """Create another policy in EMIAS and return its ref."""
     doc = load_mappings()["policy"].write(
         Side.EMIAS, {**POLICY, "policy_number": number, "snils": None}, None
     )
-    return here.emias.put("policy", doc)
+    return env.emias.put("policy", doc)
 
 
-def one_without_email(here: Town) -> None:
+def one_without_email(env: MemoryEnv) -> None:
     """Add a policy without an email, so that a missing email normally means that a user cleared it."""
-    ref = newcomer(here, "7756410834190001")
-    doc = here.emias.doc("policy", ref)
+    ref = create_policy(env, "7756410834190001")
+    doc = env.emias.doc("policy", ref)
     del doc["email"]
-    here.emias._of("policy")[ref].doc = doc
+    env.emias._of("policy")[ref].doc = doc
 
 
-async def let_go(here: Town) -> None:
+async def end_holds(env: MemoryEnv) -> None:
     """End all holds as an operator."""
 
     def close(tx: Any) -> None:
-        work = UnitOfWork(tx, here.context, "drift.end")
+        work = UnitOfWork(tx, env.context, "drift.end")
         release_fields(
             work, [finding for finding in drift.standing(tx) if finding.risk == "breaking"], "ivanov"
         )
         work.commit()
 
-    await here.database.write(close)
+    await env.database.write(close)
 
 
-async def ended(here: Town) -> None:
+async def ended(env: MemoryEnv) -> None:
     """End all holds and process the resulting reads."""
-    await let_go(here)
-    await here.settles()
+    await end_holds(env)
+    await env.synchronize()
 
 
-def of(here: Town, ref: str) -> str:
+def gosuslugi_ref_for(env: MemoryEnv, ref: str) -> str:
     """Return the Gosuslugi ref of the policy that EMIAS stores under `ref`."""
     return next(
         policy_ref
-        for policy_ref in here.gosuslugi.refs("policy")
-        if here.gosuslugi.doc("policy", policy_ref) == partner(here, ref)
+        for policy_ref in env.gosuslugi.refs("policy")
+        if env.gosuslugi.doc("policy", policy_ref) == partner(env, ref)
     )
 
 
 async def test_field_omitted_after_write_clears_nothing(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
-        refs = await begun(env)
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
         one_without_email(env)
-        await env.settles()
+        await env.synchronize()
         before = [partner(env, ref)["Электронная почта"] for ref in refs]
-        with shows(env.emias, hides("email")):
+        with altered_responses(env.emias, hide_field("email")):
             for ref in refs[:2]:
-                env.gosuslugi.edit("policy", of(env, ref), Телефон="+7(999)0000001")
-                await env.settles()
+                env.gosuslugi.edit("policy", gosuslugi_ref_for(env, ref), Телефон="+7(999)0000001")
+                await env.synchronize()
             assert [partner(env, ref)["Электронная почта"] for ref in refs] == before
-            env.gosuslugi.edit("policy", of(env, refs[2]), Телефон="+7(999)0000001")
-            await env.settles()
-            assert await held(env) == [("lost", "email", "")]
+            env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[2]), Телефон="+7(999)0000001")
+            await env.synchronize()
+            assert await held_fields(env) == [("lost", "email", "")]
         await ended(env)
-        env.gosuslugi.edit("policy", of(env, refs[0]), Телефон="+7(999)0000002")
-        await env.settles()
+        env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[0]), Телефон="+7(999)0000002")
+        await env.synchronize()
         assert env.emias.doc("policy", refs[0])["email"], "the write used a body without the field"
         assert [partner(env, ref)["Электронная почта"] for ref in refs] == before
 
@@ -117,15 +117,15 @@ async def test_renamed_field_is_held_from_first_write(tmp_path: Path) -> None:
         if doc.get("phone") == "+79990000001":
             doc["mailbox"] = doc.pop("email")
 
-    async with town(tmp_path) as env:
-        refs = await begun(env, 3)
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env, 3)
         before = partner(env, refs[0])["Электронная почта"]
-        with shows(env.emias, renames):
-            env.gosuslugi.edit("policy", of(env, refs[0]), Телефон="+7(999)0000001")
-            await env.settles()
-            assert await held(env) == [("renamed", "email", "mailbox")]
+        with altered_responses(env.emias, renames):
+            env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[0]), Телефон="+7(999)0000001")
+            await env.synchronize()
+            assert await held_fields(env) == [("renamed", "email", "mailbox")]
             env.emias.edit("policy", refs[1], phone="+79990000002")
-            await env.settles()
+            await env.synchronize()
             assert partner(env, refs[0])["Электронная почта"] == before
 
 
@@ -137,29 +137,29 @@ async def test_value_dropped_before_hold_is_written_after_it(tmp_path: Path) -> 
         if doc["policyNumber"] == number:
             doc.pop("phone", None)
 
-    async with town(tmp_path) as env:
-        refs = await begun(env)
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
         fields = {**POLICY, "policy_number": number, "snils": None}
-        with shows(env.emias, drops):
+        with altered_responses(env.emias, drops):
             env.gosuslugi.put("policy", load_mappings()["policy"].write(Side.GOSUSLUGI, fields, None))
-            await env.settles()
+            await env.synchronize()
             (created_ref,) = set(env.emias.refs("policy")) - set(refs)
             for ref in refs[:2]:  # these have the field, which triggers another write
                 env.emias.edit("policy", ref, email="anna@post.example")
-                await env.settles()
+                await env.synchronize()
             env.emias._of("policy")[created_ref].doc.pop("phone")
-            reshape(env, hides("phone"), refs[:4])
-            await env.settles()
-            assert ("lost", "phone", "") in await held(env)
+            reshape(env, hide_field("phone"), refs[:4])
+            await env.synchronize()
+            assert ("lost", "phone", "") in await held_fields(env)
         await ended(env)
         assert env.emias.doc("policy", created_ref)["phone"] == fields["phone"]
 
 
 async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) -> None:
     """A Gosuslugi change is ingested but not yet delivered when EMIAS stops returning the field."""
-    async with town(tmp_path) as env:
-        refs = await begun(env)
-        env.gosuslugi.edit("policy", of(env, refs[0]), Телефон="+7(999)0000001")
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
+        env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[0]), Телефон="+7(999)0000001")
         await env.engine.poll_once()
 
         def lose(tx: Any) -> None:
@@ -170,7 +170,7 @@ async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) 
             work.commit()
 
         await env.database.write(lose)
-        await env.settles()
+        await env.synchronize()
         assert env.emias.doc("policy", refs[0])["phone"] != "+79990000001"
         await ended(env)
         assert env.emias.doc("policy", refs[0])["phone"] == "+79990000001"
@@ -178,82 +178,85 @@ async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) 
 
 async def test_change_is_delivered_after_holds_on_both_systems_end(tmp_path: Path) -> None:
     """A user edits a field in Gosuslugi while it is held for EMIAS, and then Gosuslugi drops it too."""
-    async with town(tmp_path) as env:
-        refs = await begun(env)
-        reshape(env, hides("phone"), refs[1:4])
-        await env.settles()
-        env.gosuslugi.edit("policy", of(env, refs[0]), Телефон="+7(999)0000001")
-        await env.settles()
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
+        reshape(env, hide_field("phone"), refs[1:4])
+        await env.synchronize()
+        env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[0]), Телефон="+7(999)0000001")
+        await env.synchronize()
         for ref in refs[4:7]:
-            env.gosuslugi.edit("policy", of(env, ref), Телефон=None)
-        await env.settles()
-        assert [finding[:2] for finding in await held(env)] == [("lost", "phone"), ("lost", "phone")]
+            env.gosuslugi.edit("policy", gosuslugi_ref_for(env, ref), Телефон=None)
+        await env.synchronize()
+        assert [finding[:2] for finding in await held_fields(env)] == [("lost", "phone"), ("lost", "phone")]
         assert env.emias.doc("policy", refs[0])["phone"] != "+79990000001"
         await ended(env)
         assert env.emias.doc("policy", refs[0])["phone"] == "+79990000001"
 
 
 @pytest.mark.parametrize(
-    ("shown", "kept", "decided"), [("phone", "Телефон", True), ("secondName", "Отчество", False)]
+    ("emias_name", "gosuslugi_name", "decided"),
+    [("phone", "Телефон", True), ("secondName", "Отчество", False)],
 )
 async def test_field_still_empty_after_hold_is_merged_again(
-    tmp_path: Path, shown: str, kept: str, decided: bool
+    tmp_path: Path, emias_name: str, gosuslugi_name: str, decided: bool
 ) -> None:
     """Gosuslugi owns the phone, so it is restored in EMIAS. The patronymic becomes a conflict."""
-    async with town(tmp_path) as env:
-        refs = await begun(env)
-        before = partner(env, refs[0])[kept]
-        reshape(env, lambda doc: doc.update({"was": doc.pop(shown)}), refs[:3])
-        await env.settles()
-        assert len(await held(env)) == 1
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
+        before = partner(env, refs[0])[gosuslugi_name]
+        reshape(env, lambda doc: doc.update({"was": doc.pop(emias_name)}), refs[:3])
+        await env.synchronize()
+        assert len(await held_fields(env)) == 1
         await ended(env)
-        found = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher, "open"))
-        assert [partner(env, ref)[kept] for ref in refs[:3]] == [before] * 3
-        assert (shown in env.emias.doc("policy", refs[0])) is decided
-        assert bool(found) is not decided
+        open_conflicts = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher, "open"))
+        assert [partner(env, ref)[gosuslugi_name] for ref in refs[:3]] == [before] * 3
+        assert (emias_name in env.emias.doc("policy", refs[0])) is decided
+        assert bool(open_conflicts) is not decided
 
 
 async def test_repair_recovers_omitted_field(tmp_path: Path) -> None:
     """A record created while EMIAS omitted the field keeps its version, so only an audit detects it."""
-    async with town(tmp_path) as env:
-        await begun(env)
+    async with memory_env(tmp_path) as env:
+        await create_policies(env)
         one_without_email(env)
-        await env.settles()
-        with shows(env.emias, hides("email")):
-            ref = newcomer(env, "7756410834190002")
-            await env.settles()
+        await env.synchronize()
+        with altered_responses(env.emias, hide_field("email")):
+            ref = create_policy(env, "7756410834190002")
+            await env.synchronize()
         assert not partner(env, ref).get("Электронная почта")
         report = await audit(env.context, env.database, env.systems, ["policy"], lambda *_: None)
         assert [finding.fields for finding in report.findings] == [["email"]]
         await repair(env.context, env.database, env.systems, report.findings)
-        await env.settles()
+        await env.synchronize()
         assert partner(env, ref)["Электронная почта"] == env.emias.doc("policy", ref)["email"]
 
 
 async def test_hold_ends_while_write_is_in_flight(tmp_path: Path) -> None:
     """The write is never sent, but the values that EMIAS omitted are still read and delivered."""
-    async with town(tmp_path) as env:
-        refs = await begun(env)
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
         send = env.emias.write
 
         async def write(_: Write) -> Any:
             env.emias.write = send  # type: ignore[method-assign]
-            await let_go(env)
+            await end_holds(env)
             raise local_limit_error(Side.EMIAS)
 
-        with shows(env.emias, hides("phone")):
+        with altered_responses(env.emias, hide_field("phone")):
             for ref in refs[:4]:
                 env.emias.edit("policy", ref, phone="+79990000001")
-            await env.settles()
-            assert [finding[:2] for finding in await held(env)] == [("lost", "phone")]
-            env.gosuslugi.edit("policy", of(env, refs[0]), **{"Электронная почта": "new@post.example"})
+            await env.synchronize()
+            assert [finding[:2] for finding in await held_fields(env)] == [("lost", "phone")]
+            env.gosuslugi.edit(
+                "policy", gosuslugi_ref_for(env, refs[0]), **{"Электронная почта": "new@post.example"}
+            )
             await env.engine.poll_once()
             env.emias.write = write  # type: ignore[method-assign]
             await env.engine.deliverers[Side.EMIAS]._commit_and_dispatch()
             await env.engine.deliverers[Side.EMIAS].drain()
-        await env.settles()
+        await env.synchronize()
         await env.engine.run_until_idle()
-        await env.settles()
+        await env.synchronize()
         assert env.emias.doc("policy", refs[0])["phone"] == "+79990000001"
         assert [partner(env, ref)["Телефон"] for ref in refs[:4]] == ["+7(999)0000001"] * 4
         assert partner(env, refs[0])["Электронная почта"] == env.emias.doc("policy", refs[0])["email"]
@@ -261,17 +264,17 @@ async def test_hold_ends_while_write_is_in_flight(tmp_path: Path) -> None:
 
 async def test_new_record_is_reread_when_field_returns(tmp_path: Path) -> None:
     """The record was ingested without the field and keeps its version, but its copy gets the value."""
-    async with town(tmp_path) as env:
-        refs = await begun(env)
-        with shows(env.emias, hides("phone")):
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies(env)
+        with altered_responses(env.emias, hide_field("phone")):
             for ref in refs[:4]:
                 env.emias.edit("policy", ref, email="new@post.example")
-            await env.settles()
-            assert [finding[:2] for finding in await held(env)] == [("lost", "phone")]
-            ref = newcomer(env, "7756410834190002")
+            await env.synchronize()
+            assert [finding[:2] for finding in await held_fields(env)] == [("lost", "phone")]
+            ref = create_policy(env, "7756410834190002")
             await env.engine.poll_once()
         await ended(env)
         await env.engine.run_until_idle()
-        wanted = load_mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None)
-        assert partner(env, ref)["Телефон"] == wanted["Телефон"]
-        assert await held(env) == []
+        expected_doc = load_mappings()["policy"].write(Side.GOSUSLUGI, POLICY, None)
+        assert partner(env, ref)["Телефон"] == expected_doc["Телефон"]
+        assert await held_fields(env) == []

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import COUNT, events, held, partner, reshape
-from e2e.mapping.test_vanished_fields import begun
+from e2e.mapping.test_drift import COUNT, events, held_fields, partner, reshape
+from e2e.mapping.test_vanished_fields import create_policies_with_field
 from medmost.domain.record import Doc, Side
 from medmost.mapping.drift.cleared_fields import LEAST
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
-HOW: dict[str, Callable[[Doc], Any]] = {
+DROP_METHODS: dict[str, Callable[[Doc], Any]] = {
     "null": lambda doc: doc.update(validTo=None),
     "empty": lambda doc: doc.update(validTo=""),
     "a space": lambda doc: doc.update(validTo=" "),
@@ -22,56 +22,58 @@ HOW: dict[str, Callable[[Doc], Any]] = {
 }
 
 
-async def saved(here: Town, refs: list[str], change: Callable[[Doc], Any]) -> None:
+async def save_records(env: MemoryEnv, refs: list[str], change: Callable[[Doc], Any]) -> None:
     """Save the records one at a time, applying `change` to each."""
     for ref in refs:
-        reshape(here, lambda doc: (change(doc), doc.update(validFrom="2016-04-01")), [ref])
-        await here.settles()
+        reshape(env, lambda doc: (change(doc), doc.update(validFrom="2016-04-01")), [ref])
+        await env.synchronize()
 
 
-@pytest.mark.parametrize("having", [12, COUNT])
-@pytest.mark.parametrize("how", HOW)
-async def test_field_that_every_saved_record_loses_is_held(tmp_path: Path, how: str, having: int) -> None:
-    async with town(tmp_path) as env:
-        refs = await begun(env, "valid_to", having)
-        await saved(env, refs[:11], HOW[how])
-        assert [finding[:2] for finding in await held(env)] == [("lost", "valid_to")]
+@pytest.mark.parametrize("with_field", [12, COUNT])
+@pytest.mark.parametrize("method", DROP_METHODS)
+async def test_field_that_every_saved_record_loses_is_held(
+    tmp_path: Path, method: str, with_field: int
+) -> None:
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies_with_field(env, "valid_to", with_field)
+        await save_records(env, refs[:11], DROP_METHODS[method])
+        assert [finding[:2] for finding in await held_fields(env)] == [("lost", "valid_to")]
         assert [event for event in await events(env) if event[0] == "drift"] == [("drift", "MM-DRIFT-LOST")]
         assert sum(not partner(env, ref)["Действует до"] for ref in refs) < LEAST
 
 
-@pytest.mark.parametrize("how", HOW)
-async def test_returned_field_is_restored_in_all_records(tmp_path: Path, how: str) -> None:
-    async with town(tmp_path) as env:
-        refs = await begun(env, "valid_to")
-        await saved(env, refs[:9], HOW[how])
-        assert await held(env)
-        await saved(env, refs, lambda doc: doc.update(validTo="2030-12-31"))
-        assert await held(env) == []
-        await env.settles()
+@pytest.mark.parametrize("method", DROP_METHODS)
+async def test_returned_field_is_restored_in_all_records(tmp_path: Path, method: str) -> None:
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies_with_field(env, "valid_to")
+        await save_records(env, refs[:9], DROP_METHODS[method])
+        assert await held_fields(env)
+        await save_records(env, refs, lambda doc: doc.update(validTo="2030-12-31"))
+        assert await held_fields(env) == []
+        await env.synchronize()
         assert all(partner(env, ref)["Действует до"] == "31.12.2030" for ref in refs)
         assert await env.states("policy") == {"level": COUNT}
 
 
 async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -> None:
     """Records that have not been saved yet still have the field."""
-    async with town(tmp_path) as env:
-        refs = await begun(env, "valid_to", COUNT)
-        await saved(env, refs[:9], HOW["left out"])
-        assert await held(env)
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies_with_field(env, "valid_to", COUNT)
+        await save_records(env, refs[:9], DROP_METHODS["left out"])
+        assert await held_fields(env)
         await env.engine.pollers[Side.EMIAS].backlog([("policy", ref) for ref in refs[20:30]])
-        assert await held(env)
-        await saved(env, refs[30:31], lambda doc: None)
-        assert await held(env)
+        assert await held_fields(env)
+        await save_records(env, refs[30:31], lambda doc: None)
+        assert await held_fields(env)
 
 
-@pytest.mark.parametrize("how", HOW)
-async def test_occasional_cleared_values_are_synchronized(tmp_path: Path, how: str) -> None:
-    async with town(tmp_path) as env:
-        refs = await begun(env, "valid_to", 30)
+@pytest.mark.parametrize("method", DROP_METHODS)
+async def test_occasional_cleared_values_are_synchronized(tmp_path: Path, method: str) -> None:
+    async with memory_env(tmp_path) as env:
+        refs = await create_policies_with_field(env, "valid_to", 30)
         for number, ref in enumerate(refs):
-            await saved(env, [ref], HOW[how] if number % 10 == 0 else lambda doc: None)
-        assert await held(env) == []
+            await save_records(env, [ref], DROP_METHODS[method] if number % 10 == 0 else lambda doc: None)
+        assert await held_fields(env) == []
         assert [not partner(env, ref)["Действует до"] for ref in refs] == [
             n % 10 == 0 for n in range(len(refs))
         ]

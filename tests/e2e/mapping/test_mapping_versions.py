@@ -16,10 +16,10 @@ from medmost.features.mappings.diff import count_effects, rule_differences
 from medmost.mapping import load_mappings
 from medmost.store.controls import brakes, stages
 from medmost.sync.engine.mapping_versions import CODE, approve, check_mapping_versions
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
-MORE = """\
+EXTENDED_OVERLAY = """\
 extends: policy
 fields:
   - name: blood_group
@@ -32,125 +32,125 @@ fields:
 
 @pytest.fixture
 def overlay(tmp_path: Path) -> Path:
-    folder = tmp_path / "kinds"
-    folder.mkdir()
-    return folder
+    directory = tmp_path / "kinds"
+    directory.mkdir()
+    return directory
 
 
-async def settle_policies(here: Town, count: int = 3) -> list[str]:
+async def sync_policies(env: MemoryEnv, count: int = 3) -> list[str]:
     """Synchronize policies that have an unmapped blood group and return their EMIAS refs."""
     mapping = load_mappings()["policy"]
     refs = []
     for number in range(count):
         fields = {**POLICY, "policy_number": f"775641083412345{number}", "snils": None}
         refs.append(
-            here.emias.put("policy", {**mapping.write(Side.EMIAS, fields, None), "bloodGroup": "0(I)"})
+            env.emias.put("policy", {**mapping.write(Side.EMIAS, fields, None), "bloodGroup": "0(I)"})
         )
-    await check_mapping_versions(here.context, here.database)
-    await here.settles()
-    assert await here.states("policy") == {"level": count}
+    await check_mapping_versions(env.context, env.database)
+    await env.synchronize()
+    assert await env.states("policy") == {"level": count}
     return refs
 
 
-async def told(here: Town, act: str) -> list[dict[str, Any]]:
-    rows = await here.database.read(lambda tx: tx.execute("SELECT entry FROM journal").fetchall())
-    return [entry for entry in (json.loads(row[0]) for row in rows) if entry["act"] == act]
+async def journal_entries(env: MemoryEnv, action: str) -> list[dict[str, Any]]:
+    rows = await env.database.read(lambda tx: tx.execute("SELECT entry FROM journal").fetchall())
+    return [entry for entry in (json.loads(row[0]) for row in rows) if entry["act"] == action]
 
 
 async def test_first_start_records_versions_without_brake(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         assert await check_mapping_versions(env.context, env.database) == []
-        (entry,) = await told(env, "mapping.first")
+        (entry,) = await journal_entries(env, "mapping.first")
         assert set(entry["versions"]) == set(env.context.mappings)
         assert await check_mapping_versions(env.context, env.database) == []
-        assert len(await told(env, "mapping.first")) == 1
+        assert len(await journal_entries(env, "mapping.first")) == 1
         assert await env.database.read(brakes.standing) == []
 
 
 async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as env:
-        await settle_policies(env)
+    async with memory_env(tmp_path) as env:
+        await sync_policies(env)
         systems = env.systems
-    (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+    (overlay / "policy.yaml").write_text(EXTENDED_OVERLAY)
+    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         sent = len(env.gosuslugi.written())
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
         (brake,) = await env.database.read(brakes.standing)
         assert (brake.code, brake.kind) == (CODE, "policy")
-        assert len(await told(env, "mapping.changed")) == 1
+        assert len(await journal_entries(env, "mapping.changed")) == 1
         assert await env.states("policy") == {"behind": 3}
-        await env.settles()
+        await env.synchronize()
         assert len(env.gosuslugi.written()) == sent
         agreed = await env.database.write(lambda tx: approve(tx, env.context, ["policy", "visit"], "ivanov"))
         assert agreed == ["policy"]
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 3}
         portal_values = [
             env.gosuslugi.doc("policy", ref)["Группа крови"] for ref in env.gosuslugi.refs("policy")
         ]
         assert portal_values == ["0(I)"] * 3
         assert await env.database.read(brakes.standing) == []
-        assert (await told(env, "mapping.apply"))[0]["actor"] == "ivanov"
+        assert (await journal_entries(env, "mapping.apply"))[0]["actor"] == "ivanov"
         assert await check_mapping_versions(env.context, env.database) == []
 
 
 async def test_other_kinds_continue_during_mapping_hold(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as env:
-        await settle_policies(env)
+    async with memory_env(tmp_path) as env:
+        await sync_policies(env)
         systems = env.systems
-    (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+    (overlay / "policy.yaml").write_text(EXTENDED_OVERLAY)
+    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
         mapping = env.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
         env.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
-        await env.settles()
+        await env.synchronize()
         assert await env.states("organization") == {"level": 1}
 
 
 async def test_reverted_mapping_needs_no_approval(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as env:
-        await settle_policies(env)
+    async with memory_env(tmp_path) as env:
+        await sync_policies(env)
         systems = env.systems
-    (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+    (overlay / "policy.yaml").write_text(EXTENDED_OVERLAY)
+    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
     (overlay / "policy.yaml").unlink()
-    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         sent = len(env.gosuslugi.written()) + len(env.emias.written())
         assert await check_mapping_versions(env.context, env.database) == []
         assert await env.database.read(brakes.standing) == []
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 3}
         assert len(env.gosuslugi.written()) + len(env.emias.written()) == sent
 
 
 async def test_pending_change_survives_mapping_change(tmp_path: Path, overlay: Path) -> None:
     """An undelivered phone change is still attributed to Gosuslugi after the records are remapped."""
-    async with town(tmp_path) as env:
-        await settle_policies(env, 1)
+    async with memory_env(tmp_path) as env:
+        await sync_policies(env, 1)
         await env.database.write(lambda tx: stages.set_paused(tx, "policy", True))
         (ref,) = env.gosuslugi.refs("policy")
         env.gosuslugi.edit("policy", ref, Телефон="+7(999)1112233")
-        await env.settles()
+        await env.synchronize()
         systems = env.systems
-    (overlay / "policy.yaml").write_text(MORE)
-    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+    (overlay / "policy.yaml").write_text(EXTENDED_OVERLAY)
+    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         await env.database.write(lambda tx: stages.set_paused(tx, "policy", False))
         await check_mapping_versions(env.context, env.database)
         await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 1}
         assert env.emias.doc("policy", env.emias.refs("policy")[0])["phone"] == "+79991112233"
 
 
 async def test_plan_counts_what_would_change(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as env:
-        refs = await settle_policies(env)
+    async with memory_env(tmp_path) as env:
+        refs = await sync_policies(env)
         env.emias.edit("policy", refs[0], bloodGroup=None)
-        await env.settles()
-        (overlay / "policy.yaml").write_text(MORE)
+        await env.synchronize()
+        (overlay / "policy.yaml").write_text(EXTENDED_OVERLAY)
         new = load_mappings(overlay)
         (difference,) = rule_differences(env.context.mappings, new)
         before = await env.database.read(lambda tx: tx.execute("SELECT total_changes()").fetchone())
@@ -169,10 +169,10 @@ async def test_plan_counts_what_would_change(tmp_path: Path, overlay: Path) -> N
 
 
 async def test_plan_reports_fields_that_become_invalid(tmp_path: Path, overlay: Path) -> None:
-    async with town(tmp_path) as env:
-        for ref in await settle_policies(env):
+    async with memory_env(tmp_path) as env:
+        for ref in await sync_policies(env):
             env.emias.edit("policy", ref, policyType="2")
-        await env.settles()
+        await env.synchronize()
         (overlay / "policy.yaml").write_text(
             "extends: policy\nfields:\n  - name: policy_type\n    codes:\n      temporary: {emias: '9'}\n"
         )
@@ -195,59 +195,59 @@ BEFORE = {
 
 async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay: Path) -> None:
     """Previously invalid records synchronize automatically, and valid ones are not written again."""
-    for kind, words in BEFORE.items():
-        (overlay / f"{kind}.yaml").write_text(f"extends: {kind}\n{words}")
-    async with town(tmp_path, overlay=overlay) as env:
-        await settle_policies(env)
+    for kind, content in BEFORE.items():
+        (overlay / f"{kind}.yaml").write_text(f"extends: {kind}\n{content}")
+    async with memory_env(tmp_path, overlay=overlay) as env:
+        await sync_policies(env)
         mapping = load_mappings()["policy"]
         fields = {**POLICY, "policy_number": "7756410834123459", "snils": None, "first_name": None}
         env.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 3, "invalid": 1}
         systems, sent = env.systems, len(env.gosuslugi.written())
-    async with town(tmp_path, systems=systems) as env:
+    async with memory_env(tmp_path, systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == []
         assert await env.database.read(brakes.standing) == []
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 4}
         assert len(env.gosuslugi.written()) - sent == 1
-        assert len(await told(env, "mapping.widened")) == len(BEFORE)
+        assert len(await journal_entries(env, "mapping.widened")) == len(BEFORE)
 
 
 RENAMED = "extends: policy\nfields:\n  - name: phone\n    emias: {at: phoneNumber}\n"
-OLD, AT_EMIAS, AT_GOSUSLUGI = "+79160000000", "+79161112233", "+79164445566"
+OLD, EMIAS_PHONE, GOSUSLUGI_PHONE = "+79160000000", "+79161112233", "+79164445566"
 
 
 async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, overlay: Path) -> None:
     """Edits in both systems survive, because the held field's value was retained instead of read."""
     mapping = load_mappings()["policy"]
-    people = [
+    policies = [
         {**POLICY, "policy_number": f"775641083412345{number}", "snils": None, "phone": OLD}
         for number in range(9)
     ]
-    async with town(tmp_path) as env:
-        refs = [env.emias.put("policy", mapping.write(Side.EMIAS, citizen, None)) for citizen in people]
+    async with memory_env(tmp_path) as env:
+        refs = [env.emias.put("policy", mapping.write(Side.EMIAS, citizen, None)) for citizen in policies]
         await check_mapping_versions(env.context, env.database)
-        await env.settles()
+        await env.synchronize()
         others = {
             env.gosuslugi.doc("policy", ref)["Номер полиса"]: ref for ref in env.gosuslugi.refs("policy")
         }
         for ref in refs:
             env.emias.edit("policy", ref, phone=None, phoneNumber=OLD)
-        await env.settles()
+        await env.synchronize()
         assert "phone" in env.context.watch.held[Side.EMIAS, "policy"]
-        env.emias.edit("policy", refs[0], phoneNumber=AT_EMIAS)
+        env.emias.edit("policy", refs[0], phoneNumber=EMIAS_PHONE)
         number = env.emias.doc("policy", refs[1])["policyNumber"]
         env.gosuslugi.edit("policy", others[number], Телефон="+7(916)4445566")
-        await env.settles()
+        await env.synchronize()
         systems = env.systems
     (overlay / "policy.yaml").write_text(RENAMED)
-    async with town(tmp_path, overlay=overlay, systems=systems) as env:
+    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
         await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 9}
         phones = [env.emias.doc("policy", ref)["phoneNumber"] for ref in refs]
-        assert phones == [AT_EMIAS, AT_GOSUSLUGI, *[OLD] * 7]
+        assert phones == [EMIAS_PHONE, GOSUSLUGI_PHONE, *[OLD] * 7]
         portal_values = [env.gosuslugi.doc("policy", ref)["Телефон"] for ref in env.gosuslugi.refs("policy")]
         assert sorted(portal_values) == ["+7(916)0000000"] * 7 + ["+7(916)1112233", "+7(916)4445566"]

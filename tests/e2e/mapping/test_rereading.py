@@ -19,7 +19,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine import remap
 from medmost.sync.engine.mapping_versions import approve, check_mapping_versions
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
 SWAPPED = """\
@@ -40,7 +40,7 @@ def _small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(remap, "BATCH_SIZE", 2)
 
 
-def newcomer(number: int, **fields: object) -> dict[str, object]:
+def new_policy(number: int, **fields: object) -> dict[str, object]:
     return {**POLICY, "policy_number": f"775641083412345{number}", **fields}
 
 
@@ -49,45 +49,47 @@ def write(side: Side, fields: dict[str, object]) -> dict[str, object]:
 
 
 @asynccontextmanager
-async def changed(
-    folder: Path, before: str, after: str, count: int = 5
-) -> AsyncIterator[tuple[Town, list[str]]]:
+async def with_changed_mapping(
+    directory: Path, before: str, after: str, count: int = 5
+) -> AsyncIterator[tuple[MemoryEnv, list[str]]]:
     """Synchronize policies, then restart with a different, approved mapping.
 
     Yield the environment and the EMIAS refs. No record has been remapped yet.
     """
-    kinds = folder / "kinds"
+    kinds = directory / "kinds"
     kinds.mkdir()
     for text in (before, after):
         (kinds / "policy.yaml").unlink(missing_ok=True)
         if text:
             (kinds / "policy.yaml").write_text(text)
         if text is before:
-            async with town(folder, overlay=kinds) as env:
+            async with memory_env(directory, overlay=kinds) as env:
                 await check_mapping_versions(env.context, env.database)
-                refs = [env.emias.put("policy", write(Side.EMIAS, newcomer(index))) for index in range(count)]
-                await env.settles()
+                refs = [
+                    env.emias.put("policy", write(Side.EMIAS, new_policy(index))) for index in range(count)
+                ]
+                await env.synchronize()
                 assert await env.states("policy") == {"level": count}
                 systems = env.systems
-    async with town(folder, overlay=kinds, systems=systems) as env:
+    async with memory_env(directory, overlay=kinds, systems=systems) as env:
         await check_mapping_versions(env.context, env.database, reads=False)
         await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
         yield env, refs
 
 
-def written(here: Town) -> int:
-    return len(here.gosuslugi.written()) + len(here.emias.written())
+def write_count(env: MemoryEnv) -> int:
+    return len(env.gosuslugi.written()) + len(env.emias.written())
 
 
 async def test_remapped_value_is_not_treated_as_edit(tmp_path: Path) -> None:
     """Old values are never compared with newly mapped ones, before or after a record is remapped."""
-    async with changed(tmp_path, "", SWAPPED) as (env, refs):
-        before = written(env)
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, refs):
+        before = write_count(env)
         env.emias.edit("policy", refs[4], phone="+79161112233")
-        await env.settles()
-        assert written(env) == before  # the kind is not sent until all records are remapped
+        await env.synchronize()
+        assert write_count(env) == before  # the kind is not sent until all records are remapped
         await remap.finish(env.context, env.database)
-        await env.settles()
+        await env.synchronize()
         # The records were in sync but now map to different values, so they become conflicts.
         assert await env.states("policy") == {"conflict": 5}
         portal_docs = [env.gosuslugi.doc("policy", ref) for ref in env.gosuslugi.refs("policy")]
@@ -97,7 +99,7 @@ async def test_remapped_value_is_not_treated_as_edit(tmp_path: Path) -> None:
 
 
 async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (env, _):
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
 
         def save(tx: Transaction) -> None:
             work = UnitOfWork(tx, env.context, "test")
@@ -112,34 +114,34 @@ async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) ->
 
 
 async def test_other_kinds_are_sent_during_remapping(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (env, _):
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
         mapping = env.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"parent_oid": None}
         env.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
-        await env.settles()
+        await env.synchronize()
         assert await env.states("organization") == {"level": 1}
         assert (await env.database.read(stages.stages)).read_again == {"policy"}
 
 
 async def test_remapping_does_not_duplicate_previously_invalid_record(tmp_path: Path) -> None:
     """Until remapping finishes, a record that looks new may have a counterpart in the database."""
-    async with changed(tmp_path, STRICTER, "", count=3) as (env, _):
-        other = newcomer(8, first_name=None)
+    async with with_changed_mapping(tmp_path, STRICTER, "", count=3) as (env, _):
+        other = new_policy(8, first_name=None)
         env.gosuslugi.put("policy", write(Side.GOSUSLUGI, other))
-        await env.settles()
-        assert written(env) == 3
+        await env.synchronize()
+        assert write_count(env) == 3
         await remap.finish(env.context, env.database)
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 4}
         assert len(env.gosuslugi.refs("policy")) == len(env.emias.refs("policy")) == 4
 
 
 async def test_remapping_resumes_after_restart(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (env, _):
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
         assert await remap.remap_next_batch(env.context, env.database)
         assert await env.states("policy") == {"conflict": 2, "level": 3}
         systems = env.systems
-    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
+    async with memory_env(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
         await check_mapping_versions(env.context, env.database, reads=False)
         assert await remap.remap_next_batch(env.context, env.database)
         assert await env.states("policy") == {"conflict": 4, "level": 1}
@@ -150,23 +152,23 @@ async def test_remapping_resumes_after_restart(tmp_path: Path) -> None:
 
 async def test_mapping_change_during_remapping_remaps_all_records(tmp_path: Path) -> None:
     """The third version only relaxes the second, but some records are still mapped with the first."""
-    async with changed(tmp_path, "", SWAPPED) as (env, _):
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
         await remap.remap_next_batch(env.context, env.database)
         systems = env.systems
     wider = SWAPPED + "  - {name: birth_date, required: false}\n"
     (tmp_path / "kinds" / "policy.yaml").write_text(wider)
-    async with town(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
+    async with memory_env(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == []
         assert await env.states("policy") == {"conflict": 5}
 
 
 async def test_running_engine_remaps_in_background(tmp_path: Path) -> None:
-    async with changed(tmp_path, "", SWAPPED) as (env, _):
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
         stop = asyncio.Event()
-        running = asyncio.create_task(env.engine.run(stop))
+        engine_task = asyncio.create_task(env.engine.run(stop))
         async with asyncio.timeout(20):
             while env.context.rereading:
                 await asyncio.sleep(0.01)
         stop.set()
-        await running
+        await engine_task
         assert await env.states("policy") == {"conflict": 5}

@@ -12,7 +12,7 @@ import pytest
 
 from medmost.store.schema.upgrade import server_revision
 from support.databases import FreshDatabase
-from support.e2e.processes import SYSTEMS, command, stand
+from support.e2e.processes import SYSTEMS, command, simulator_process
 from support.e2e.production import (
     CONSOLE_ROLES,
     DELIVERY_ROLES,
@@ -38,7 +38,7 @@ async def test_dump_restores_into_an_empty_installation(
     tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, fresh_postgresql: FreshDatabase
 ) -> None:
     backup = tmp_path_factory.mktemp("backup")
-    async with stand(tmp_path, people=10, seed=44) as systems:
+    async with simulator_process(tmp_path, people=10, seed=44) as systems:
         url = systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
         assert (await command(systems, "key", "people")).code == 0
         load = Load(systems, await link_and_migrate(systems))
@@ -54,9 +54,9 @@ async def test_dump_restores_into_an_empty_installation(
             systems.environ["MEDMOST_STATE__URL"] = server["url"]
             options = ("--no-owner", "--single-transaction", f"--dbname={server['url']}")
             await run("pg_restore", *options, backup / "medmost.dump")
-            for words in (("state", "restored"), ("sync",), ("audit",), ("journal", "verify")):
-                result = await command(systems, *words, within=TIMEOUT_SECONDS)
-                assert result.code == 0, f"{words}: {result}"
+            for arguments in (("state", "restored"), ("sync",), ("audit",), ("journal", "verify")):
+                result = await command(systems, *arguments, within=TIMEOUT_SECONDS)
+                assert result.code == 0, f"{arguments}: {result}"
             await load.verify()
             written = [await systems.last_effect(system) for system in SYSTEMS]
             assert (await command(systems, "sync", within=TIMEOUT_SECONDS)).code == 0
@@ -66,14 +66,14 @@ async def test_dump_restores_into_an_empty_installation(
 @pytest.fixture
 def released_source(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Return the source of release 0.2.0, which runs with the current dependencies."""
-    folder = tmp_path_factory.mktemp("released")
+    directory = tmp_path_factory.mktemp("released")
     archive = subprocess.run(
         ["git", "-C", ROOT, "archive", RELEASE_0_2_0, "src"], capture_output=True, check=False
     )
     if archive.returncode:
         pytest.skip("this copy of the repository has no history")
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    return folder / "src"
+    subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+    return directory / "src"
 
 
 async def test_two_workers_are_upgraded_one_at_a_time(
@@ -82,32 +82,34 @@ async def test_two_workers_are_upgraded_one_at_a_time(
     old = {"PYTHONPATH": str(released_source), "PYTHONDONTWRITEBYTECODE": ""}
     with own_server("compose_postgresql", tmp_path_factory.mktemp("server")) as server:
         # The old simulator writes the configuration, so it has none of the newer settings.
-        async with stand(tmp_path, people=10, seed=45, variables=old) as systems:
+        async with simulator_process(tmp_path, people=10, seed=45, variables=old) as systems:
             systems.environ["MEDMOST_STATE__URL"] = server["url"]
             roles = (DELIVERY_ROLES, CONSOLE_ROLES)
-            olds = [worker(systems, f"old-{n}", role, alone=True, **old) for n, role in enumerate(roles)]
-            news = [worker(systems, f"new-{n}", role) for n, role in enumerate(roles)]
-            async with running(*olds):
+            old_workers = [
+                worker(systems, f"old-{n}", role, alone=True, **old) for n, role in enumerate(roles)
+            ]
+            new_workers = [worker(systems, f"new-{n}", role) for n, role in enumerate(roles)]
+            async with running(*old_workers):
                 # The old console worker executes these commands, so the schema stays that of 0.2.0.
                 load = Load(systems, await link_and_migrate(systems))
                 assert revision(server["url"]) == "0034"
                 try:
                     async with load.applied():
                         await load.is_delivered()
-                        for previous, upgraded in zip(olds, news, strict=True):
+                        for previous, upgraded in zip(old_workers, new_workers, strict=True):
                             assert previous.running, previous.tail()
                             assert await previous.stop() == 0, previous.tail()
                             await start_worker(upgraded)
                             await load.is_delivered()
                     await load.verify()
                     assert revision(server["url"]) > "0034"
-                    for words in (("audit",), ("journal", "verify")):
-                        result = await command(systems, *words, within=TIMEOUT_SECONDS)
-                        assert result.code == 0, f"{words}: {result}"
+                    for arguments in (("audit",), ("journal", "verify")):
+                        result = await command(systems, *arguments, within=TIMEOUT_SECONDS)
+                        assert result.code == 0, f"{arguments}: {result}"
                 finally:
-                    await asyncio.gather(*(process.stop() for process in news if process.running))
-            assert [process.code for process in news] == [0, 0]
-            assert not any("Traceback" in process.log.read_text() for process in (*olds, *news))
+                    await asyncio.gather(*(process.stop() for process in new_workers if process.running))
+            assert [process.code for process in new_workers] == [0, 0]
+            assert not any("Traceback" in process.log.read_text() for process in (*old_workers, *new_workers))
 
 
 def revision(url: str) -> str | None:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from support.e2e.processes import Process, answers, command, stand, until
+from support.e2e.processes import Process, command, simulator_process, until, wait_until_ready
 from support.e2e.production import FAST, TIMEOUT_SECONDS, Load, link_and_migrate
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -54,7 +54,7 @@ def fill(path: Path) -> None:
 async def test_full_disk_is_reported_and_loses_nothing(tmp_path: Path, volume: tuple[Path, int]) -> None:
     path, holder = volume
     filler = Path(f"/proc/{holder}/root{path}/filler")
-    async with stand(tmp_path, people=10, seed=46) as systems:
+    async with simulator_process(tmp_path, people=10, seed=46) as systems:
         systems.environ |= {"MEDMOST_STATE__URL": f"sqlite:///{path}/state.db", "MEDMOST_NOTICES__QUIET": "1"}
         environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **FAST}
         service = InNamespace("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
@@ -68,7 +68,7 @@ async def test_full_disk_is_reported_and_loses_nothing(tmp_path: Path, volume: t
 
         try:
             await service.start()
-            await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
+            await wait_until_ready(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
             await until(warned, "the warning about the database's volume", TIMEOUT_SECONDS)
             load = Load(systems, await link_and_migrate(systems))
             async with load.applied():
@@ -79,7 +79,7 @@ async def test_full_disk_is_reported_and_loses_nothing(tmp_path: Path, volume: t
             filler.unlink()
             await service.start()
             await load.verify()
-            await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
+            await wait_until_ready(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
             assert (await command(systems, "journal", "verify")).code == 0
             unreachable = await command(systems, "backup", str(path / "copy.db"))
             assert (unreachable.code, "MM-STATE-BACKUP" in unreachable.err) == (1, True), str(unreachable)
@@ -93,13 +93,13 @@ async def test_backup_reaches_a_directory_that_the_service_cannot_see(
 ) -> None:
     """The private mount has the same effect as `PrivateTmp` in the systemd unit."""
     path, holder = volume
-    async with stand(tmp_path, people=10) as systems:
+    async with simulator_process(tmp_path, people=10) as systems:
         environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder)}
         service = InNamespace("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
         service.holder = holder
         await service.start()
         try:
-            await answers(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
+            await wait_until_ready(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)
             assert (await command(systems, "backup", str(path / "copy.db"))).code == 0
         finally:
             await service.stop()

@@ -14,10 +14,19 @@ import pytest
 from yarl import URL
 
 from support.console.users import csrf, sign_in
-from support.e2e.assert_in_sync import doubled
+from support.e2e.assert_in_sync import duplicate_writes
 from support.e2e.hub_client import Hub, everything_read, patient, visits
 from support.e2e.page import Browser
-from support.e2e.processes import Running, Systems, answered, ask, link_everyone, medmost, stand, until
+from support.e2e.processes import (
+    Running,
+    Systems,
+    link_all_citizens,
+    medmost,
+    run_operation,
+    simulator_process,
+    try_operation,
+    until,
+)
 from support.e2e.production import TIMEOUT_SECONDS, own_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -52,24 +61,24 @@ async def test_every_kind_of_client_works_through_nginx(tmp_path: Path, nginx: d
         "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__ALLOW": f'["{FEDERAL}"]',
     }
     flags = ["--console-url", nginx["url"], "--hub", "--documents"]
-    async with stand(
+    async with simulator_process(
         tmp_path, people=30, arguments=flags, variables={"SSL_CERT_FILE": nginx["ca"]}
     ) as systems:
         systems.console, systems.environ = f"http://127.0.0.1:{nginx['upstream']}", settings
         results = (await systems.export("emias", "results")).values()
-        people = [person for person in await systems.people() if person["trusted"]]
-        numbers = {person["policy_number"] for person in people}
-        chosen = sorted(numbers & {result.get("policyNumber") for result in results}, key=len)[-2:]
-        await link_everyone(systems, leave=numbers - set(chosen))
-        async with medmost(systems, poll=(3600, 3600)) as running:
-            await until(lambda: everything_read(running), "the first polling cycle", TIMEOUT_SECONDS)
+        citizens = [person for person in await systems.citizens() if person["trusted"]]
+        numbers = {person["policy_number"] for person in citizens}
+        selected = sorted(numbers & {result.get("policyNumber") for result in results}, key=len)[-2:]
+        await link_all_citizens(systems, leave=numbers - set(selected))
+        async with medmost(systems, poll=(3600, 3600)) as service:
+            await until(lambda: everything_read(service), "the first polling cycle", TIMEOUT_SECONDS)
             await only_public_paths_are_exposed(nginx)
-            await citizen_signs_in(nginx, systems, people[0])
+            await citizen_signs_in(nginx, systems, citizens[0])
             await staff_sign_in_and_receive_events(nginx, systems)
-            await webhooks_arrive(systems, running, chosen[0])
-            await hub_books_a_visit(nginx, systems, running)
+            await webhooks_arrive(systems, service, selected[0])
+            await hub_books_a_visit(nginx, systems, service)
             await remd_registers_a_document(systems)
-            assert await doubled(systems) == []
+            assert await duplicate_writes(systems) == []
     logs = "".join(log.read_text() for log in Path(nginx["home"]).glob("*.log"))
     assert "POST /remd 200" in logs
     assert "/link/esia" in logs
@@ -93,13 +102,13 @@ async def only_public_paths_are_exposed(nginx: dict[str, Any]) -> None:
 
 async def citizen_signs_in(nginx: dict[str, Any], systems: Systems, person: dict[str, Any]) -> None:
     async with client(nginx, OUTSIDER) as session:
-        page = await Browser(replace(systems, console=nginx["url"]), session).enters(person)
+        page = await Browser(replace(systems, console=nginx["url"]), session).sign_in(person)
     assert (page.status, page.url.startswith(f"{nginx['url']}/link")) == (200, True)
-    assert page.marks("mark"), "the page has the forms of a signed-in citizen"
+    assert page.input_values("mark"), "the page has the forms of a signed-in citizen"
 
 
 async def staff_sign_in_and_receive_events(nginx: dict[str, Any], systems: Systems) -> None:
-    await ask(systems, "user.add", name="operator", role="operator", password=PASSWORD)
+    await run_operation(systems, "user.add", name="operator", role="operator", password=PASSWORD)
     async with client(nginx, nginx["staff"], nginx["url"]) as staff:
         assert await status(staff, "GET", "/metrics") == 200
         assert await sign_in(staff, "operator", PASSWORD) == 303
@@ -117,7 +126,7 @@ async def staff_sign_in_and_receive_events(nginx: dict[str, Any], systems: Syste
                 await stream.content.readuntil(b"event: now")
 
 
-async def webhooks_arrive(systems: Systems, running: Running, policy_number: str) -> None:
+async def webhooks_arrive(systems: Systems, service: Running, policy_number: str) -> None:
     """The next poll is an hour away, so only a webhook can announce the change."""
 
     async def policy(system: str, field: str) -> dict[str, Any]:
@@ -130,16 +139,16 @@ async def webhooks_arrive(systems: Systems, running: Running, policy_number: str
     ref = (await policy("emias", "policyNumber"))["id"]
     await systems.change("emias", "policies", ref, email="proxy@example.ru")
     await until(delivered, "the change from the webhook", TIMEOUT_SECONDS)
-    assert (await running.metrics())['medmost_webhooks_total{outcome="accepted",system="emias"}'] >= 1
+    assert (await service.metrics())['medmost_webhooks_total{outcome="accepted",system="emias"}'] >= 1
 
 
-async def hub_books_a_visit(nginx: dict[str, Any], systems: Systems, running: Running) -> None:
+async def hub_books_a_visit(nginx: dict[str, Any], systems: Systems, service: Running) -> None:
     before = set(await visits(systems))
     async with client(nginx, FEDERAL) as session:
         endpoint = f"{nginx['url']}/fer/ErWebService"
         async with session.get(f"{endpoint}?wsdl") as wsdl:
             assert f'location="{endpoint}"' in await wsdl.text()
-        hub = Hub(Running(running.process, nginx["url"], session))
+        hub = Hub(Running(service.process, nginx["url"], session))
         await hub.call("GetPatientInfo", await patient(systems))
         booked = await hub.call("CreateAppointment", f"<Slot_Id>{(await hub.free_times())[0]}</Slot_Id>")
     assert booked.findtext(".//{*}Status_Code") == "SUCCESS"
@@ -149,6 +158,6 @@ async def hub_books_a_visit(nginx: dict[str, Any], systems: Systems, running: Ru
 
 async def remd_registers_a_document(systems: Systems) -> None:
     async def registered() -> int:
-        return int((await answered(systems, "documents.list"))[1]["counts"].get("registered", 0))
+        return int((await try_operation(systems, "documents.list"))[1]["counts"].get("registered", 0))
 
     await until(registered, "REMD's callback", TIMEOUT_SECONDS)

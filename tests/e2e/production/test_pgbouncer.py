@@ -12,7 +12,7 @@ import pytest
 
 from medmost.domain.errors import Unusable
 from medmost.store.backends.postgresql import PostgresqlDatabase
-from support.e2e.processes import command, stand
+from support.e2e.processes import command, simulator_process
 from support.e2e.production import (
     CONSOLE_ROLES,
     DELIVERY_ROLES,
@@ -53,7 +53,7 @@ async def test_shared_sessions_are_rejected(pgbouncer: dict[str, Any], mode: str
 
 
 async def test_two_workers_synchronize_in_session_mode(tmp_path: Path, pgbouncer: dict[str, Any]) -> None:
-    async with stand(tmp_path, people=10, seed=43) as systems:
+    async with simulator_process(tmp_path, people=10, seed=43) as systems:
         rejected = await command(systems, "run", MEDMOST_STATE__URL=pool(pgbouncer, "transaction"))
         assert (rejected.code, "MM-STATE-POOLER" in rejected.err) == (2, True), str(rejected)
 

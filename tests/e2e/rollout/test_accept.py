@@ -19,7 +19,16 @@ from medmost.domain.errors import Fatal
 from medmost.features.acceptance.catalog import registry
 from medmost.features.acceptance.runner import accept
 from medmost.mapping import load_mappings
-from support.e2e.processes import COLLECTIONS, SYSTEMS, Body, Systems, ask, command, medmost, stand
+from support.e2e.processes import (
+    COLLECTIONS,
+    SYSTEMS,
+    Body,
+    Systems,
+    command,
+    medmost,
+    run_operation,
+    simulator_process,
+)
 
 pytestmark = pytest.mark.slow
 DELETION_FIELDS = ("deletedAt", "удалено")
@@ -66,7 +75,7 @@ async def leftover_records(systems: Systems, before: dict[tuple[str, str], dict[
 
 
 async def test_conforming_systems_pass_without_leftovers(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=20, seed=5) as systems:
+    async with simulator_process(tmp_path, people=20, seed=5) as systems:
         before = await live_records(systems)
         result = await command(
             systems, "accept", "--report", str(tmp_path / "protocol"), "--json", within=300
@@ -110,12 +119,12 @@ async def check_read_only_mode(systems: Systems) -> None:
 async def check_rejected_while_server_runs(systems: Systems) -> None:
     async with medmost(systems, poll=(3600, 3600)):
         with pytest.raises(Fatal, match="MM-ACPT-RUNNING"):
-            await ask(systems, "accept")
+            await run_operation(systems, "accept")
 
 
 async def test_each_fault_fails_its_requirement(tmp_path: Path) -> None:
     """Inject one fault at a time, for the duration of an acceptance run."""
-    async with stand(tmp_path, people=10, seed=5) as systems:
+    async with simulator_process(tmp_path, people=10, seed=5) as systems:
         config = load_config(systems.folder, {**os.environ, **systems.environ})
         before = await live_records(systems)
         undetected: list[Any] = []

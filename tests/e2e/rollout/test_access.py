@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from support.e2e.assert_in_sync import comes_level, doubled
-from support.e2e.processes import SYSTEMS, link_everyone, medmost, stand
+from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
+from support.e2e.processes import SYSTEMS, link_all_citizens, medmost, simulator_process
 
 pytestmark = pytest.mark.slow
 DURATION_SECONDS = 60 if os.environ.get("MEDMOST_FULL") else 20
@@ -27,18 +27,18 @@ async def test_short_lived_tokens_cause_no_failed_writes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     arguments = ("--token-life", str(TOKEN_LIFETIME_SECONDS))
-    async with stand(tmp_path, people=20, seed=29, arguments=arguments) as systems:
-        linked = {str(person["policy_number"]) for person in await link_everyone(systems)}
+    async with simulator_process(tmp_path, people=20, seed=29, arguments=arguments) as systems:
+        linked = {str(person["policy_number"]) for person in await link_all_citizens(systems)}
         before = {system: len(await token_issue_times(systems, system)) for system in SYSTEMS}
-        async with medmost(systems, poll=(2, 2)) as running:
+        async with medmost(systems, poll=(2, 2)) as service:
             for system in SYSTEMS:
                 await systems.life(system, 5)
             await asyncio.sleep(DURATION_SECONDS)  # run under load while the tokens expire
             for system in SYSTEMS:
                 await systems.life(system, 0)
-            await comes_level(systems, running, linked)
-            metrics = await running.metrics()
-            assert await running.process.stop() == 0
+            await wait_until_in_sync(systems, service, linked)
+            metrics = await service.metrics()
+            assert await service.process.stop() == 0
         summary = []
         for system in SYSTEMS:
             renewals = (await token_issue_times(systems, system))[before[system] :]
@@ -61,7 +61,7 @@ async def test_short_lived_tokens_cause_no_failed_writes(
             if "medmost_writes_total" in name and 'outcome="wait"' in name
         }
         assert not any(failed.values()), failed
-        assert await doubled(systems) == []
+        assert await duplicate_writes(systems) == []
     with capsys.disabled():
         print("", *summary, sep="\n")  # noqa: T201  # report the measurements
 

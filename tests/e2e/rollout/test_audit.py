@@ -19,7 +19,7 @@ from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import Repaired, plan, repair
 from medmost.features.runs.audit.schemas import AuditReport
 from medmost.sync.engine.engine import PollInterval
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
 MOSCOW = ZoneInfo("Europe/Moscow")
 TODAY = datetime.now(MOSCOW).date()
@@ -46,34 +46,34 @@ E_VISIT: dict[str, Any] = {
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Town]:
-    async with town(tmp_path) as env:
+async def here(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
+    async with memory_env(tmp_path) as env:
         yield env
 
 
-async def run_audit(here: Town, *kinds: str, pauses: tuple[float, ...] = (0.0, 0.0, 0.0)) -> AuditReport:
+async def run_audit(here: MemoryEnv, *kinds: str, pauses: tuple[float, ...] = (0.0, 0.0, 0.0)) -> AuditReport:
     selected = kinds or tuple(here.context.mappings)
     return await audit(here.context, here.database, here.systems, selected, lambda *_: None, pauses=pauses)
 
 
-async def add_synced_policy(here: Town) -> tuple[str, str]:
+async def add_synced_policy(here: MemoryEnv) -> tuple[str, str]:
     """Add and synchronize a policy. Return its Gosuslugi ID and its EMIAS ID."""
     emias_ref = here.emias.put("policy", E_POLICY)
-    await here.settles()
+    await here.synchronize()
     return here.gosuslugi.refs("policy")[0], emias_ref
 
 
-def quietly(here: Town, kind: str, ref: str, side: str, **changes: Any) -> None:
+def edit_without_version(here: MemoryEnv, kind: str, ref: str, side: str, **changes: Any) -> None:
     """Change a record without creating a new version, so that polling does not detect the change."""
     doc = getattr(here, side)._records[kind][ref].doc
     doc.update(changes)
 
 
 # ---------------------------------------------------------------- generated data set
-async def test_synchronized_data_set_is_healthy(here: Town):
-    world = here.inhabit(60, 7, TODAY)
-    await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
-    await here.settles(6)
+async def test_synchronized_data_set_is_healthy(here: MemoryEnv):
+    world = here.populate(60, 7, TODAY)
+    await here.link(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
+    await here.synchronize(6)
     report = await run_audit(here)
     assert report.findings == []
     assert report.healthy
@@ -96,8 +96,8 @@ async def test_synchronized_data_set_is_healthy(here: Town):
     assert report.kinds["visit"].no_consent > 0
 
 
-async def test_unmigrated_data_set_is_unhealthy(here: Town):
-    here.inhabit(30, 3, TODAY)
+async def test_unmigrated_data_set_is_unhealthy(here: MemoryEnv):
+    here.populate(30, 3, TODAY)
     report = await run_audit(here)
     assert not report.healthy
     assert {finding.what for finding in report.findings} >= {
@@ -109,22 +109,24 @@ async def test_unmigrated_data_set_is_unhealthy(here: Town):
 
 
 # ---------------------------------------------------------------- findings
-async def test_silently_changed_value_is_found(here: Town):
+async def test_silently_changed_value_is_found(here: MemoryEnv):
     gosuslugi_ref, emias_ref = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
     (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.fields, finding.key) == ("neither_changed", ["phone"], "77******3459")
     assert finding.refs == {"gosuslugi": gosuslugi_ref, "emias": emias_ref}
 
 
-async def test_silently_deleted_record_is_found(here: Town):
+async def test_silently_deleted_record_is_found(here: MemoryEnv):
     gosuslugi_ref, emias_ref = await add_synced_policy(here)
     del here.gosuslugi._records["policy"][gosuslugi_ref]
     (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.refs["emias"]) == ("missing_at_gosuslugi", emias_ref)
 
 
-async def test_imprecise_search_does_not_hide_missing_record(here: Town, monkeypatch: pytest.MonkeyPatch):
+async def test_imprecise_search_does_not_hide_missing_record(
+    here: MemoryEnv, monkeypatch: pytest.MonkeyPatch
+):
     """Some systems search by only part of the key. For example, they match visits by time alone."""
     await add_synced_policy(here)
     other = {**E_POLICY, "policyNumber": "7756410834123499", "lastName": "Другая"}
@@ -139,7 +141,7 @@ async def test_imprecise_search_does_not_hide_missing_record(here: Town, monkeyp
     assert (finding.what, finding.refs["emias"]) == ("missing_at_gosuslugi", unsynced_ref)
 
 
-async def test_unsynchronized_duplicate_is_found(here: Town):
+async def test_unsynchronized_duplicate_is_found(here: MemoryEnv):
     await add_synced_policy(here)
     here.gosuslugi.put("policy", here.gosuslugi.doc("policy", here.gosuslugi.refs("policy")[0]))
     findings = (await run_audit(here)).findings
@@ -147,65 +149,67 @@ async def test_unsynchronized_duplicate_is_found(here: Town):
     assert len([findings[0].refs["gosuslugi"], *findings[0].others]) == 2
 
 
-async def test_record_that_became_invalid_is_found(here: Town):
+async def test_record_that_became_invalid_is_found(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", **{"Дата рождения": "31.02.1980"})
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", **{"Дата рождения": "31.02.1980"})
     (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.fields) == ("invalid", ["birth_date"])
 
 
-async def test_report_contains_no_personal_values(here: Town):
+async def test_report_contains_no_personal_values(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000", Фамилия="Другова")
+    edit_without_version(
+        here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000", Фамилия="Другова"
+    )
     report_text = str((await run_audit(here)).as_json())
     for value in ("9990000000", "Другова", "Мостова", NUMBER):
         assert value not in report_text
 
 
 # ---------------------------------------------------------------- known differences
-async def test_open_conflict_is_reported_as_known(here: Town):
+async def test_open_conflict_is_reported_as_known(here: MemoryEnv):
     gosuslugi_ref, emias_ref = await add_synced_policy(here)
     here.gosuslugi.edit("policy", gosuslugi_ref, Фамилия="Первая")
     here.emias.edit("policy", emias_ref, lastName="Вторая")
-    await here.settles()
+    await here.synchronize()
     report = await run_audit(here)
     assert report.healthy
     assert report.kinds["policy"].known == {"conflict": 1}
 
 
-async def test_conflict_does_not_hide_other_differences(here: Town):
+async def test_conflict_does_not_hide_other_differences(here: MemoryEnv):
     gosuslugi_ref, emias_ref = await add_synced_policy(here)
     here.gosuslugi.edit("policy", gosuslugi_ref, Фамилия="Первая")
     here.emias.edit("policy", emias_ref, lastName="Вторая")
-    await here.settles()
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    await here.synchronize()
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
     (finding,) = (await run_audit(here)).findings
     assert finding.fields == ["phone"]
 
 
-async def test_records_without_consent_are_not_findings(here: Town):
+async def test_records_without_consent_are_not_findings(here: MemoryEnv):
     await add_synced_policy(here)
     here.emias.put("visit", E_VISIT)
-    await here.settles()
+    await here.synchronize()
     counts = (await run_audit(here)).kinds["visit"]
     assert (counts.no_consent, counts.findings, counts.missing_at_gosuslugi) == (1, 0, 0)
 
 
-async def test_canceled_and_rebooked_visit_is_in_sync(here: Town):
+async def test_canceled_and_rebooked_visit_is_in_sync(here: MemoryEnv):
     await add_synced_policy(here)
     here.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
-    await here.links(NUMBER)
+    await here.link(NUMBER)
     first = here.emias.put("visit", E_VISIT)
-    await here.settles()
+    await here.synchronize()
     here.emias.edit("visit", first, status="CANCELLED", cancelReason="Пациент передумал")
-    await here.settles()
+    await here.synchronize()
     here.emias.put("visit", E_VISIT)
-    await here.settles()
+    await here.synchronize()
     counts = (await run_audit(here)).kinds["visit"]
     assert (counts.level, counts.findings) == (2, 0)
 
 
-async def test_expired_slot_is_not_a_finding(here: Town):
+async def test_expired_slot_is_not_a_finding(here: MemoryEnv):
     here.emias.put(
         "slot",
         {
@@ -219,16 +223,16 @@ async def test_expired_slot_is_not_a_finding(here: Town):
     assert (counts.expired, counts.findings) == (1, 0)
 
 
-async def test_foreign_record_is_listed_but_not_a_finding(here: Town):
+async def test_foreign_record_is_listed_but_not_a_finding(here: MemoryEnv):
     here.gosuslugi.put("organization", {"OID": CLINIC, "Полное наименование": "Клиника", "Действует": "Да"})
-    await here.settles()
+    await here.synchronize()
     report = await run_audit(here)
     assert report.healthy
     assert [finding.key for finding in report.foreign] == [CLINIC]
 
 
 # ---------------------------------------------------------------- concurrent changes
-async def test_edit_during_audit_is_not_a_finding(here: Town):
+async def test_edit_during_audit_is_not_a_finding(here: MemoryEnv):
     _, emias_ref = await add_synced_policy(here)
     here.emias.edit("policy", emias_ref, phone="+79990000000")
     delivering = asyncio.create_task(_sync_repeatedly(here))
@@ -238,23 +242,23 @@ async def test_edit_during_audit_is_not_a_finding(here: Town):
     assert report.kinds["policy"].level == 1
 
 
-async def _sync_repeatedly(here: Town) -> None:
+async def _sync_repeatedly(here: MemoryEnv) -> None:
     for _ in range(10):
-        await here.settles()
+        await here.synchronize()
 
 
-async def test_undelivered_edit_is_a_finding(here: Town):
+async def test_undelivered_edit_is_a_finding(here: MemoryEnv):
     _, emias_ref = await add_synced_policy(here)
     here.emias.edit("policy", emias_ref, insurer={"code": "77013", "name": "Другая"})
     (finding,) = (await run_audit(here)).findings
     assert (finding.what, finding.fields) == ("differing", ["insurer_code", "insurer_name"])
 
 
-async def test_constantly_changing_record_is_not_a_finding(here: Town):
+async def test_constantly_changing_record_is_not_a_finding(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
     digits = iter(range(3))
-    here.gosuslugi.meanwhile(
+    here.gosuslugi.before_call(
         "read",
         lambda: here.gosuslugi.edit("policy", gosuslugi_ref, Телефон=f"+7(999)000000{next(digits)}"),
         times=3,
@@ -265,11 +269,11 @@ async def test_constantly_changing_record_is_not_a_finding(here: Town):
 
 
 async def test_no_false_positives_under_load(tmp_path: Path):
-    async with town(tmp_path, pace=PollInterval(0.1, 0.1)) as here:
-        world = here.inhabit(40, 5, TODAY)
-        await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
+    async with memory_env(tmp_path, poll_interval=PollInterval(0.1, 0.1)) as here:
+        world = here.populate(40, 5, TODAY)
+        await here.link(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
         here.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
-        await here.settles(6)
+        await here.synchronize(6)
         stop, rng = asyncio.Event(), random.Random(5)
         engine_task = asyncio.create_task(here.engine.run(stop))
         activity_task = asyncio.create_task(_simulate_activity(here, stop, rng))
@@ -278,11 +282,11 @@ async def test_no_false_positives_under_load(tmp_path: Path):
         await activity_task
         await engine_task
         assert [report.findings for report in reports] == [[], []]
-        await here.settles(6)
+        await here.synchronize(6)
         assert (await run_audit(here)).healthy
 
 
-async def _simulate_activity(here: Town, stop: asyncio.Event, rng: random.Random) -> None:
+async def _simulate_activity(here: MemoryEnv, stop: asyncio.Event, rng: random.Random) -> None:
     """Keep editing organizations and policies, and booking and canceling visits in EMIAS, until stopped."""
     while not stop.is_set():
         number = f"+7999{rng.randrange(10**7):07}"
@@ -305,22 +309,22 @@ async def _simulate_activity(here: Town, stop: asyncio.Event, rng: random.Random
 
 
 # ---------------------------------------------------------------- outages, brakes
-async def test_audit_survives_short_outage(here: Town, monkeypatch: pytest.MonkeyPatch):
+async def test_audit_survives_short_outage(here: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
     await add_synced_policy(here)
     monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
-    here.emias.breaks_pages(2)
+    here.emias.corrupt_pages(2)
     assert (await run_audit(here)).healthy
 
 
-async def test_audit_fails_if_system_is_unreachable(here: Town, monkeypatch: pytest.MonkeyPatch):
+async def test_audit_fails_if_system_is_unreachable(here: MemoryEnv, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
-    here.emias.goes_down()
+    here.emias.start_outage()
     with pytest.raises(Transient, match="MM-SYS-UNREACHABLE"):
         await run_audit(here)
 
 
 async def test_rechecks_are_limited_if_there_are_many_differences(
-    here: Town, monkeypatch: pytest.MonkeyPatch
+    here: MemoryEnv, monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setattr(compare, "MOST_LOOKED_AT", 3)
     for number in range(10):
@@ -331,7 +335,7 @@ async def test_rechecks_are_limited_if_there_are_many_differences(
 
 
 # ---------------------------------------------------------------- repair
-async def test_repair_propagates_missed_change(here: Town):
+async def test_repair_propagates_missed_change(here: MemoryEnv):
     _, emias_ref = await add_synced_policy(here)
     here.emias.edit("policy", emias_ref, phone="+79990000000")
     report = await run_audit(here)
@@ -342,7 +346,7 @@ async def test_repair_propagates_missed_change(here: Town):
     assert (await run_audit(here)).healthy
 
 
-async def audit_and_repair(here: Town) -> tuple[list[str], Repaired]:
+async def audit_and_repair(here: MemoryEnv) -> tuple[list[str], Repaired]:
     """Run an audit, repair its findings, deliver the writes, and assert that the next audit is healthy.
 
     Return the planned repair of each finding, and the result of the repair.
@@ -357,26 +361,26 @@ async def audit_and_repair(here: Town) -> tuple[list[str], Repaired]:
     return [finding.plan for finding in report.findings], result
 
 
-async def test_repair_restores_value_from_owning_system(here: Town):
+async def test_repair_restores_value_from_owning_system(here: MemoryEnv):
     here.emias.put("policy", E_POLICY | {"insurer": {"code": "77013", "name": "Страховая"}})
-    await here.settles()
+    await here.synchronize()
     (gosuslugi_ref,) = here.gosuslugi.refs("policy")
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", **{"Код страховой организации": "77099"})
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", **{"Код страховой организации": "77099"})
     plans, result = await audit_and_repair(here)
     assert (plans, result.queued) == (["gosuslugi put insurer_code"], 1)
     assert here.gosuslugi.doc("policy", gosuslugi_ref)["Код страховой организации"] == "77013"
 
 
-async def test_repair_opens_conflict_if_field_has_no_owner(here: Town):
+async def test_repair_opens_conflict_if_field_has_no_owner(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Фамилия="Другова")
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", Фамилия="Другова")
     before = [system.written() for system in here.systems.values()]
     plans, result = await audit_and_repair(here)
     assert (plans, result.queued, result.listed) == (["person conflict"], 0, 1)
     assert [system.written() for system in here.systems.values()] == before
 
 
-async def test_repair_recreates_lost_record(here: Town):
+async def test_repair_recreates_lost_record(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
     del here.gosuslugi._records["policy"][gosuslugi_ref]
     plans, result = await audit_and_repair(here)
@@ -384,30 +388,30 @@ async def test_repair_recreates_lost_record(here: Town):
     assert len(here.gosuslugi.refs("policy")) == 1
 
 
-async def test_repair_lists_duplicates_and_invalid_records(here: Town):
+async def test_repair_lists_duplicates_and_invalid_records(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
     here.gosuslugi.put("policy", here.gosuslugi.doc("policy", gosuslugi_ref))
     emias_ref = here.emias.put("policy", E_POLICY | {"policyNumber": "7756410834120013"})
-    await here.settles()
-    quietly(here, "policy", emias_ref, "emias", birthDate="2026-02-31")
+    await here.synchronize()
+    edit_without_version(here, "policy", emias_ref, "emias", birthDate="2026-02-31")
     plans, result = await audit_and_repair(here)
     assert (sorted(plans), result.listed) == (["person invalid"], 1)
 
 
-async def test_repair_propagates_record_that_was_initially_invalid(here: Town):
+async def test_repair_propagates_record_that_was_initially_invalid(here: MemoryEnv):
     """A system can return unknown codes for a while, and then valid ones without changing the version."""
     emias_ref = here.emias.put("policy", E_POLICY | {"status": "UNKNOWN"})
-    await here.settles()
+    await here.synchronize()
     assert here.gosuslugi.refs("policy") == []
-    quietly(here, "policy", emias_ref, "emias", status="ACTIVE")
+    edit_without_version(here, "policy", emias_ref, "emias", status="ACTIVE")
     plans, result = await audit_and_repair(here)
     assert (plans, result.queued) == (["gosuslugi create"], 1)
     assert len(here.gosuslugi.refs("policy")) == 1
 
 
-async def test_repair_preview_writes_nothing(here: Town):
+async def test_repair_preview_writes_nothing(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Фамилия="Другова")
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", Фамилия="Другова")
     report = await run_audit(here)
     before = await _snapshot(here)
     await plan(here.context, here.database, here.systems, report.findings)
@@ -415,9 +419,9 @@ async def test_repair_preview_writes_nothing(here: Town):
     assert await _snapshot(here) == before
 
 
-async def test_audit_without_repair_writes_nothing(here: Town):
+async def test_audit_without_repair_writes_nothing(here: MemoryEnv):
     gosuslugi_ref, _ = await add_synced_policy(here)
-    quietly(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
+    edit_without_version(here, "policy", gosuslugi_ref, "gosuslugi", Телефон="+7(999)0000000")
     before = await _snapshot(here)
     effects = len(here.emias.effects) + len(here.gosuslugi.effects)
     await run_audit(here)
@@ -425,7 +429,7 @@ async def test_audit_without_repair_writes_nothing(here: Town):
     assert len(here.emias.effects) + len(here.gosuslugi.effects) == effects
 
 
-async def _snapshot(here: Town) -> Any:
+async def _snapshot(here: MemoryEnv) -> Any:
     def read_tables(tx: Any) -> list[Any]:
         queries = ("SELECT * FROM pair", "SELECT * FROM delivery", "SELECT * FROM journal")
         return [tx.execute(query).fetchall() for query in queries]

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from contract.system_ends import End, running
+from contract.system_ends import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.features.checks.connectivity import ERROR_FINDINGS, check
@@ -65,7 +65,7 @@ async def test_working_systems_are_healthy(systems: dict[Side, MemorySystem]):
 
 
 async def test_every_problem_includes_advice(systems: dict[Side, MemorySystem]):
-    systems[Side.EMIAS].denies()
+    systems[Side.EMIAS].reject_credentials()
     set_health(
         systems[Side.GOSUSLUGI],
         skew_seconds=-90.0,
@@ -124,7 +124,7 @@ async def test_limits_are_measured_and_reported(systems: dict[Side, MemorySystem
 
 
 async def test_unreachable_system_is_a_finding(systems: dict[Side, MemorySystem]):
-    systems[Side.EMIAS].goes_down()
+    systems[Side.EMIAS].start_outage()
     report = await run_check(systems)
     assert not report.healthy
     assert "нет соединения" in get_finding(report, "UNREACHABLE").ru
@@ -132,7 +132,7 @@ async def test_unreachable_system_is_a_finding(systems: dict[Side, MemorySystem]
 
 
 async def test_rejected_credentials_are_reported(systems: dict[Side, MemorySystem]):
-    systems[Side.EMIAS].denies()
+    systems[Side.EMIAS].reject_credentials()
     finding = get_finding(await run_check(systems), "TOKEN")
     assert finding.severity == "problem"
     assert "MM-SYS-CREDENTIALS" in finding.ru
@@ -186,7 +186,7 @@ async def test_mostly_invalid_sample_is_a_problem(systems: dict[Side, MemorySyst
 
 
 async def test_failing_list_request_is_a_finding(systems: dict[Side, MemorySystem]):
-    systems[Side.EMIAS].breaks_pages()
+    systems[Side.EMIAS].corrupt_pages()
     finding = get_finding(await run_check(systems), "LIST")
     assert (finding.severity, finding.kind) == ("problem", next(iter(MAPPINGS)))
 
@@ -215,47 +215,47 @@ async def test_check_reads_one_page_per_kind(systems: dict[Side, MemorySystem]):
 
 # ---------------------------------------------------------------- against the simulator over HTTP
 @pytest.fixture(params=list(Side))
-async def end(request: pytest.FixtureRequest) -> AsyncIterator[End]:
+async def remote(request: pytest.FixtureRequest) -> AsyncIterator[SystemHarness]:
     async with running(request.param) as connection:
         yield connection
 
 
-async def findings_by_code(end: End, **changes: Any) -> dict[str, CheckFinding]:
+async def findings_by_code(remote: SystemHarness, **changes: Any) -> dict[str, CheckFinding]:
     """Run the check and return its findings by code. If a code repeats, return the most severe finding."""
-    report = await check(MAPPINGS, {end.side: end.adapter(**changes)}, environment="stand")
+    report = await check(MAPPINGS, {remote.side: remote.adapter(**changes)}, environment="stand")
     severities = ("ok", "warning", "problem")
     findings = sorted(report.findings, key=lambda finding: severities.index(finding.severity))
     return {finding.code.removeprefix("MM-CHECK-"): finding for finding in findings}
 
 
-async def test_simulator_passes_despite_planted_invalid_records(end: End):
-    findings = await findings_by_code(end)
+async def test_simulator_passes_despite_planted_invalid_records(remote: SystemHarness):
+    findings = await findings_by_code(remote)
     assert {finding.severity for finding in findings.values()} <= {"ok", "warning"}
     assert {"REACHABLE", "TOKEN", "CLOCK", "SAMPLE"} <= set(findings)
     assert findings["SAMPLE"].severity == "warning"
-    assert ("SIGNER" in findings) == (end.side is Side.GOSUSLUGI)
+    assert ("SIGNER" in findings) == (remote.side is Side.GOSUSLUGI)
 
 
-async def test_wrong_credentials_are_a_token_problem(end: End):
-    wrong = {"api_key": "00000000-0000-4000-8000-000000000000"}
+async def test_wrong_credentials_are_a_token_problem(remote: SystemHarness):
+    invalid_credentials = {"api_key": "00000000-0000-4000-8000-000000000000"}
     findings = await findings_by_code(
-        end, **(wrong if end.side is Side.GOSUSLUGI else {"client_secret": "wrong"})
+        remote, **(invalid_credentials if remote.side is Side.GOSUSLUGI else {"client_secret": "wrong"})
     )
     assert findings["TOKEN"].severity == "problem"
     assert "SAMPLE" not in findings
 
 
-async def test_refused_connection_is_a_finding(end: End):
-    findings = await findings_by_code(end, base_url="http://127.0.0.1:9", connect=0.5)
+async def test_refused_connection_is_a_finding(remote: SystemHarness):
+    findings = await findings_by_code(remote, base_url="http://127.0.0.1:9", connect=0.5)
     assert findings["UNREACHABLE"].severity == "problem"
 
 
-async def test_html_response_is_a_finding(end: End):
-    await end.faults({"method": "GET", "path": "/api/*", "collection": "visits", "effect": "html-200"})
-    findings = await findings_by_code(end)
+async def test_html_response_is_a_finding(remote: SystemHarness):
+    await remote.faults({"method": "GET", "path": "/api/*", "collection": "visits", "effect": "html-200"})
+    findings = await findings_by_code(remote)
     assert (findings["LIST"].severity, findings["LIST"].kind) == ("problem", "visit")
 
 
-async def test_two_minute_clock_skew_is_a_problem(end: End):
-    await end.shift_clock(120)
-    assert (await findings_by_code(end))["CLOCK"].severity == "problem"
+async def test_two_minute_clock_skew_is_a_problem(remote: SystemHarness):
+    await remote.shift_clock(120)
+    assert (await findings_by_code(remote))["CLOCK"].severity == "problem"

@@ -21,46 +21,46 @@ from medmost.features.runs.migration.cli import print_audit
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out
 from support.console.server import app_of
-from support.memory.app import town
+from support.memory.app import memory_env
 from support.memory.double_entry import Clerks, E, G, clerks
 
 NUMBER = "7756410834123459"
 
 
 @pytest.fixture
-async def people(tmp_path: Path) -> AsyncIterator[Clerks]:
-    async with clerks(tmp_path) as team:
-        await team.stage("policy", "double-entry")
-        yield team
+async def team(tmp_path: Path) -> AsyncIterator[Clerks]:
+    async with clerks(tmp_path) as instance:
+        await instance.stage("policy", "double-entry")
+        yield instance
 
 
-async def test_equal_entries_produce_one_matching_comparison(people: Clerks) -> None:
-    await people.both("policy")
-    (comparison,) = await people.found("equal")
+async def test_equal_entries_produce_one_matching_comparison(team: Clerks) -> None:
+    await team.enter_in_both("policy")
+    (comparison,) = await team.comparisons("equal")
     assert (comparison.way, comparison.differing, "phone" in comparison.fields) == ("create g->e", (), True)
-    assert people.here.emias.written() == people.here.gosuslugi.written() == []
+    assert team.env.emias.written() == team.env.gosuslugi.written() == []
 
 
-async def test_mismatch_awaits_review_after_grace_period(people: Clerks) -> None:
-    people.enter(G, "policy")
-    await people.read()
-    people.enter(E, "policy", phone="+79990000000")
-    await people.read()
-    assert await people.found() == []  # still within the grace period
-    await people.over()
-    (comparison,) = await people.found()
+async def test_mismatch_awaits_review_after_grace_period(team: Clerks) -> None:
+    team.enter(G, "policy")
+    await team.read()
+    team.enter(E, "policy", phone="+79990000000")
+    await team.read()
+    assert await team.comparisons() == []  # still within the grace period
+    await team.expire_grace_period()
+    (comparison,) = await team.comparisons()
     assert (comparison.verdict, comparison.differing) == ("undecided", ("phone",))
-    values = await people.here.database.read(
-        lambda tx: comparisons.values_of(tx, people.here.context.cipher, comparison)
+    values = await team.env.database.read(
+        lambda tx: comparisons.values_of(tx, team.env.context.cipher, comparison)
     )
     assert (values.expected, values.shown) == ({"phone": "+79102206415"}, {"phone": "+79990000000"})
 
 
-async def test_audit_repair_requests_manual_entry(people: Clerks, tmp_path: Path) -> None:
+async def test_audit_repair_requests_manual_entry(team: Clerks, tmp_path: Path) -> None:
     """A repair sends nothing at this stage. It reports which record to enter, and in which system."""
-    people.enter(G, "policy")
-    await people.read()
-    app = app_of(people.here, tmp_path)
+    team.enter(G, "policy")
+    await team.read()
+    app = app_of(team.env, tmp_path)
     for repair in (False, True):
         code, result = await operate(app, "audit", {"repair": repair, "lang": "en"}, lambda *_: None)
         assert code == 1
@@ -72,16 +72,16 @@ async def test_audit_repair_requests_manual_entry(people: Clerks, tmp_path: Path
             print_audit(result)
         assert "medmost entries list" in (text := printed.get())
         assert "--repair" not in text
-    assert people.here.emias.written() == []
+    assert team.env.emias.written() == []
 
 
 async def test_audit_reports_that_stage_does_not_send(tmp_path: Path) -> None:
-    async with town(tmp_path, stage="shadow") as here:
-        mapping = here.context.mappings["organization"]
+    async with memory_env(tmp_path, stage="shadow") as env:
+        mapping = env.context.mappings["organization"]
         fields = {rule.name: rule.example for rule in mapping.rule.fields}
-        here.emias.put("organization", mapping.write(E, fields, None))
+        env.emias.put("organization", mapping.write(E, fields, None))
         request = {"kind": "organization", "repair": True, "lang": "en"}
-        _, result = await operate(app_of(here, tmp_path), "audit", request, lambda *_: None)
+        _, result = await operate(app_of(env, tmp_path), "audit", request, lambda *_: None)
         assert [row["stage"] for row in result["unsent"]] == ["shadow"]
         with out.capture() as printed:
             print_audit({**result, "repaired": None})
@@ -89,90 +89,90 @@ async def test_audit_reports_that_stage_does_not_send(tmp_path: Path) -> None:
         assert "--repair" not in text
 
 
-async def test_typo_corrected_in_time_is_not_a_mismatch(people: Clerks) -> None:
-    people.enter(G, "policy")
-    ref = people.enter(E, "policy", phone="+79990000000")
-    await people.read()
-    people.change(E, "policy", ref, phone="+79102206415")
-    await people.read()
-    await people.over()
-    assert [comparison.differing for comparison in await people.found("equal")] == [()]
+async def test_typo_corrected_in_time_is_not_a_mismatch(team: Clerks) -> None:
+    team.enter(G, "policy")
+    ref = team.enter(E, "policy", phone="+79990000000")
+    await team.read()
+    team.change(E, "policy", ref, phone="+79102206415")
+    await team.read()
+    await team.expire_grace_period()
+    assert [comparison.differing for comparison in await team.comparisons("equal")] == [()]
 
 
-async def test_update_is_compared_by_changed_fields(people: Clerks) -> None:
-    refs = {side: people.enter(side, "policy") for side in (G, E)}
-    await people.read()
-    people.change(E, "policy", refs[E], phone="+79161112233")
-    await people.read()
-    people.change(G, "policy", refs[G], phone="+79161112233")
-    await people.read()
-    assert [(comparison.way, comparison.fields) for comparison in await people.found("equal")][1:] == [
+async def test_update_is_compared_by_changed_fields(team: Clerks) -> None:
+    refs = {side: team.enter(side, "policy") for side in (G, E)}
+    await team.read()
+    team.change(E, "policy", refs[E], phone="+79161112233")
+    await team.read()
+    team.change(G, "policy", refs[G], phone="+79161112233")
+    await team.read()
+    assert [(comparison.way, comparison.fields) for comparison in await team.comparisons("equal")][1:] == [
         ("update e->g", ("phone",))
     ]
 
 
-async def test_record_entered_once_is_reported_missing(people: Clerks) -> None:
-    people.enter(E, "policy")
-    await people.read()
-    await people.over()
-    (comparison,) = await people.found()
+async def test_record_entered_once_is_reported_missing(team: Clerks) -> None:
+    team.enter(E, "policy")
+    await team.read()
+    await team.expire_grace_period()
+    (comparison,) = await team.comparisons()
     assert (comparison.way, comparison.differing) == ("create e->g", ("*",))
-    people.enter(G, "policy")  # late, but correct
-    await people.read()
-    assert await people.found() == []
-    assert len(await people.found("equal")) == 1
+    team.enter(G, "policy")  # late, but correct
+    await team.read()
+    assert await team.comparisons() == []
+    assert len(await team.comparisons("equal")) == 1
 
 
-async def test_typo_in_key_is_one_mismatch(people: Clerks) -> None:
-    people.enter(E, "policy")
-    people.enter(G, "policy", policy_number="7756410834123467")
-    await people.read()
-    await people.over()
-    (comparison,) = await people.found()
+async def test_typo_in_key_is_one_mismatch(team: Clerks) -> None:
+    team.enter(E, "policy")
+    team.enter(G, "policy", policy_number="7756410834123467")
+    await team.read()
+    await team.expire_grace_period()
+    (comparison,) = await team.comparisons()
     assert comparison.differing == ("policy_number",)
 
 
-async def test_clerk_verdict_creates_correction(people: Clerks) -> None:
-    refs = {side: people.enter(side, "policy", phone=f"+7999000000{side == E:d}") for side in (G, E)}
-    await people.read()
-    await people.over()
-    (comparison,) = await people.found()
-    assert (await people.gate("policy")).trial.ours == 1
-    await people.judge(comparison, "gosuslugi")
-    trial = (await people.gate("policy")).trial
+async def test_clerk_verdict_creates_correction(team: Clerks) -> None:
+    refs = {side: team.enter(side, "policy", phone=f"+7999000000{side == E:d}") for side in (G, E)}
+    await team.read()
+    await team.expire_grace_period()
+    (comparison,) = await team.comparisons()
+    assert (await team.gate("policy")).trial.ours == 1
+    await team.record_verdict(comparison, "gosuslugi")
+    trial = (await team.gate("policy")).trial
     assert (trial.ours, trial.people) == (0, 1)
-    corrections, _ = await people.here.database.read(
-        lambda tx: review.corrections(tx, people.here.context, ["policy"])
+    corrections, _ = await team.env.database.read(
+        lambda tx: review.corrections(tx, team.env.context, ["policy"])
     )
     assert [(row.correct_at, row.fields, NUMBER in str(row)) for row in corrections] == [
         ("gosuslugi", ["phone"], False)
     ]
-    _, next_cursor = await people.here.database.read(
-        lambda tx: review.corrections(tx, people.here.context, ["policy"], limit=1)
+    _, next_cursor = await team.env.database.read(
+        lambda tx: review.corrections(tx, team.env.context, ["policy"], limit=1)
     )
     assert next_cursor == corrections[0].id, "a full page returns the cursor for the next page"
-    people.change(G, "policy", refs[G], phone="+79990000001")
-    await people.read()
-    corrections, _ = await people.here.database.read(
-        lambda tx: review.corrections(tx, people.here.context, ["policy"])
+    team.change(G, "policy", refs[G], phone="+79990000001")
+    await team.read()
+    corrections, _ = await team.env.database.read(
+        lambda tx: review.corrections(tx, team.env.context, ["policy"])
     )
     assert corrections == []
 
 
-async def test_corrections_are_exported_to_file(people: Clerks, tmp_path: Path) -> None:
+async def test_corrections_are_exported_to_file(team: Clerks, tmp_path: Path) -> None:
     """The values are masked, and only the owner can read the file."""
-    people.enter(E, "policy")
-    people.enter(G, "policy", phone="+79990000000")
-    await people.read()
-    await people.over()
-    await people.judge((await people.found())[0], "gosuslugi")
-    app: Any = SimpleNamespace(context=people.here.context, database=people.here.database)
+    team.enter(E, "policy")
+    team.enter(G, "policy", phone="+79990000000")
+    await team.read()
+    await team.expire_grace_period()
+    await team.record_verdict((await team.comparisons())[0], "gosuslugi")
+    app: Any = SimpleNamespace(context=team.env.context, database=team.env.database)
     code, result = await operate(app, "entries.corrections", {"file": str(tmp_path / "fix.xlsx")})
     assert (code, result["file"]) == (1, "fix.xlsx")
     assert (tmp_path / "fix.xlsx").stat().st_mode & 0o777 == 0o600
     with ZipFile(tmp_path / "fix.xlsx") as workbook:
         text = workbook.read("xl/sharedStrings.xml").decode()
-    assert [word in text for word in ("Телефон", "77******3459", NUMBER, "9990000000")] == [
+    assert [fragment in text for fragment in ("Телефон", "77******3459", NUMBER, "9990000000")] == [
         True,
         True,
         False,
@@ -182,12 +182,12 @@ async def test_corrections_are_exported_to_file(people: Clerks, tmp_path: Path) 
     assert table["rows"][0][2:5] == ["77******3459", "gosuslugi", "Телефон"]
 
 
-async def test_clerk_reviews_only_own_organization(people: Clerks) -> None:
-    people.enter(E, "policy")
-    await people.read()
-    await people.over()
-    (comparison,) = await people.found()
-    context, database = people.here.context, people.here.database
+async def test_clerk_reviews_only_own_organization(team: Clerks) -> None:
+    team.enter(E, "policy")
+    await team.read()
+    await team.expire_grace_period()
+    (comparison,) = await team.comparisons()
+    context, database = team.env.context, team.env.database
     with pytest.raises(Fatal, match="MM-ENTRY-NONE"):
         await database.write(
             lambda tx: review.record_verdict(
@@ -200,60 +200,60 @@ async def test_clerk_reviews_only_own_organization(people: Clerks) -> None:
             tx, context, comparison.id, "gosuslugi", "clerk", organization=organization
         )
     )
-    assert (await people.found("gosuslugi"))[0].judged_by == "clerk"
+    assert (await team.comparisons("gosuslugi"))[0].judged_by == "clerk"
 
 
-async def test_correcting_a_record_marks_that_side_as_wrong(people: Clerks) -> None:
-    refs = {side: people.enter(side, "policy", phone=f"+7999000000{side == E:d}") for side in (G, E)}
-    await people.read()
-    await people.over()
-    people.change(E, "policy", refs[E], phone="+79990000000")
-    await people.read()
-    (comparison,) = await people.found("emias")
+async def test_correcting_a_record_marks_that_side_as_wrong(team: Clerks) -> None:
+    refs = {side: team.enter(side, "policy", phone=f"+7999000000{side == E:d}") for side in (G, E)}
+    await team.read()
+    await team.expire_grace_period()
+    team.change(E, "policy", refs[E], phone="+79990000000")
+    await team.read()
+    (comparison,) = await team.comparisons("emias")
     assert (comparison.judged_by, comparison.mended_at is None) == ("mended", False)
 
 
-async def test_invalid_verdicts_are_rejected(people: Clerks) -> None:
-    await people.both("policy")
-    (comparison,) = await people.found("equal")
+async def test_invalid_verdicts_are_rejected(team: Clerks) -> None:
+    await team.enter_in_both("policy")
+    (comparison,) = await team.comparisons("equal")
     with pytest.raises(Fatal, match="MM-ENTRY-NONE"):
-        await people.judge(comparison, "medmost")
-    people.enter(E, "policy", policy_number="7756410834123467")
-    await people.read()
-    await people.over()
+        await team.record_verdict(comparison, "medmost")
+    team.enter(E, "policy", policy_number="7756410834123467")
+    await team.read()
+    await team.expire_grace_period()
     with pytest.raises(Fatal, match="MM-ENTRY-VERDICT"):
-        await people.judge((await people.found())[0], "right")
+        await team.record_verdict((await team.comparisons())[0], "right")
 
 
 async def test_entries_before_trial_are_not_counted(tmp_path: Path) -> None:
-    async with clerks(tmp_path) as people:
-        people.enter(E, "policy", phone="+79990000000")
-        people.enter(G, "policy")
-        await people.read()
-        people.here.context.clock.ahead += 10  # type: ignore[attr-defined]  # the test clock is adjustable
-        await people.stage("policy", "double-entry")
-        people.enter(E, "policy", policy_number="7756410834123467")  # timestamped before the trial
-        await people.read()
-        await people.over()
-        assert await people.found("waiting", "equal", "undecided") == []
+    async with clerks(tmp_path) as team:
+        team.enter(E, "policy", phone="+79990000000")
+        team.enter(G, "policy")
+        await team.read()
+        team.env.context.clock.ahead += 10  # type: ignore[attr-defined]  # the test clock is adjustable
+        await team.stage("policy", "double-entry")
+        team.enter(E, "policy", policy_number="7756410834123467")  # timestamped before the trial
+        await team.read()
+        await team.expire_grace_period()
+        assert await team.comparisons("waiting", "equal", "undecided") == []
 
 
 async def test_other_patients_policy_number_is_an_entry_error(tmp_path: Path) -> None:
     """The mismatch puts the pair on hold, but does not count as an error by medmost."""
-    async with clerks(tmp_path) as people:
+    async with clerks(tmp_path) as team:
         for number in (NUMBER, "7756410834123467"):
-            people.enter(E, "policy", policy_number=number)
-        await people.read()
-        await people.here.links(NUMBER, "7756410834123467")
-        await people.stage("request", "double-entry")
-        people.enter(G, "request", policy_number=NUMBER)
-        await people.read()
-        people.enter(E, "request", policy_number="7756410834123467")
-        await people.read()
-        await people.over()
-        (comparison,) = await people.found()
+            team.enter(E, "policy", policy_number=number)
+        await team.read()
+        await team.env.link(NUMBER, "7756410834123467")
+        await team.stage("request", "double-entry")
+        team.enter(G, "request", policy_number=NUMBER)
+        await team.read()
+        team.enter(E, "request", policy_number="7756410834123467")
+        await team.read()
+        await team.expire_grace_period()
+        (comparison,) = await team.comparisons()
         assert comparison.differing == ("policy_number",)
         never = next(
-            condition for condition in (await people.gate("request")).conditions if condition.name == "never"
+            condition for condition in (await team.gate("request")).conditions if condition.name == "never"
         )
         assert never.threshold == 45  # comparisons still required; 0 after a never event

@@ -26,14 +26,14 @@ class Day:
     """
 
     def __init__(self, people: Clerks, seed: int) -> None:
-        self.people, self.rng = people, random.Random(seed)
+        self.clerks, self.rng = people, random.Random(seed)
         self.matching: list[dict[Side, str]] = []
         self.planted: dict[str, set[str]] = {}
         self.number = 0
 
     async def sometimes_read(self) -> None:
         if self.rng.random() < 0.4:
-            await self.people.read()
+            await self.clerks.read()
 
     async def enter(self) -> None:
         """Enter a new record in both systems, in random order.
@@ -50,7 +50,7 @@ class Day:
             "phone": VALUES["phone"][0],
             "birth_date": birth_date,
         }
-        refs = {first: self.people.enter(first, "policy", **fields)}
+        refs = {first: self.clerks.enter(first, "policy", **fields)}
         await self.sometimes_read()
         outcome = self.rng.choice(("right", "right", "right", "right", "slip", "key", "forgotten"))
         if outcome == "forgotten":
@@ -63,7 +63,7 @@ class Day:
         elif outcome == "key":
             self.planted[number[-5:]] = {"policy_number"}
             fields["policy_number"] = f"77564108342{self.number:05}"
-        refs[second] = self.people.enter(second, "policy", **fields)
+        refs[second] = self.clerks.enter(second, "policy", **fields)
         await self.sometimes_read()
         if outcome == "right":
             self.matching.append({**refs})
@@ -76,45 +76,45 @@ class Day:
         if not self.matching:
             return
         refs = self.matching.pop(self.rng.randrange(len(self.matching)))
-        number = self.people.here.emias.doc("policy", refs[E])["policyNumber"][-5:]
+        number = self.clerks.env.emias.doc("policy", refs[E])["policyNumber"][-5:]
         first, second = self.rng.sample((G, E), 2)
         field = self.rng.choice(("email", "insurer_name", "valid_to"))
-        await self.people.read()
-        self.people.change(first, "policy", refs[first], **{field: VALUES[field][0]})
+        await self.clerks.read()
+        self.clerks.change(first, "policy", refs[first], **{field: VALUES[field][0]})
         await self.sometimes_read()
         outcome = self.rng.choice(("right", "right", "slip", "forgotten"))
         if outcome != "right":
             self.planted[number] = {field}
         if outcome != "forgotten":
-            self.people.change(second, "policy", refs[second], **{field: VALUES[field][outcome == "slip"]})
+            self.clerks.change(second, "policy", refs[second], **{field: VALUES[field][outcome == "slip"]})
         await self.sometimes_read()
 
 
 @pytest.mark.parametrize("seed", [1, None])
 async def test_every_mistake_is_found_once(tmp_path: Path, seed: int | None) -> None:
     seed = random.SystemRandom().randrange(10**6) if seed is None else seed
-    async with clerks(tmp_path) as people:
-        await people.stage("policy", "double-entry")
-        day = Day(people, seed)
+    async with clerks(tmp_path) as team:
+        await team.stage("policy", "double-entry")
+        day = Day(team, seed)
         for _ in range(60):
             await (day.enter() if day.rng.random() < 0.7 else day.change())
-        await people.read()
-        await people.over()
-        await people.over()
+        await team.read()
+        await team.expire_grace_period()
+        await team.expire_grace_period()
         numbers = {
             row[0]: row[1]
             for side, name in ((G, "Номер полиса"), (E, "policyNumber"))
-            for ref in people.here.systems[side].refs("policy")
-            for row in [((side, ref), people.here.systems[side].doc("policy", ref)[name][-5:])]
+            for ref in team.env.systems[side].refs("policy")
+            for row in [((side, ref), team.env.systems[side].doc("policy", ref)[name][-5:])]
         }
-        refs = await people.here.database.read(
+        refs = await team.env.database.read(
             lambda tx: {id_: (g, e) for id_, g, e in tx.execute("SELECT id, g_ref, e_ref FROM pair")}
         )
         detected: dict[str, set[str]] = {}
-        for comparison in await people.found():
+        for comparison in await team.comparisons():
             gosuslugi_ref, emias_ref = refs[comparison.pair]
             number = numbers[(G, gosuslugi_ref)] if gosuslugi_ref else numbers[(E, emias_ref)]
             assert number not in detected, (seed, comparison)
             detected[number] = set(comparison.differing)
         assert detected == day.planted, f"seed {seed}"
-        assert people.here.emias.written() == people.here.gosuslugi.written() == []
+        assert team.env.emias.written() == team.env.gosuslugi.written() == []

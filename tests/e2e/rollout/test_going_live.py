@@ -14,9 +14,9 @@ import orjson
 import pytest
 
 from support.e2e.acting import ok
-from support.e2e.clerks import MISTAKEN, Clerks, shows
+from support.e2e.clerks import MISTAKEN, Clerks, wait_for_output
 from support.e2e.migrating import migrate
-from support.e2e.newcomer import answers_file, empty_stand
+from support.e2e.newcomer import answers_file, empty_simulator
 from support.e2e.processes import KINDS, SYSTEMS, Body, Systems, command, medmost
 
 pytestmark = pytest.mark.slow
@@ -39,7 +39,7 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
     with capsys.disabled():
         print(f"\ngoing live, seed {seed}")  # noqa: T201  # needed to reproduce a failure
     mapping = tmp_path / "medmost" / "kinds" / "policy.yaml"
-    async with empty_stand(tmp_path, people=12, seed=seed) as systems:
+    async with empty_simulator(tmp_path, people=12, seed=seed) as systems:
         systems.environ |= TRIAL_ENVIRON
         clerks = Clerks(systems, seed)
         await register(systems)
@@ -48,28 +48,30 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
         async with medmost(systems, poll=(1, 1), name="mistaken"):
             await ok(systems, "stage", "set", "policy", "double-entry", USER="anna")
             await clerks.enter(5, wrong_field="sex")
-            await clerks.judge()
+            await clerks.review()
             rejected = await command(systems, "stage", "set", "policy", "roll-out:1")
             assert (rejected.code, "MM-GATE-SHUT" in rejected.err) == (1, True), rejected
         mapping.unlink()
         async with medmost(systems, poll=(1, 1), name="trial"):
-            await clerks.enter(REQUIRED_MATCHES + 5, slips=5)
-            await clerks.judge()
+            await clerks.enter(REQUIRED_MATCHES + 5, typos=5)
+            await clerks.review()
             await wait_for_open_gate(systems, REQUIRED_MATCHES + 5)
             await promote(systems, ["roll-out:1"])
         mapping.write_text(MISTAKEN)
         async with medmost(systems, poll=(1, 1), name="mistaken-again"):
-            await clerks.enter(6, wrong_field="sex", asking=True)
-            await shows(
-                systems, "stage", "show", fits=lambda result: result["policy"]["stage"] == "double-entry"
+            await clerks.enter(6, wrong_field="sex", skip_synced=True)
+            await wait_for_output(
+                systems, "stage", "show", condition=lambda result: result["policy"]["stage"] == "double-entry"
             )
-            await clerks.judge()
+            await clerks.review()
         mapping.unlink()
         async with medmost(systems, poll=(1, 1), name="mended"):
             await clerks.enter(REQUIRED_MATCHES)
             await wait_for_open_gate(systems, REQUIRED_MATCHES)
             await promote(systems, ROLLOUT_STAGES)
-            await shows(systems, "audit", "--kind", "policy", "--json", fits=lambda result: result["healthy"])
+            await wait_for_output(
+                systems, "audit", "--kind", "policy", "--json", condition=lambda result: result["healthy"]
+            )
             await check_stage_history(systems)
 
 
@@ -95,15 +97,17 @@ async def run_migration(systems: Systems, seed: int) -> None:
     outcome = await migrate(systems, kills=2, seed=seed, longest=0.15)
     for system in SYSTEMS:
         await systems.faults(system)
-    assert (outcome.kills, outcome.trouble) == (2, []), outcome
+    assert (outcome.kills, outcome.errors) == (2, []), outcome
 
 
 async def wait_for_open_gate(systems: Systems, compared: int) -> None:
     """Wait for `compared` comparisons, run an audit, and wait until the gate opens."""
     arguments = ("gate", "show", "policy", "--json")
-    await shows(systems, *arguments, fits=lambda result: result[0]["trial"]["compared"] >= compared)
+    await wait_for_output(
+        systems, *arguments, condition=lambda result: result[0]["trial"]["compared"] >= compared
+    )
     await command(systems, "audit", "--kind", "policy")
-    await shows(systems, *arguments, fits=lambda result: result[0]["open"])
+    await wait_for_output(systems, *arguments, condition=lambda result: result[0]["open"])
 
 
 async def promote(systems: Systems, stages: Sequence[str], kind: str = "policy") -> None:

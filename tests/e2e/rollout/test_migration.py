@@ -16,21 +16,21 @@ from medmost.features.runs.migration.report import write_plan
 from medmost.systems.error_mapping import lost_response_error, rate_limit_error
 from support.e2e.acting import policies_at_both
 from support.e2e.migrating import migrate
-from support.e2e.processes import Systems, command, stand
-from support.memory.app import Town, town
+from support.e2e.processes import Systems, command, simulator_process
+from support.memory.app import MemoryEnv, memory_env
 
 TODAY = datetime.now(ZoneInfo("Europe/Moscow")).date()
 
 
-async def make_plan(here: Town) -> Plan:
-    kinds = list(here.context.mappings)
-    return await plan_migration(here.context, here.database, here.systems, kinds, lambda *_: None)
+async def make_plan(env: MemoryEnv) -> Plan:
+    kinds = list(env.context.mappings)
+    return await plan_migration(env.context, env.database, env.systems, kinds, lambda *_: None)
 
 
-def write_counts(here: Town) -> dict[tuple[str, str, str], int]:
+def write_counts(env: MemoryEnv) -> dict[tuple[str, str, str], int]:
     """Return the number of writes by medmost for each (system, kind, operation)."""
     counts: dict[tuple[str, str, str], int] = {}
-    for side, system in here.systems.items():
+    for side, system in env.systems.items():
         for write in system.written():
             key = (side.value, write.kind, write.op)
             counts[key] = counts.get(key, 0) + 1
@@ -38,75 +38,75 @@ def write_counts(here: Town) -> dict[tuple[str, str, str], int]:
 
 
 async def test_plan_matches_actual_writes(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        world = here.inhabit(40, random.SystemRandom().randrange(10**6), TODAY)
-        await here.links(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
-        plan = await make_plan(here)
-        assert write_counts(here) == {}
-        assert await here.states("policy") == {}
+    async with memory_env(tmp_path) as env:
+        world = env.populate(40, random.SystemRandom().randrange(10**6), TODAY)
+        await env.link(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
+        plan = await make_plan(env)
+        assert write_counts(env) == {}
+        assert await env.states("policy") == {}
         predicted = {
             (group.side.value, group.kind, "create" if group.what == "create" else "put"): group.count
             for group in plan.groups
             if group.side is not None
         }
-        await here.settles(1)
-        actual = write_counts(here)
+        await env.synchronize(1)
+        actual = write_counts(env)
         # Visits are excluded. A visit in an occupied slot is rejected and the rejection is reported to the
         # other system, which a plan cannot predict.
         assert {name: number for name, number in actual.items() if name[1] != "visit"} == {
             name: number for name, number in predicted.items() if name[1] != "visit"
         }
-        states = await here.states("policy")
+        states = await env.states("policy")
         counts = plan.counts()["policy"]
         assert (counts["invalid"], counts["differ"]) == (states["invalid"], states["conflict"])
         write_plan(
             plan,
             tmp_path / "plan.html",
-            {name: mapping.kind for name, mapping in here.context.mappings.items()},
+            {name: mapping.kind for name, mapping in env.context.mappings.items()},
         )
         page = (tmp_path / "plan.html").read_text(encoding="utf-8")
         assert not [citizen.policy_number for citizen in world.citizens if citizen.policy_number in page]
 
 
 async def test_polling_waits_for_rate_limit(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        world = here.inhabit(20, 3, TODAY)
-        here.emias.page = 5
+    async with memory_env(tmp_path) as env:
+        world = env.populate(20, 3, TODAY)
+        env.emias.page = 5
 
         def rate_limit() -> None:
             if rejections:
                 rejections.pop()
-                here.emias.meanwhile("page", rate_limit)
+                env.emias.before_call("page", rate_limit)
                 raise rate_limit_error(Side.EMIAS, 0.01)
 
         rejections = [1, 2]
-        here.emias.meanwhile("page", rate_limit)
-        result = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
+        env.emias.before_call("page", rate_limit)
+        result = await env.engine.pollers[Side.EMIAS].poll_to_end("policy")
         assert (result.error, result.read, rejections) == (None, len(world.emias["policies"]), [])
         rejections = [*range(99)]
-        here.emias.meanwhile("page", rate_limit)
-        assert (await here.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
+        env.emias.before_call("page", rate_limit)
+        assert (await env.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
 
 
 async def test_polling_survives_transient_failures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("medmost.sync.inbound.poll.OUTAGE_RETRY_DELAYS", (0.01, 0.01))
-    async with town(tmp_path) as here:
-        world = here.inhabit(20, 3, TODAY)
-        here.emias.page = 5
+    async with memory_env(tmp_path) as env:
+        world = env.populate(20, 3, TODAY)
+        env.emias.page = 5
 
         def time_out() -> None:
             if failures:
                 failures.pop()
-                here.emias.meanwhile("page", time_out)
+                env.emias.before_call("page", time_out)
                 raise lost_response_error(Side.EMIAS, "timeout")
 
         failures = [1, 2]
-        here.emias.meanwhile("page", time_out)
-        result = await here.engine.pollers[Side.EMIAS].poll_to_end("policy")
+        env.emias.before_call("page", time_out)
+        result = await env.engine.pollers[Side.EMIAS].poll_to_end("policy")
         assert (result.error, result.read, failures) == (None, len(world.emias["policies"]), [])
         failures = [*range(99)]
-        here.emias.meanwhile("page", time_out)
-        assert (await here.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
+        env.emias.before_call("page", time_out)
+        assert (await env.engine.pollers[Side.EMIAS].poll_to_end("policy")).error is not None
         assert len(failures) == 96
 
 
@@ -118,9 +118,9 @@ def test_masked_value_reveals_only_its_shape() -> None:
 @pytest.mark.slow
 async def test_killed_migration_resumes(tmp_path: Path) -> None:
     seed = random.SystemRandom().randrange(10**6)
-    async with stand(tmp_path, people=60, seed=seed) as systems:
+    async with simulator_process(tmp_path, people=60, seed=seed) as systems:
         outcome = await migrate(systems, kills=3, seed=seed, longest=0.5)
-        assert outcome.trouble == [], f"seed {seed}: {outcome}"
+        assert outcome.errors == [], f"seed {seed}: {outcome}"
         assert [run["state"] for run in outcome.runs] == ["done"], "a killed run is resumed, not restarted"
         (run,) = outcome.runs
         assert Path(run["summary"]["backup"]).stat().st_mode & 0o777 == 0o600

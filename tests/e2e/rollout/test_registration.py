@@ -23,8 +23,8 @@ from medmost.features.access.config_editor import Installation
 from medmost.features.access.registration import register
 from medmost.features.access.service import RegistrationStatus, apply_answers, standing
 from stand.running import Running as InProcess
-from stand.running import running_stand
-from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_stand
+from stand.running import running_simulator
+from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_simulator
 from support.e2e.processes import KINDS, Systems, command, until
 from support.ports import free_port
 
@@ -33,8 +33,8 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 async def systems(tmp_path: Path) -> AsyncIterator[Systems]:
-    async with empty_stand(tmp_path) as running:
-        yield running
+    async with empty_simulator(tmp_path) as instance:
+        yield instance
 
 
 async def run_access(systems: Systems, *arguments: str, code: int) -> dict[str, Any]:
@@ -101,11 +101,11 @@ class Registration:
 
 
 @pytest.fixture
-async def walk(tmp_path: Path) -> AsyncIterator[Registration]:
+async def registration(tmp_path: Path) -> AsyncIterator[Registration]:
     write_defaults(tmp_path / "medmost")
-    async with running_stand(empty=True) as running:
+    async with running_simulator(empty=True) as instance:
         answers = {f"organization.{name}": value for name, value in ORGANIZATION.items()}
-        answers |= {f"{name}.base_url": client.address for name, client in running.clients.items()}
+        answers |= {f"{name}.base_url": client.address for name, client in instance.clients.items()}
         answers |= {
             "gosuslugi.client": "OUR_MIS",
             "gosuslugi.signer": "ecdsa",
@@ -114,24 +114,24 @@ async def walk(tmp_path: Path) -> AsyncIterator[Registration]:
         answers |= {"legal.operator": OPERATOR}
         answers |= {"gosuslugi.login": "anna", "gosuslugi.password": "Demo-1"}
         answers |= {"emias.login": "integrator", "emias.password": "Demo-1"}
-        yield Registration(Installation(tmp_path / "medmost"), running, answers)
+        yield Registration(Installation(tmp_path / "medmost"), instance, answers)
 
 
-async def test_registration_is_resumable_and_idempotent(walk: Registration) -> None:
-    status = await walk.register()
+async def test_registration_is_resumable_and_idempotent(registration: Registration) -> None:
+    status = await registration.register()
     assert status.ready
     assert "ECDSA" in status.warnings[0][0]  # the warning appears even if the user chose ECDSA
-    before = walk.secrets()
-    await walk.register()
-    assert walk.secrets() == before
+    before = registration.secrets()
+    await registration.register()
+    assert registration.secrets() == before
     for lost in ("gosuslugi.cert.pem", "gosuslugi.api-key", "emias.client-secret", "emias.api-key"):
         # Simulate a registration that was interrupted before it saved these secrets.
-        (walk.installation.folder / "secrets" / lost).unlink()
-    pending = [step.code for step in standing(walk.installation).steps if not step.done]
+        (registration.installation.folder / "secrets" / lost).unlink()
+    pending = [step.code for step in standing(registration.installation).steps if not step.done]
     assert pending == ["CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-POINT", "EMIAS-KEY"]
-    assert (await walk.register()).ready
-    assert walk.secrets()["gosuslugi.key.pem"] == before["gosuslugi.key.pem"]
-    findings = (await command(walk.installation.folder, "check", "--json")).json()["findings"]
+    assert (await registration.register()).ready
+    assert registration.secrets()["gosuslugi.key.pem"] == before["gosuslugi.key.pem"]
+    findings = (await command(registration.installation.folder, "check", "--json")).json()["findings"]
     severities = {
         finding["code"]: finding["severity"] for finding in findings if finding["code"] != "MM-CHECK-SAMPLE"
     }
@@ -141,7 +141,7 @@ async def test_registration_is_resumable_and_idempotent(walk: Registration) -> N
 
 
 @pytest.mark.parametrize(
-    ("changed", "code", "said"),
+    ("changed", "code", "message"),
     [
         ({"gosuslugi.password": "wrong"}, "MM-ACC-REFUSED", "неверный логин или пароль"),
         ({"gosuslugi.login": "boris"}, "MM-ACC-REFUSED", "не разрешена"),
@@ -152,21 +152,22 @@ async def test_registration_is_resumable_and_idempotent(walk: Registration) -> N
     ],
 )
 async def test_rejected_registration_is_explained(
-    walk: Registration, changed: dict[str, str], code: str, said: str
+    registration: Registration, changed: dict[str, str], code: str, message: str
 ) -> None:
     with pytest.raises(MedmostError, match=code) as raised:
-        await walk.register(**changed)
-    assert said in raised.value.ru
+        await registration.register(**changed)
+    assert message in raised.value.ru
     assert raised.value.en
 
 
-async def test_certificate_for_another_key_is_rejected(walk: Registration, tmp_path: Path) -> None:
-    await walk.register()
-    other_certificate = walk.installation.secret("gosuslugi.cert.pem")
+async def test_certificate_for_another_key_is_rejected(registration: Registration, tmp_path: Path) -> None:
+    await registration.register()
+    other_certificate = registration.installation.secret("gosuslugi.cert.pem")
     write_defaults(tmp_path / "other")
     with pytest.raises(MedmostError, match="MM-ACC-CERTIFICATE") as raised:
         apply_answers(
-            Installation(tmp_path / "other"), walk.answers | {"gosuslugi.certificate": other_certificate}
+            Installation(tmp_path / "other"),
+            registration.answers | {"gosuslugi.certificate": other_certificate},
         )
     assert "не на ключ" in raised.value.ru
 
@@ -199,7 +200,7 @@ async def test_access_prompts_for_missing_values(tmp_path: Path) -> None:
     ]
 
 
-async def run_in_terminal(folder: Path, replies: dict[str, str]) -> tuple[str, int]:
+async def run_in_terminal(directory: Path, replies: dict[str, str]) -> tuple[str, int]:
     """Run `medmost access` on a pseudo-terminal. Return its output and exit code.
 
     Each prompt gets the matching value from `replies`, or an empty line if there is none.
@@ -215,7 +216,7 @@ async def run_in_terminal(folder: Path, replies: dict[str, str]) -> tuple[str, i
         stdout=follower,
         stderr=follower,
         start_new_session=True,
-        env={**os.environ, "MEDMOST_CONFIG": str(folder)},
+        env={**os.environ, "MEDMOST_CONFIG": str(directory)},
     )
     os.close(follower)
     os.set_blocking(leader, False)

@@ -17,9 +17,9 @@ import requests
 from schemathesis.generation import GenerationMode
 
 from medmost.auth.roles import RIGHTS, Right, Role
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
-from support.fuzzing import loop_beside, misdescribed
+from support.fuzzing import background_loop, contract_violations
 
 FULL = bool(os.environ.get("MEDMOST_FULL"))
 MAX_EXAMPLES = 40 if FULL else 3
@@ -41,16 +41,16 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
     stack = AsyncExitStack()
 
     async def start() -> ApiServer:
-        here: Office = await stack.enter_async_context(office(tmp_path_factory.mktemp("api")))
-        await here.disagree(6)
-        await here.does("bulk.propose", act="conflicts.resolve", take="emias", reason="Рыбова")
-        _, page = await here.does("conflicts.page")
+        env: ConsoleEnv = await stack.enter_async_context(console_env(tmp_path_factory.mktemp("api")))
+        await env.create_conflicts(6)
+        await env.operate("bulk.propose", act="conflicts.resolve", take="emias", reason="Рыбова")
+        _, page = await env.operate("conflicts.page")
         ids, pairs = [row["id"] for row in page["rows"]], [row["pair"] for row in page["rows"]]
         return ApiServer(
-            here.url, {"id_": ids, "pair": pairs, "kind": ["policy", "visit"], "name": ["viewer"]}
+            env.url, {"id_": ids, "pair": pairs, "kind": ["policy", "visit"], "name": ["viewer"]}
         )
 
-    with loop_beside() as run:
+    with background_loop() as run:
         server = run(start())
         # Sign in up front, because the fuzzer's wrong passwords temporarily lock the accounts.
         for role in Role:
@@ -78,7 +78,7 @@ def test_api_conforms_to_openapi_schema(served: ApiServer, role: Role, mode: Gen
         return response
 
     examples = MAX_EXAMPLES if role in (Role.SENIOR, Role.ADMIN) else 1 + FULL
-    operation_count, failures = misdescribed(
+    operation_count, failures = contract_violations(
         f"{served.url}/api/openapi.json", mode, examples, call, SIGN_OUT_OPERATIONS
     )
     assert operation_count > 50

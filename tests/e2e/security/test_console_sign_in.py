@@ -13,13 +13,13 @@ import orjson
 import pytest
 from litestar import Litestar
 
-from e2e.console.test_console import House
+from e2e.console.test_console import FakeBackend
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS, MAX_SESSION_SECONDS, REAUTH_AFTER_SECONDS
 from medmost.auth.throttle import MAX_FAILURES_PER_ADDRESS, WINDOW_SECONDS
 from medmost.console.app import make_console
 from medmost.domain.errors import Transient
 from medmost.server.http import serve
-from support.console.users import PASSWORD, csrf, gate_with_people, sign_in
+from support.console.users import PASSWORD, auth_with_accounts, csrf, sign_in
 
 
 class Clock:
@@ -30,11 +30,11 @@ class Clock:
         return self.at
 
 
-class Door:
+class SignInEnv:
     """A running console with a real database and a controllable clock."""
 
     def __init__(self, url: str, clock: Clock, state: Path, app: Litestar, asked: list[str]) -> None:
-        self.url, self.clock, self.state, self.app, self.asked = url, clock, state, app, asked
+        self.url, self.clock, self.state, self.app, self.operations = url, clock, state, app, asked
 
     @asynccontextmanager
     async def browser(self) -> AsyncIterator[aiohttp.ClientSession]:
@@ -50,23 +50,25 @@ class Door:
 
 
 @asynccontextmanager
-async def opened(folder: Path, *, secure: bool = False, context: House | None = None) -> AsyncIterator[Door]:
-    clock, context = Clock(), context or House()
-    async with gate_with_people(folder, clock.now, secure=secure) as gate:
+async def opened(
+    directory: Path, *, secure: bool = False, context: FakeBackend | None = None
+) -> AsyncIterator[SignInEnv]:
+    clock, context = Clock(), context or FakeBackend()
+    async with auth_with_accounts(directory, clock.now, secure=secure) as gate:
         context.gate = gate
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
         app = make_console(context.ports())
         server_task = asyncio.create_task(serve(app, "127.0.0.1", 0, stop, bound=port.set_result))
         url = f"http://127.0.0.1:{await port}"
         try:
-            yield Door(url, clock, folder / "console.db", app, getattr(context, "asked", []))
+            yield SignInEnv(url, clock, directory / "console.db", app, getattr(context, "operations", []))
         finally:
             stop.set()
             await server_task
 
 
 @pytest.fixture
-async def door(tmp_path: Path) -> AsyncIterator[Door]:
+async def door(tmp_path: Path) -> AsyncIterator[SignInEnv]:
     async with opened(tmp_path) as door:
         yield door
 
@@ -76,7 +78,7 @@ async def get_status(client: aiohttp.ClientSession, path: str = "/") -> int:
         return response.status
 
 
-async def test_anonymous_user_is_redirected_to_sign_in(door: Door) -> None:
+async def test_anonymous_user_is_redirected_to_sign_in(door: SignInEnv) -> None:
     async with door.browser() as client:
         async with client.get("/", headers={"Accept": "text/html"}) as response:
             assert response.url.path == "/sign-in"
@@ -86,7 +88,7 @@ async def test_anonymous_user_is_redirected_to_sign_in(door: Door) -> None:
             assert (await response.json(content_type=None))["code"] == "MM-WEB-SIGN-IN"
 
 
-async def test_user_signs_in_and_out(door: Door) -> None:
+async def test_user_signs_in_and_out(door: SignInEnv) -> None:
     async with door.browser() as client:
         assert await sign_in(client, "operator") == 303
         assert await get_status(client) == 200
@@ -97,7 +99,7 @@ async def test_user_signs_in_and_out(door: Door) -> None:
     assert door.journal() == [("sign-in", "operator"), ("sign-out", "operator")]
 
 
-async def test_wrong_password_and_unknown_user_get_same_response(door: Door) -> None:
+async def test_wrong_password_and_unknown_user_get_same_response(door: SignInEnv) -> None:
     pages = []
     async with door.browser() as client:
         for name in ("operator", "nobody"):
@@ -111,7 +113,7 @@ async def test_wrong_password_and_unknown_user_get_same_response(door: Door) -> 
     assert door.journal() == [("sign-in.refused", "operator")]
 
 
-async def test_repeated_failures_lock_sign_in_temporarily(door: Door) -> None:
+async def test_repeated_failures_lock_sign_in_temporarily(door: SignInEnv) -> None:
     async with door.browser() as client:
         for _ in range(MAX_FAILURES_PER_ADDRESS):
             assert await sign_in(client, "operator", "wrong-password") == 401
@@ -146,7 +148,7 @@ async def test_lockout_does_not_affect_other_addresses(tmp_path: Path) -> None:
         (IDLE_TIMEOUT_SECONDS - 1, int(MAX_SESSION_SECONDS // (IDLE_TIMEOUT_SECONDS - 1)) + 1),
     ],
 )
-async def test_session_has_idle_and_absolute_timeouts(door: Door, step: float, steps: int) -> None:
+async def test_session_has_idle_and_absolute_timeouts(door: SignInEnv, step: float, steps: int) -> None:
     async with door.browser() as client:
         assert await sign_in(client, "operator") == 303
         for _ in range(steps - 1):
@@ -156,7 +158,7 @@ async def test_session_has_idle_and_absolute_timeouts(door: Door, step: float, s
         assert await get_status(client) == 303
 
 
-async def test_cross_site_request_is_rejected(door: Door) -> None:
+async def test_cross_site_request_is_rejected(door: SignInEnv) -> None:
     async with door.browser() as client:
         assert await sign_in(client, "operator") == 303
         csrf_token = await csrf(client)
@@ -178,11 +180,11 @@ async def test_cross_site_request_is_rejected(door: Door) -> None:
 
 
 @pytest.mark.parametrize(
-    "away", ["https://evil.example/", "//evil.example/", "/\\evil.example", "javascript:alert(1)"]
+    "external_url", ["https://evil.example/", "//evil.example/", "/\\evil.example", "javascript:alert(1)"]
 )
-async def test_sign_in_redirects_only_to_local_paths(door: Door, away: str) -> None:
+async def test_sign_in_redirects_only_to_local_paths(door: SignInEnv, external_url: str) -> None:
     async with door.browser() as client:
-        form = {"name": "viewer", "password": "Stand-pult-1", "next": away}
+        form = {"name": "viewer", "password": "Stand-pult-1", "next": external_url}
         async with client.post("/sign-in", data=form, allow_redirects=False) as response:
             assert response.headers["location"] == "/"
 
@@ -202,7 +204,7 @@ async def test_session_cookie_is_host_only(tmp_path: Path) -> None:
         assert ("Secure" in cookie) == secure
 
 
-async def test_sensitive_action_requires_reauthentication(door: Door) -> None:
+async def test_sensitive_action_requires_reauthentication(door: SignInEnv) -> None:
     async with door.browser() as client:
         assert await sign_in(client, "admin") == 303
         csrf_token = await csrf(client)
@@ -229,20 +231,20 @@ async def test_sensitive_action_requires_reauthentication(door: Door) -> None:
             assert response.status == 400  # authorized, but the body describes no user
 
 
-class Idle(House):
+class BusyBackend(FakeBackend):
     """A backend whose operations all fail with a transient error, for testing access to routes."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.asked: list[str] = []
+        self.operations: list[str] = []
 
     async def run(self, request):
-        self.asked.append(request.operation)
+        self.operations.append(request.operation)
         raise Transient("MM-STO-BUSY", "состояние занято", "the state is busy")
 
 
 async def test_invalid_api_requests_return_problem_details(tmp_path: Path) -> None:
-    async with opened(tmp_path, context=Idle()) as door, door.browser() as client:
+    async with opened(tmp_path, context=BusyBackend()) as door, door.browser() as client:
         assert await sign_in(client, "senior") == 303
         headers = {"X-CSRF-Token": await csrf(client)}
         for method, path, body in (
@@ -257,9 +259,9 @@ async def test_invalid_api_requests_return_problem_details(tmp_path: Path) -> No
             async with client.request(method, path, json=body, headers=headers) as response:
                 assert response.status == 400, f"{method} {path}: {response.status}"
                 assert (await response.json(content_type=None))["code"] == "MM-WEB-REQUEST"
-        assert door.asked == []
+        assert door.operations == []
         async with client.get("/api/v1/conflicts?after=x") as response:
             assert response.status == 400
         async with client.get("/api/v1/conflicts?after=1&kind=policy") as response:
             assert response.status == 503
-        assert door.asked == ["conflicts.page"]
+        assert door.operations == ["conflicts.page"]

@@ -17,25 +17,25 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from medmost.config.settings import Journal
 from medmost.features.journal import anchoring
 from medmost.features.notifications.state import Event
-from support.console.server import office
-from support.e2e.processes import Ran, command, link_everyone, medmost, stand, until
-from support.e2e.smtp_server import Letters, mail_server, mailbox
+from support.console.server import console_env
+from support.e2e.processes import CommandResult, command, link_all_citizens, medmost, simulator_process, until
+from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 from support.e2e.time_stamps import TimeStamps, openssl, time_stamps
 
 pytestmark = pytest.mark.slow
 
 
-def journal_environ(folder: Path, service: TimeStamps | None = None) -> dict[str, str]:
+def journal_environ(directory: Path, service: TimeStamps | None = None) -> dict[str, str]:
     """Create a signing key and an external checkpoint file. Return environment variables that use them."""
-    key = folder / "journal.pem"
+    key = directory / "journal.pem"
     openssl("genpkey", "-algorithm", "ed25519", "-out", key)
     key.chmod(0o600)
-    (folder / "outside.txt").touch()
-    environ = {"MEDMOST_JOURNAL__KEY": f"file:{key}", "MEDMOST_JOURNAL__FILE": str(folder / "outside.txt")}
+    (directory / "outside.txt").touch()
+    environ = {"MEDMOST_JOURNAL__KEY": f"file:{key}", "MEDMOST_JOURNAL__FILE": str(directory / "outside.txt")}
     return environ | ({} if service is None else {"MEDMOST_JOURNAL__STAMPS": service.url})
 
 
-def journal_finding(result: Ran) -> dict[str, Any]:
+def journal_finding(result: CommandResult) -> dict[str, Any]:
     return next(finding for finding in result.json()["findings"] if finding["code"] == "MM-CHECK-JOURNAL")
 
 
@@ -49,10 +49,10 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
     )
     with time_stamps(tmp_path / "stamps") as service:
         environ = journal_environ(tmp_path, service)
-        async with stand(tmp_path, people=10) as systems:
+        async with simulator_process(tmp_path, people=10) as systems:
             checked = await command(systems, "check", "--json", **environ)
             assert journal_finding(checked)["severity"] == "ok", str(checked)
-            policy_number = (await link_everyone(systems))[0]["policy_number"]
+            policy_number = (await link_all_citizens(systems))[0]["policy_number"]
             async with medmost(systems, **environ):
                 assert (await command(systems, "pause", "policy")).code == 0
                 erased = await command(
@@ -64,7 +64,7 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
                 key.write_text((await command(systems, "journal", "key")).out)
             assert (await command(systems, "journal", "verify", **environ)).code == 0
 
-            async def verify(*files: Path) -> Ran:
+            async def verify(*files: Path) -> CommandResult:
                 names = [str(path) for path in files]
                 options = ("--key", str(key), "--authority", str(service.certificate), "--json")
                 return await command(auditor_dir, "journal", "verify", *names, *options)
@@ -87,7 +87,7 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
             truncated = await command(systems, "journal", "verify", "--json", **environ)
             assert (truncated.code, "the end was cut off" in truncated.out) == (1, True), str(truncated)
 
-            service.refuses = True
+            service.failing = True
             checkpoint_file.unlink()
             unavailable = await command(systems, "journal", "verify", "--json", **environ)
             assert (unavailable.code, "journal.file" in unavailable.out) == (1, True), str(unavailable)
@@ -98,7 +98,7 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
 
 
 async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None:
-    inbox, environ, file = Letters(), journal_environ(tmp_path), tmp_path / "journal.txt"
+    inbox, environ, file = MailHandler(), journal_environ(tmp_path), tmp_path / "journal.txt"
     (tmp_path / "outside.txt").unlink()
     with mail_server(inbox) as port:
         contacts = [
@@ -106,18 +106,18 @@ async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None
             {"name": "auditor", "urls": [mailbox(port)], "events": ["checkpoint"]},
         ]
         environ |= {"MEDMOST_CONTACTS__PEOPLE": json.dumps(contacts), "MEDMOST_NOTICES__LANG": "en"}
-        async with stand(tmp_path, people=10) as systems:
+        async with simulator_process(tmp_path, people=10) as systems:
             async with medmost(systems, MEDMOST_NOTICES__QUIET="0", **environ):
 
                 async def received_both() -> dict[str, str]:
-                    bodies = {str(message["subject"]): message.get_content() for message in inbox.taken}
+                    bodies = {str(message["subject"]): message.get_content() for message in inbox.messages}
                     return bodies if len(bodies) == 2 else {}
 
                 texts = await until(received_both, "letters about the checkpoint", 30)
             assert "MM-JOURNAL-FILE" in texts["medmost: the journal checkpoint is not stored externally"]
             match = re.search(r"[0-9a-f:]{79}", texts["medmost: journal digest"])
             assert match is not None
-            assert len(inbox.taken) == 2  # digests are sent only to subscribers
+            assert len(inbox.messages) == 2  # digests are sent only to subscribers
             await command(systems, "journal", "export", "--to", str(file), **environ)
             key = tmp_path / "key.pem"
             key.write_text((await command(systems, "journal", "key", **environ)).out)
@@ -138,14 +138,14 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
     checkpoint_file, events = tmp_path / "outside.txt", list[str]()
     with time_stamps(tmp_path / "stamps") as service:
         settings = Journal(key=private_key.decode(), file=str(checkpoint_file), stamps=service.url, every=1.0)
-        async with office(tmp_path, journal=settings, references={"journal.key": "env:KEY"}) as here:
+        async with console_env(tmp_path, journal=settings, references={"journal.key": "env:KEY"}) as env:
 
             async def record_event(event: Event) -> None:
                 events.append(f"{event.kind} {event.code}")
 
-            here.app.notifier.event = record_event  # type: ignore[method-assign]
-            service.refuses, stop = True, asyncio.Event()
-            task = asyncio.create_task(anchoring.Anchoring(here.app).run_until(stop))
+            env.app.notifier.event = record_event  # type: ignore[method-assign]
+            service.failing, stop = True, asyncio.Event()
+            task = asyncio.create_task(anchoring.Anchoring(env.app).run_until(stop))
 
             async def wait_for_event(expected: str) -> None:
                 async def received() -> bool:
@@ -157,7 +157,7 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
             checkpoint_file.touch()
             await wait_for_event("anchor MM-JOURNAL-STAMP")
             assert "anchor-ok None" not in events
-            service.refuses = False
+            service.failing = False
             await wait_for_event("anchor-ok None")
             stop.set()
             await task

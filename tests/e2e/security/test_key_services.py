@@ -19,7 +19,15 @@ from medmost.crypto import vault as vault_key
 from medmost.crypto.master_key import KeyUnavailable
 from medmost.domain.errors import Fatal
 from services import brokers
-from support.e2e.processes import Process, Systems, answers, command, link_everyone, stand, until
+from support.e2e.processes import (
+    Process,
+    Systems,
+    command,
+    link_all_citizens,
+    simulator_process,
+    until,
+    wait_until_ready,
+)
 
 sys.path.insert(0, str(brokers.ROOT / "tools"))
 from vault_server import call
@@ -49,9 +57,9 @@ def tokens(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
         (pytest.fail if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1" else pytest.skip)(
             "SoftHSM is not installed"
         )
-    folder = tmp_path_factory.mktemp("tokens")
-    (folder / "softhsm.conf").write_text(f"directories.tokendir = {folder}\nlog.level = ERROR\n")
-    environ = {"SOFTHSM2_CONF": str(folder / "softhsm.conf")}
+    directory = tmp_path_factory.mktemp("tokens")
+    (directory / "softhsm.conf").write_text(f"directories.tokendir = {directory}\nlog.level = ERROR\n")
+    environ = {"SOFTHSM2_CONF": str(directory / "softhsm.conf")}
     with pytest.MonkeyPatch.context() as monkeypatch:
         monkeypatch.setenv("SOFTHSM2_CONF", environ["SOFTHSM2_CONF"])  # read only once per process
         init_command = [
@@ -79,27 +87,27 @@ def tokens(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    async with stand(tmp_path_factory.mktemp("key-services"), people=12, seed=5) as simulator:
+    async with simulator_process(tmp_path_factory.mktemp("key-services"), people=12, seed=5) as simulator:
         yield simulator
 
 
-def write_secret(folder: Path, name: str, text: str) -> str:
+def write_secret(directory: Path, name: str, text: str) -> str:
     """Write a secret file and return a reference to it."""
-    file = folder / "secrets" / name
+    file = directory / "secrets" / name
     file.parent.mkdir(exist_ok=True)
     file.write_text(text + "\n")
     file.chmod(0o600)
     return f"file:secrets/{name}"
 
 
-def vault_reference(folder: Path, vault: dict[str, Any], key: str = "medmost", token: str = "") -> str:
-    shutil.copy(vault["ca"], folder / "vault-ca.pem")
-    reference = write_secret(folder, "vault-token", token or vault["use"])
+def vault_reference(directory: Path, vault: dict[str, Any], key: str = "medmost", token: str = "") -> str:
+    shutil.copy(vault["ca"], directory / "vault-ca.pem")
+    reference = write_secret(directory, "vault-token", token or vault["use"])
     return f"vault:{vault['url']}/transit/{key}?token={reference}&ca=vault-ca.pem"
 
 
-def pkcs11_reference(folder: Path, pin: str = "1234", labels: str = "token=medmost;object=state") -> str:
-    return f"pkcs11:{labels}?module-path={SOFTHSM}&pin-source={write_secret(folder, 'pin', pin)}"
+def pkcs11_reference(directory: Path, pin: str = "1234", labels: str = "token=medmost;object=state") -> str:
+    return f"pkcs11:{labels}?module-path={SOFTHSM}&pin-source={write_secret(directory, 'pin', pin)}"
 
 
 async def in_sync_counts(systems: Systems, **environ: str) -> Any:
@@ -110,7 +118,7 @@ async def in_sync_counts(systems: Systems, **environ: str) -> Any:
 async def test_key_is_rotated_to_vault_and_then_to_token(
     systems: Systems, vault: dict[str, Any], tokens: dict[str, str]
 ) -> None:
-    await link_everyone(systems)
+    await link_all_citizens(systems)
     assert (await command(systems, "migrate")).code in (0, 1)
     before = await in_sync_counts(systems)
     assert sum(before.values()) > 50
@@ -211,7 +219,7 @@ async def test_startup_waits_for_sealed_vault(
 
             await until(is_waiting, "medmost says that it waits", 40)
             call(vault, "PUT", "sys/unseal", {"key": vault["unseal"]})
-            await answers(f"{systems.console}/health/live", process)
+            await wait_until_ready(f"{systems.console}/health/live", process)
         finally:
             await process.stop()
     finally:

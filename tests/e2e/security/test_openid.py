@@ -12,7 +12,7 @@ import pytest
 
 from medmost.config.settings import OpenId
 from medmost.domain.errors import Fatal
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 from support.fakes.oidc_provider import SECRET, Person, openid_provider
 
 ROLES: dict[str, Any] = {"mm-seniors": "senior", "mm-operators": "operator"}
@@ -31,15 +31,15 @@ def provider(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 
 @pytest.fixture
-async def here(tmp_path: Path, provider: str) -> AsyncIterator[Office]:
+async def env(tmp_path: Path, provider: str) -> AsyncIterator[ConsoleEnv]:
     settings = OpenId(issuer=provider, client_id="medmost", client_secret=SECRET, roles=ROLES)
-    async with office(tmp_path, openid=settings) as server:
+    async with console_env(tmp_path, openid=settings) as server:
         yield server
 
 
 @asynccontextmanager
-async def browser(here: Office) -> AsyncIterator[aiohttp.ClientSession]:
-    async with aiohttp.ClientSession(here.url, cookie_jar=aiohttp.CookieJar(unsafe=True)) as client:
+async def browser(env: ConsoleEnv) -> AsyncIterator[aiohttp.ClientSession]:
+    async with aiohttp.ClientSession(env.url, cookie_jar=aiohttp.CookieJar(unsafe=True)) as client:
         yield client
 
 
@@ -57,70 +57,70 @@ async def openid_sign_in(
         return response.status, response.url.path
 
 
-async def test_provider_user_gets_mapped_role(here: Office) -> None:
-    async with browser(here) as client:
+async def test_provider_user_gets_mapped_role(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert await openid_sign_in(client, "17") == (200, "/stages")
         async with client.get("/") as response:
             assert "ivanova" in await response.text()
-    _, users = await here.does("user.list")
+    _, users = await env.operate("user.list")
     assert ("ivanova", "senior") in {(user["name"], user["role"]) for user in users}
 
 
-async def test_local_account_is_not_taken_over(here: Office) -> None:
-    async with browser(here) as client:
+async def test_local_account_is_not_taken_over(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert await openid_sign_in(client, "18") == (200, "/stages")
         # An account without a password cannot sign in with an empty one.
         form = {"name": "operator.2", "password": ""}
         async with client.post("/sign-in", data=form) as response:
             assert response.status == 401
-    _, users = await here.does("user.list")
+    _, users = await env.operate("user.list")
     assert {user["name"]: user["by"] for user in users if "operator" in user["name"]} == {
         "operator": "test",
         "operator.2": "openid",
     }
 
 
-async def test_openid_user_password_and_role_cannot_be_set_locally(here: Office) -> None:
-    async with browser(here) as client:
+async def test_openid_user_password_and_role_cannot_be_set_locally(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert (await openid_sign_in(client, "17"))[0] == 200
     for operation, args in (("user.passwd", {"password": "Stand-pult-2"}), ("user.role", {"role": "admin"})):
         with pytest.raises(Fatal, match="MM-USER-OPENID"):
-            await here.does(operation, name="ivanova", actor="admin", **args)
+            await env.operate(operation, name="ivanova", actor="admin", **args)
 
 
-async def test_user_without_role_is_rejected(here: Office) -> None:
-    async with browser(here) as client:
+async def test_user_without_role_is_rejected(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert await openid_sign_in(client, "19") == (403, "/sign-in/openid/return")
-    assert "petrov" not in {user["name"] for user in (await here.does("user.list"))[1]}
+    assert "petrov" not in {user["name"] for user in (await env.operate("user.list"))[1]}
 
 
-async def test_disabled_user_is_rejected(here: Office) -> None:
-    async with browser(here) as client:
+async def test_disabled_user_is_rejected(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert (await openid_sign_in(client, "17"))[0] == 200
-        await here.does("user.disable", name="ivanova", actor="admin")
+        await env.operate("user.disable", name="ivanova", actor="admin")
         async with client.get("/", headers={"Accept": "text/html"}, allow_redirects=False) as response:
             assert response.status == 303
         assert (await openid_sign_in(client, "17"))[0] == 403
 
 
-async def test_callback_with_wrong_state_is_rejected(here: Office) -> None:
-    async with browser(here) as client:
+async def test_callback_with_wrong_state_is_rejected(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert await openid_sign_in(client, "17", state_prefix="x") == (403, "/sign-in/openid/return")
         client.cookie_jar.clear()  # simulates a victim who opens a link with another user's code
         async with client.get("/sign-in/openid/return?code=1&state=2") as response:
             assert response.status == 403
 
 
-async def test_reauthentication_requires_same_user(here: Office) -> None:
-    async with browser(here) as client:
+async def test_reauthentication_requires_same_user(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert (await openid_sign_in(client, "17"))[0] == 200
         # Reauthentication succeeds, but the senior role has no access to this page.
         assert await openid_sign_in(client, "17", "/users") == (403, "/users")
         assert await openid_sign_in(client, "18") == (403, "/sign-in/openid/return")
 
 
-async def test_provider_tokens_are_not_sent_to_browser(here: Office) -> None:
-    async with browser(here) as client:
+async def test_provider_tokens_are_not_sent_to_browser(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         assert (await openid_sign_in(client, "17"))[0] == 200
         assert {cookie.key for cookie in client.cookie_jar if cookie.value} == {"medmost"}
         assert not [cookie for cookie in client.cookie_jar if cookie.value.startswith("ey")], (
@@ -128,8 +128,8 @@ async def test_provider_tokens_are_not_sent_to_browser(here: Office) -> None:
         )
 
 
-async def test_cross_site_request_cannot_start_sign_in(here: Office) -> None:
-    async with browser(here) as client:
+async def test_cross_site_request_cannot_start_sign_in(env: ConsoleEnv) -> None:
+    async with browser(env) as client:
         cross_site = {"Sec-Fetch-Site": "cross-site"}
         async with client.get(
             "/sign-in/openid?next=/stages", headers=cross_site, allow_redirects=False

@@ -72,7 +72,7 @@ class FakeProvider:
 
 
 @pytest.fixture
-async def liar() -> AsyncIterator[FakeProvider]:
+async def fake_provider() -> AsyncIterator[FakeProvider]:
     port = free_port()
     fake, app = FakeProvider(f"http://127.0.0.1:{port}"), web.Application()
     app.router.add_get("/.well-known/openid-configuration", fake.discovery)
@@ -90,13 +90,15 @@ def make_provider(fake: FakeProvider, **options: Any) -> Provider:
     return Provider(settings, Cipher(bytes(32)), lambda: NOW, "http://127.0.0.1:1")
 
 
-async def test_valid_token_is_accepted(liar: FakeProvider) -> None:
-    assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+async def test_valid_token_is_accepted(fake_provider: FakeProvider) -> None:
+    assert (
+        await make_provider(fake_provider).person(ATTEMPT, "code")
+    ).subject == f"{fake_provider.issuer} 17"
 
 
 @pytest.mark.parametrize("rejection", [(401, "Unauthorized"), (400, '{"error": "invalid_client"}')])
-async def test_wrong_client_secret_is_named_and_logged_once(liar: FakeProvider, rejection) -> None:
-    liar.rejection, provider = rejection, make_provider(liar)
+async def test_wrong_client_secret_is_named_and_logged_once(fake_provider: FakeProvider, rejection) -> None:
+    fake_provider.rejection, provider = rejection, make_provider(fake_provider)
     with capture_logs() as logs:
         for _ in range(3):
             with pytest.raises(MedmostError, match=r"openid\.client_secret"):
@@ -113,29 +115,33 @@ async def test_wrong_client_secret_is_named_and_logged_once(liar: FakeProvider, 
         ("realm_access.roles", {"realm_access": ["staff"], "roles": ["staff"]}, None),
     ],
 )
-async def test_role_claim_can_be_a_path(liar: FakeProvider, path, claims, role) -> None:
-    liar.claims |= claims
-    provider = make_provider(liar, role_claim=path, roles={"staff": "operator"})
+async def test_role_claim_can_be_a_path(fake_provider: FakeProvider, path, claims, role) -> None:
+    fake_provider.claims |= claims
+    provider = make_provider(fake_provider, role_claim=path, roles={"staff": "operator"})
     assert (await provider.person(ATTEMPT, "code")).role == role
 
 
-async def test_token_without_key_id_is_accepted(liar: FakeProvider) -> None:
+async def test_token_without_key_id_is_accepted(fake_provider: FakeProvider) -> None:
     """Two keys can also have the same ID while the provider rotates them."""
-    del liar.header["kid"]
-    liar.published_keys = [UNKNOWN_KEY, PROVIDER_KEY]
-    assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+    del fake_provider.header["kid"]
+    fake_provider.published_keys = [UNKNOWN_KEY, PROVIDER_KEY]
+    assert (
+        await make_provider(fake_provider).person(ATTEMPT, "code")
+    ).subject == f"{fake_provider.issuer} 17"
 
 
-async def test_issuer_trailing_slash_is_optional(liar: FakeProvider) -> None:
-    liar.name = liar.claims["iss"] = f"{liar.issuer}/"
-    assert (await make_provider(liar).person(ATTEMPT, "code")).subject == f"{liar.issuer} 17"
+async def test_issuer_trailing_slash_is_optional(fake_provider: FakeProvider) -> None:
+    fake_provider.name = fake_provider.claims["iss"] = f"{fake_provider.issuer}/"
+    assert (
+        await make_provider(fake_provider).person(ATTEMPT, "code")
+    ).subject == f"{fake_provider.issuer} 17"
 
 
 @pytest.mark.parametrize("name", ["authorization_endpoint", "token_endpoint", "jwks_uri"])
-async def test_incomplete_discovery_document_is_rejected(liar: FakeProvider, name: str) -> None:
-    liar.extra_metadata[name] = None
+async def test_incomplete_discovery_document_is_rejected(fake_provider: FakeProvider, name: str) -> None:
+    fake_provider.extra_metadata[name] = None
     with pytest.raises(MedmostError, match="MM-OPENID-DOWN"):
-        await make_provider(liar).begin("/")
+        await make_provider(fake_provider).begin("/")
 
 
 @pytest.mark.parametrize(
@@ -155,22 +161,24 @@ async def test_incomplete_discovery_document_is_rejected(liar: FakeProvider, nam
         ({}, {"alg": "none"}, PROVIDER_KEY),
     ],
 )
-async def test_invalid_token_is_rejected(liar: FakeProvider, claims: Any, header: Any, key: Any) -> None:
-    liar.claims |= claims
-    liar.header |= header
-    liar.key = key
+async def test_invalid_token_is_rejected(
+    fake_provider: FakeProvider, claims: Any, header: Any, key: Any
+) -> None:
+    fake_provider.claims |= claims
+    fake_provider.header |= header
+    fake_provider.key = key
     with pytest.raises(MedmostError, match="MM-OPENID-TOKEN"):
-        await make_provider(liar).person(ATTEMPT, "code")
+        await make_provider(fake_provider).person(ATTEMPT, "code")
 
 
-async def test_discovery_issuer_mismatch_is_rejected(liar: FakeProvider) -> None:
-    liar.name = "https://e.example"
+async def test_discovery_issuer_mismatch_is_rejected(fake_provider: FakeProvider) -> None:
+    fake_provider.name = "https://e.example"
     with pytest.raises(MedmostError, match="MM-OPENID-DOWN"):
-        await make_provider(liar).begin("/")
+        await make_provider(fake_provider).begin("/")
 
 
 @pytest.mark.parametrize(
-    ("claims", "asked"),
+    ("claims", "expected"),
     [
         ({}, False),
         ({"amr": ["pwd"]}, False),
@@ -179,9 +187,11 @@ async def test_discovery_issuer_mismatch_is_rejected(liar: FakeProvider) -> None
         ({"acr": "mfa"}, True),
     ],
 )
-async def test_second_factor_is_read_from_claims(liar: FakeProvider, claims: Any, asked: bool) -> None:
-    liar.claims |= claims
-    assert (await make_provider(liar).person(ATTEMPT, "code")).has_code == asked
+async def test_second_factor_is_read_from_claims(
+    fake_provider: FakeProvider, claims: Any, expected: bool
+) -> None:
+    fake_provider.claims |= claims
+    assert (await make_provider(fake_provider).person(ATTEMPT, "code")).has_code == expected
 
 
 @pytest.mark.parametrize(
@@ -189,7 +199,7 @@ async def test_second_factor_is_read_from_claims(liar: FakeProvider, claims: Any
     [({}, None), ({"auth_time": 1_700_000_000}, 1_700_000_000.0), ({"auth_time": "now"}, None)],
 )
 async def test_authentication_time_is_read_from_claims(
-    liar: FakeProvider, claims: Any, at: float | None
+    fake_provider: FakeProvider, claims: Any, at: float | None
 ) -> None:
-    liar.claims |= claims
-    assert (await make_provider(liar).person(ATTEMPT, "code")).proved_at == at
+    fake_provider.claims |= claims
+    assert (await make_provider(fake_provider).person(ATTEMPT, "code")).proved_at == at

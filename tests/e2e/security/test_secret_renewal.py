@@ -24,16 +24,16 @@ from medmost.domain.record import Side
 from medmost.features.keys.secret_reload import DAY, SecretReloader, check_secrets, notify_of_old_secrets
 from medmost.store.backends.postgresql_connection import Server
 from medmost.sync.inbound.webhooks import SECRET_GRACE_SECONDS, Receiver
-from support.console.server import Office, office
+from support.console.server import ConsoleEnv, console_env
 from support.e2e.newcomer import ORGANIZATION
-from support.e2e.processes import Systems, stand
+from support.e2e.processes import Systems, simulator_process
 
 KEY, CLIENT = "systems.emias.api_key", "medmost-5"
 Call = Callable[..., Awaitable[Any]]
 
 
-def advance_clock(here: Office, seconds: float, monkeypatch: pytest.MonkeyPatch) -> None:
-    clock = here.town.context.clock
+def advance_clock(env: ConsoleEnv, seconds: float, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = env.backend.context.clock
     monkeypatch.setattr(clock, "now", lambda: time.time() + seconds)
 
 
@@ -63,7 +63,7 @@ async def issue_secrets(systems: Systems, call: Call) -> str:
 @pytest.mark.slow
 async def test_new_secrets_are_used_without_a_restart(tmp_path: Path) -> None:
     async with (
-        stand(tmp_path, people=10, seed=5, arguments=("--token-life", "1")) as systems,
+        simulator_process(tmp_path, people=10, seed=5, arguments=("--token-life", "1")) as systems,
         integration_point(systems) as call,
     ):
         old_key_id = await issue_secrets(systems, call)
@@ -82,24 +82,24 @@ async def test_new_secrets_are_used_without_a_restart(tmp_path: Path) -> None:
 
 async def test_partially_written_secret_is_ignored(tmp_path: Path) -> None:
     file = tmp_path / "api-key"
-    async with office(tmp_path, references={KEY: "file:api-key"}) as here:
+    async with console_env(tmp_path, references={KEY: "file:api-key"}) as env:
         for text, expected in (("", "k"), ("new\n", "new"), ("two lines\nof it", "new")):
             file.write_text(text)
             file.chmod(0o600)
-            await SecretReloader(here.app).check()
-            assert here.app.config.systems.emias.api_key == expected
+            await SecretReloader(env.app).check()
+            assert env.app.config.systems.emias.api_key == expected
         file.unlink()
-        assert not await SecretReloader(here.app).check()
+        assert not await SecretReloader(env.app).check()
 
 
 async def test_old_webhook_secret_is_valid_during_grace_period(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old_secret, new_secret = "whsec_Zm9ybWVyIHNlY3JldCBvZiBvdXJz", "whsec_bmV3IHNlY3JldCBvZiBvdXJzISE="
-    async with office(tmp_path) as here:
-        context = here.town.context
+    async with console_env(tmp_path) as env:
+        context = env.backend.context
         receiver = Receiver(
-            context, here.town.database, here.app.systems[Side.EMIAS], here.app.wakeup, old_secret
+            context, env.backend.database, env.app.systems[Side.EMIAS], env.app.wakeup, old_secret
         )
 
         async def outcome(secret: str) -> str:
@@ -114,7 +114,7 @@ async def test_old_webhook_secret_is_valid_during_grace_period(
         assert (await outcome(old_secret), await outcome(new_secret)) == ("malformed", "bad_signature")
         receiver.renew_secret(new_secret)
         assert (await outcome(old_secret), await outcome(new_secret)) == ("malformed", "malformed")
-        advance_clock(here, SECRET_GRACE_SECONDS, monkeypatch)
+        advance_clock(env, SECRET_GRACE_SECONDS, monkeypatch)
         assert (await outcome(old_secret), await outcome(new_secret)) == ("bad_signature", "malformed")
 
 
@@ -138,24 +138,24 @@ async def test_old_secret_is_reported_until_rotated(tmp_path: Path, monkeypatch:
     file = tmp_path / "api-key"
     file.write_text("k")
     file.chmod(0o600)
-    async with office(tmp_path, references={KEY: "file:api-key"}, secrets=Secrets(days=100)) as here:
-        now = here.town.context.clock.now()
+    async with console_env(tmp_path, references={KEY: "file:api-key"}, secrets=Secrets(days=100)) as env:
+        now = env.backend.context.clock.now()
         for days, expected in ((60, []), (75, [KEY])):
             os.utime(file, (now - days * DAY,) * 2)
-            await here.town.database.write(
+            await env.backend.database.write(
                 lambda tx: tx.execute("DELETE FROM credential WHERE name = 'secrets'")
             )
-            assert [finding.ru.partition(":")[0] for finding in await check_secrets(here.app)] == expected
-        await notify_of_old_secrets(here.app)
-        (incident,) = await here.app.notifier.open_incidents()
+            assert [finding.ru.partition(":")[0] for finding in await check_secrets(env.app)] == expected
+        await notify_of_old_secrets(env.app)
+        (incident,) = await env.app.notifier.open_incidents()
         assert (incident["event"], incident["system"]) == ("secret", "emias")
         file.write_text("new")
-        assert await SecretReloader(here.app).check()
-        await notify_of_old_secrets(here.app)
-        assert await check_secrets(here.app) == []
-        advance_clock(here, 60, monkeypatch)
-        await here.app.notifier.tick()
-        assert await here.app.notifier.open_incidents() == []
+        assert await SecretReloader(env.app).check()
+        await notify_of_old_secrets(env.app)
+        assert await check_secrets(env.app) == []
+        advance_clock(env, 60, monkeypatch)
+        await env.app.notifier.tick()
+        assert await env.app.notifier.open_incidents() == []
 
 
 def test_secret_can_be_read_from_command(tmp_path: Path) -> None:

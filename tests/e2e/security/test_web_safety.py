@@ -15,27 +15,30 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from e2e.security.test_console_sign_in import Door, Idle, opened
+from e2e.security.test_console_sign_in import BusyBackend, SignInEnv, opened
 from e2e.security.test_who_may import TABLE, address
 from medmost.auth.roles import Role
 from medmost.store.schema import upgrade
 from medmost.web.rendering import STATIC
-from support.console.server import Client, Office, office
+from support.console.server import Client, ConsoleEnv, console_env
 from support.console.users import PASSWORD, csrf, sign_in
 from support.paths import ROOT
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
 @asynccontextmanager
-async def behind_a_proxy(folder: Path) -> AsyncIterator[tuple[Door, aiohttp.ClientSession]]:
+async def behind_a_proxy(directory: Path) -> AsyncIterator[tuple[SignInEnv, aiohttp.ClientSession]]:
     """Yield a console whose public URL is HTTPS, and a client that connects to it without the proxy."""
-    async with opened(folder, secure=True, context=Idle()) as door, aiohttp.ClientSession(door.url) as client:
-        yield door, client
+    async with (
+        opened(directory, secure=True, context=BusyBackend()) as console,
+        aiohttp.ClientSession(console.url) as client,
+    ):
+        yield console, client
 
 
 def session_token(client: Client) -> str:
@@ -48,11 +51,11 @@ async def post_form(client: Client, path: str, **form: str) -> Mapping[str, str]
         return response.headers
 
 
-async def session_status(here: Office, token: str) -> int:
+async def session_status(env: ConsoleEnv, token: str) -> int:
     """Return the HTTP status of a request that is authenticated with `token`."""
     headers = {"Authorization": f"Bearer {token}"}
     async with (
-        aiohttp.ClientSession(here.url) as client,
+        aiohttp.ClientSession(env.url) as client,
         client.get("/api/v1/session", headers=headers) as response,
     ):
         return response.status
@@ -83,26 +86,26 @@ async def test_language_cookie_works_over_https(tmp_path: Path) -> None:
         assert '<html lang="en"' in await response.text()
 
 
-async def test_cors_is_not_enabled(here: Office) -> None:
-    async with here.browser("senior") as client:
+async def test_cors_is_not_enabled(env: ConsoleEnv) -> None:
+    async with env.browser("senior") as client:
         for path in ("/", "/api/v1/conflicts", "/metrics", "/api/v1/status"):
             async with client.session.get(path, headers={"Origin": "https://e.example"}) as response:
                 assert [name for name in response.headers if name.startswith("Access-Control-")] == []
 
 
-async def test_sign_out_clears_site_data(here: Office) -> None:
-    async with here.browser("senior") as client:
-        assert (await post_form(client, "/sign-out", _csrf=client.mark))[
+async def test_sign_out_clears_site_data(env: ConsoleEnv) -> None:
+    async with env.browser("senior") as client:
+        assert (await post_form(client, "/sign-out", _csrf=client.csrf_token))[
             "Clear-Site-Data"
         ] == '"cache", "storage"'
 
 
-async def test_trace_method_is_rejected(here: Office) -> None:
-    async with aiohttp.ClientSession(here.url) as client, client.request("TRACE", "/health/live") as response:
+async def test_trace_method_is_rejected(env: ConsoleEnv) -> None:
+    async with aiohttp.ClientSession(env.url) as client, client.request("TRACE", "/health/live") as response:
         assert response.status == 405
 
 
-async def test_request_smuggling_is_rejected(here: Office) -> None:
+async def test_request_smuggling_is_rejected(env: ConsoleEnv) -> None:
     """A proxy that uses `Content-Length` and a server that uses the chunks would see different requests."""
     smuggled = "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"
     request = (
@@ -110,7 +113,7 @@ async def test_request_smuggling_is_rejected(here: Office) -> None:
         "chunked\r\n"
         f"Content-Type: text/plain\r\n\r\n0\r\n\r\n{smuggled}"
     )
-    host, port = here.url.removeprefix("http://").split(":")
+    host, port = env.url.removeprefix("http://").split(":")
     reader, writer = await asyncio.open_connection(host, int(port))
     writer.write(request.encode())
     response = await asyncio.wait_for(reader.read(), 10)
@@ -120,16 +123,16 @@ async def test_request_smuggling_is_rejected(here: Office) -> None:
     assert response.startswith(b"HTTP/1.1 400")
 
 
-async def test_get_requests_do_not_change_state(here: Office) -> None:
+async def test_get_requests_do_not_change_state(env: ConsoleEnv) -> None:
     """Links and images on other sites cannot trigger actions, which all require POST, PUT or DELETE."""
-    await here.disagree(1)
+    await env.create_conflicts(1)
 
     async def snapshot() -> list[object]:
         queries = [f"SELECT * FROM {name}" for name in ("journal", "conflict", "delivery", "pair", "account")]  # noqa: S608  # table names are constants
-        return await here.town.database.read(lambda tx: [tx.execute(query).fetchall() for query in queries])
+        return await env.backend.database.read(lambda tx: [tx.execute(query).fetchall() for query in queries])
 
     for role in (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.SECURITY):
-        async with here.browser(role.value) as client:
+        async with env.browser(role.value) as client:
             before = await snapshot()
             for line in TABLE:
                 # Print routes are skipped because printing a list is recorded in the journal.
@@ -145,8 +148,8 @@ async def test_get_requests_do_not_change_state(here: Office) -> None:
 
 
 @pytest.mark.parametrize("text", ["' OR '1'='1", "x'; DROP TABLE journal; --", "%", "\\", "\x00"])
-async def test_filter_value_is_not_interpreted_as_sql(here: Office, text: str) -> None:
-    async with here.browser("auditor") as client:
+async def test_filter_value_is_not_interpreted_as_sql(env: ConsoleEnv, text: str) -> None:
+    async with env.browser("auditor") as client:
         async with client.session.get("/api/v1/journal", params={"actor": "auditor"}) as response:
             assert (await response.json())["rows"]
         async with client.session.get("/api/v1/journal", params={"actor": text}) as response:
@@ -154,7 +157,7 @@ async def test_filter_value_is_not_interpreted_as_sql(here: Office, text: str) -
 
 
 async def test_every_response_declares_content_type(tmp_path: Path) -> None:
-    async with opened(tmp_path, context=Idle()) as door, door.browser() as client:
+    async with opened(tmp_path, context=BusyBackend()) as console, console.browser() as client:
         assert await sign_in(client, "senior") == 303
         headers = {"X-CSRF-Token": await csrf(client)}
         for line in TABLE:
@@ -171,18 +174,18 @@ async def test_every_response_declares_content_type(tmp_path: Path) -> None:
                     )
 
 
-async def test_password_field_is_masked_and_allows_pasting(here: Office) -> None:
-    async with aiohttp.ClientSession(here.url) as client, client.get("/sign-in") as response:
+async def test_password_field_is_masked_and_allows_pasting(env: ConsoleEnv) -> None:
+    async with aiohttp.ClientSession(env.url) as client, client.get("/sign-in") as response:
         (field,) = re.findall(r"<input[^>]*name=\"password\"[^>]*>", await response.text())
     assert 'type="password"' in field
     assert 'autocomplete="current-password"' in field
     assert "paste" not in "".join(path.read_text(encoding="utf-8") for path in STATIC.glob("[!hiu]*.js"))
 
 
-async def test_passwords_do_not_expire(here: Office) -> None:
+async def test_passwords_do_not_expire(env: ConsoleEnv) -> None:
     """The test accounts have a creation date in 1970."""
-    async with here.browser("viewer") as client:
-        assert (await client.ask("GET", "/api/v1/session"))[0] == 200
+    async with env.browser("viewer") as client:
+        assert (await client.request("GET", "/api/v1/session"))[0] == 200
 
 
 async def test_new_database_has_no_accounts(tmp_path: Path) -> None:
@@ -191,52 +194,52 @@ async def test_new_database_has_no_accounts(tmp_path: Path) -> None:
         assert connection.execute("SELECT count(*) FROM account").fetchone() == (0,)
 
 
-async def test_sign_in_replaces_session_token(here: Office) -> None:
-    async with here.browser("viewer") as client:
+async def test_sign_in_replaces_session_token(env: ConsoleEnv) -> None:
+    async with env.browser("viewer") as client:
         old_token = session_token(client)
         assert len(old_token) >= 43, "256 bits"
         assert await sign_in(client.session, "viewer") == 303
         assert session_token(client) != old_token
-        assert await session_status(here, old_token) == 401
+        assert await session_status(env, old_token) == 401
 
 
-async def test_ended_session_is_rejected(here: Office) -> None:
+async def test_ended_session_is_rejected(env: ConsoleEnv) -> None:
     """Sign-out, a password reset and disabling an account each end the session, but not those of others."""
-    async with here.browser("senior") as other:
+    async with env.browser("senior") as other:
         for role, operation, args in (
             ("viewer", "", {}),
             ("operator", "user.passwd", {"password": "семь слонов варят кашу"}),
             ("clerk", "user.disable", {}),
         ):
-            async with here.browser(role) as client:
+            async with env.browser(role) as client:
                 old_token = session_token(client)
-                assert await session_status(here, old_token) == 200
+                assert await session_status(env, old_token) == 200
                 if operation:
-                    await here.does(operation, name=role, actor="admin", **args)
+                    await env.operate(operation, name=role, actor="admin", **args)
                 else:
-                    await post_form(client, "/sign-out", _csrf=client.mark)
-                assert await session_status(here, old_token) == 401
-        assert await session_status(here, session_token(other)) == 200
+                    await post_form(client, "/sign-out", _csrf=client.csrf_token)
+                assert await session_status(env, old_token) == 401
+        assert await session_status(env, session_token(other)) == 200
 
 
-async def test_every_page_has_sign_out_form(here: Office) -> None:
-    async with here.browser("senior") as client:
+async def test_every_page_has_sign_out_form(env: ConsoleEnv) -> None:
+    async with env.browser("senior") as client:
         for path in ("/", "/conflicts", "/stages", "/notices", "/help", "/sign-in/again"):
             async with client.session.get(path) as response:
                 assert 'action="/sign-out"' in await response.text(), path
 
 
-async def test_body_field_is_not_read_from_query_string(here: Office) -> None:
+async def test_body_field_is_not_read_from_query_string(env: ConsoleEnv) -> None:
     """Body fields and query parameters are not interchangeable."""
-    async with here.browser("senior") as client:
-        status, problem = await client.ask("POST", "/api/v1/search?number=7756410834123467", {})
+    async with env.browser("senior") as client:
+        status, problem = await client.request("POST", "/api/v1/search?number=7756410834123467", {})
         assert (status, problem["code"]) == (400, "MM-WEB-REQUEST")
 
 
-async def test_rejected_requests_are_logged(here: Office) -> None:
+async def test_rejected_requests_are_logged(env: ConsoleEnv) -> None:
     with capture_logs() as log:
-        async with here.browser("viewer") as client:
-            await client.ask("GET", "/api/v1/users")
+        async with env.browser("viewer") as client:
+            await client.request("GET", "/api/v1/users")
             await post_form(client, "/mappings/policy/try", text="{}")
             await post_form(client, "/sign-in", name="nobody", password="x")
     lines = {(line["event"], line.get("route") or line.get("code")) for line in log}
@@ -258,10 +261,10 @@ def test_no_default_password_is_shipped() -> None:
     assert "POSTGRES_PASSWORD:?" in (deploy / "compose.yaml").read_text(encoding="utf-8")
 
 
-def test_request_bodies_forbid_unknown_fields(here: Office) -> None:
+def test_request_bodies_forbid_unknown_fields(env: ConsoleEnv) -> None:
     """Every request body struct of the API rejects unknown fields."""
     bodies = set()
-    for route in here.console.routes:
+    for route in env.console.routes:
         for handler in getattr(route, "route_handlers", ()):
             if "data" in (parameters := handler.parsed_fn_signature.parameters):
                 body = parameters["data"].annotation

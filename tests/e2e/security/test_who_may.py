@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 from litestar import Litestar
 
-from e2e.security.test_console_sign_in import Idle, opened
+from e2e.security.test_console_sign_in import BusyBackend, opened
 from medmost.auth.roles import Role
 from medmost.domain.record import Side
 from medmost.features.documents.remd import callbacks
@@ -29,8 +29,8 @@ from medmost.store.transaction import Transaction
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.ports import ConsolePorts
-from support.console.populated import SOMEBODY
-from support.console.server import Client, Office, office
+from support.console.populated import PROPOSER
+from support.console.server import Client, ConsoleEnv, console_env
 from support.console.users import PASSWORD, csrf, sign_in
 
 TABLE = [*csv.DictReader((Path(__file__).parent / "who_may.csv").read_text(encoding="utf-8").splitlines())]
@@ -58,7 +58,7 @@ MISSING_PAIR_ID = 1_000_000
 OWN_ORG, OTHER_ORG = "1.2.643.5.1.13.13.12.2.77.1", "1.2.643.5.1.13.13.12.2.77.2"
 
 
-class SoapBackend(Idle):
+class SoapBackend(BusyBackend):
     """A backend that also has the SOAP endpoints for КУ ФЭР and РЭМД, which authorize their own callers."""
 
     def ports(self) -> ConsolePorts:
@@ -68,7 +68,7 @@ class SoapBackend(Idle):
         return replace(super().ports(), soap={FerSettings().path: reject, callbacks.PATH: reject})
 
 
-def routes_of(app: Litestar) -> Iterator[tuple[str, str]]:
+def console_routes(app: Litestar) -> Iterator[tuple[str, str]]:
     """Yield the method and path of every console route."""
     for route in app.routes:
         for handler in getattr(route, "route_handlers", ()):
@@ -91,8 +91,8 @@ def lines(records: str) -> list[dict[str, str]]:
 
 
 async def test_access_matrix_covers_every_route_and_role(tmp_path: Path) -> None:
-    async with opened(tmp_path, context=SoapBackend()) as door:
-        routes = sorted(routes_of(door.app))
+    async with opened(tmp_path, context=SoapBackend()) as console:
+        routes = sorted(console_routes(console.app))
     assert routes == sorted((line["method"], line["route"]) for line in TABLE)
     for line in TABLE:
         assert {line[role] for role in ("stranger", *Role)} <= {"yes", "no"}, line
@@ -101,7 +101,7 @@ async def test_access_matrix_covers_every_route_and_role(tmp_path: Path) -> None
 @pytest.mark.parametrize("role", ["stranger", *Role])
 async def test_role_access_matches_matrix(tmp_path: Path, role: str) -> None:
     """Also check that no role can perform an action without the CSRF token."""
-    async with opened(tmp_path, context=SoapBackend()) as door, door.browser() as client:
+    async with opened(tmp_path, context=SoapBackend()) as console, console.browser() as client:
         headers: dict[str, str] = {}
         for line in sorted(TABLE, key=lambda line: line["route"] in SIGN_OUT_ROUTES):
             method, path, allowed = line["method"], address(line["route"]), line[role] == "yes"
@@ -122,19 +122,19 @@ async def test_role_access_matches_matrix(tmp_path: Path, role: str) -> None:
                 denied = response.status == (401 if role == "stranger" else 403)
                 assert denied != allowed, f"{role} {method} {path}: {response.status}"
         if role == "stranger":
-            assert set(door.asked) == {"traffic"}, "the only public operation"
+            assert set(console.operations) == {"traffic"}, "the only public operation"
 
 
 # ---------------------------------------------------------------- access to other users' records
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def here(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
 async def send_request(client: Client, method: str, path: str, **form: str) -> tuple[int, str]:
     """Send `form` as JSON to an API route, or as a form otherwise. Return the status and response text."""
-    headers = {"X-CSRF-Token": client.mark, "Accept": "application/json"}
+    headers = {"X-CSRF-Token": client.csrf_token, "Accept": "application/json"}
     payload: dict[str, Any] = (
         {"json" if path.startswith("/api/") else "data": form} if method != "GET" else {}
     )
@@ -144,8 +144,8 @@ async def send_request(client: Client, method: str, path: str, **form: str) -> t
         return response.status, await response.text()
 
 
-async def test_clerk_accesses_only_own_organization(here: Office) -> None:
-    now = here.town.context.clock.now()
+async def test_clerk_accesses_only_own_organization(here: ConsoleEnv) -> None:
+    now = here.backend.context.clock.now()
 
     def add_comparisons(tx: Transaction) -> dict[str, int]:
         """Add two comparisons per organization, one to review and one to correct.
@@ -175,7 +175,7 @@ async def test_clerk_accesses_only_own_organization(here: Office) -> None:
         }
         return {organization: saved_ids[organization, "undecided"] for organization in (OWN_ORG, OTHER_ORG)}
 
-    ids = await here.town.database.write(add_comparisons)
+    ids = await here.backend.database.write(add_comparisons)
     async with here.browser("clerk") as client:
         for line in sorted(lines("own organization's"), key=lambda line: "{id_:int}" in line["route"]):
             method, route = line["method"], line["route"]
@@ -201,11 +201,11 @@ async def test_clerk_accesses_only_own_organization(here: Office) -> None:
 
 
 @pytest.mark.parametrize("line", lines("proposed by others"), ids=lambda line: line["route"])
-async def test_user_cannot_approve_own_proposal(here: Office, line: dict[str, str]) -> None:
-    await here.disagree(1)
-    for proposer in ("senior", SOMEBODY):
+async def test_user_cannot_approve_own_proposal(here: ConsoleEnv, line: dict[str, str]) -> None:
+    await here.create_conflicts(1)
+    for proposer in ("senior", PROPOSER):
         if "bulk" in line["route"]:
-            _, proposal = await here.does(
+            _, proposal = await here.operate(
                 "bulk.propose", act="conflicts.resolve", take="emias", actor=proposer
             )
             number = proposal["id"]
@@ -214,7 +214,7 @@ async def test_user_cannot_approve_own_proposal(here: Office, line: dict[str, st
                 0,
                 Proposal(kind="policy", stage="shadow", proposed_by=proposer, proposed_at=1.0),
             )
-            await here.town.database.write(
+            await here.backend.database.write(
                 lambda tx, stage_proposal=stage_proposal: trials.propose(tx, stage_proposal)
             )
         async with here.browser("senior") as client:
@@ -223,7 +223,7 @@ async def test_user_cannot_approve_own_proposal(here: Office, line: dict[str, st
         assert (status == 403) == (proposer == "senior")
 
 
-async def test_session_routes_affect_only_own_session(here: Office) -> None:
+async def test_session_routes_affect_only_own_session(here: ConsoleEnv) -> None:
     async with here.browser("viewer") as other_user:
         for line in lines("one's own"):
             if line["route"].startswith("/link/"):

@@ -13,8 +13,8 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from e2e.sync.test_recovery import level_policy, phone_there, ran, ran_status
-from support.e2e.processes import Systems, link_everyone, stand
+from e2e.sync.test_recovery import get_status, has_phone, run_command, synced_policy
+from support.e2e.processes import Systems, link_all_citizens, simulator_process
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 BASE_URL = "MEDMOST_SYSTEMS__EMIAS__BASE_URL"
@@ -22,87 +22,91 @@ BASE_URL = "MEDMOST_SYSTEMS__EMIAS__BASE_URL"
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
-    async with stand(tmp_path_factory.mktemp("brakes"), people=12, seed=5) as found:
-        await link_everyone(found)
-        await ran(found, "migrate")
-        yield found
+    async with simulator_process(tmp_path_factory.mktemp("brakes"), people=12, seed=5) as instance:
+        await link_all_citizens(instance)
+        await run_command(instance, "migrate")
+        yield instance
 
 
 async def test_changed_canary_stops_writes_until_brake_is_released(systems: Systems) -> None:
-    _, watched = await level_policy(systems)
-    gosuslugi_ref, emias_ref = await level_policy(systems, skip=1)
-    settings = {"MEDMOST_SYSTEMS__EMIAS__CANARY": f"policy/{watched}"}
-    await ran(systems, "sync", **settings)
-    await systems.change("emias", "policies", watched, phone="+79160000001")
+    _, canary_ref = await synced_policy(systems)
+    gosuslugi_ref, emias_ref = await synced_policy(systems, skip=1)
+    settings = {"MEDMOST_SYSTEMS__EMIAS__CANARY": f"policy/{canary_ref}"}
+    await run_command(systems, "sync", **settings)
+    await systems.change("emias", "policies", canary_ref, phone="+79160000001")
     await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000002")
-    await ran(systems, "sync", code=1, **settings)
-    assert not await phone_there(systems, emias_ref, "+79160000002")
-    await ran(
-        systems, "brakes", "release", *await tripped(systems, "MM-BRAKE-CANARY", **settings), **settings
+    await run_command(systems, "sync", code=1, **settings)
+    assert not await has_phone(systems, emias_ref, "+79160000002")
+    await run_command(
+        systems,
+        "brakes",
+        "release",
+        *await assert_active_brakes(systems, "MM-BRAKE-CANARY", **settings),
+        **settings,
     )
-    assert await phone_there(systems, emias_ref, "+79160000002")
-    await ran(systems, "sync", **settings)  # the canary's current values are the new baseline
-    await ran(systems, "brakes", "list", **settings)
+    assert await has_phone(systems, emias_ref, "+79160000002")
+    await run_command(systems, "sync", **settings)  # the canary's current values are the new baseline
+    await run_command(systems, "brakes", "list", **settings)
 
 
 async def test_changed_base_url_stops_writes_until_brake_is_released(systems: Systems) -> None:
-    gosuslugi_ref, emias_ref = await level_policy(systems, skip=2)
+    gosuslugi_ref, emias_ref = await synced_policy(systems, skip=2)
     settings = {BASE_URL: systems.urls["emias"].replace("127.0.0.1", "localhost")}
     await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000003")
-    await ran(systems, "sync", code=1, **settings)
-    assert not await phone_there(systems, emias_ref, "+79160000003")
-    held = await tripped(systems, "MM-BRAKE-RULES", **settings)
-    await ran(systems, "check", **settings)
-    await ran(systems, "brakes", "release", *held, **settings)
-    assert await phone_there(systems, emias_ref, "+79160000003")
-    await ran(systems, "audit", **settings)
-    await ran(systems, "sync")  # in sync, but restoring the URL is another change
-    await ran(systems, "brakes", "release", *await tripped(systems, "MM-BRAKE-RULES"))
+    await run_command(systems, "sync", code=1, **settings)
+    assert not await has_phone(systems, emias_ref, "+79160000003")
+    brake_ids = await assert_active_brakes(systems, "MM-BRAKE-RULES", **settings)
+    await run_command(systems, "check", **settings)
+    await run_command(systems, "brakes", "release", *brake_ids, **settings)
+    assert await has_phone(systems, emias_ref, "+79160000003")
+    await run_command(systems, "audit", **settings)
+    await run_command(systems, "sync")  # in sync, but restoring the URL is another change
+    await run_command(systems, "brakes", "release", *await assert_active_brakes(systems, "MM-BRAKE-RULES"))
 
 
 async def test_unmarked_simulator_receives_no_writes(systems: Systems) -> None:
-    gosuslugi_ref, emias_ref = await level_policy(systems, skip=3)
+    gosuslugi_ref, emias_ref = await synced_policy(systems, skip=3)
     before = len(await systems.effects("emias", client="medmost"))
     await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000004")
-    async with unmarked(systems.urls["emias"]) as elsewhere:
-        settings = {BASE_URL: elsewhere}
-        await ran(systems, "sync", code=1, **settings)
-        held = await tripped(systems, "MM-BRAKE-ENVIRONMENT", "MM-BRAKE-RULES", **settings)
+    async with proxy_without_marker(systems.urls["emias"]) as proxy_url:
+        settings = {BASE_URL: proxy_url}
+        await run_command(systems, "sync", code=1, **settings)
+        brake_ids = await assert_active_brakes(systems, "MM-BRAKE-ENVIRONMENT", "MM-BRAKE-RULES", **settings)
     assert len(await systems.effects("emias", client="medmost")) == before
-    await ran(systems, "brakes", "release", *held)  # base_url is correct again
-    assert await phone_there(systems, emias_ref, "+79160000004")
-    await ran(systems, "sync")
+    await run_command(systems, "brakes", "release", *brake_ids)  # base_url is correct again
+    assert await has_phone(systems, emias_ref, "+79160000004")
+    await run_command(systems, "sync")
 
 
 async def test_writes_wait_until_maintenance_ends(systems: Systems) -> None:
-    gosuslugi_ref, emias_ref = await level_policy(systems, skip=4)
-    ends = systems.folder / "systems.toml"
-    usual = ends.read_text()
-    ends.write_text(usual.replace("[emias]\n", '[emias]\nmaintenance = ["daily 00:00-24:00"]\n'))
+    gosuslugi_ref, emias_ref = await synced_policy(systems, skip=4)
+    systems_file = systems.folder / "systems.toml"
+    original = systems_file.read_text()
+    systems_file.write_text(original.replace("[emias]\n", '[emias]\nmaintenance = ["daily 00:00-24:00"]\n'))
     await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)0000005")
-    await ran(systems, "sync", code=1)
-    status = await ran_status(systems, code=1)
+    await run_command(systems, "sync", code=1)
+    status = await get_status(systems, code=1)
     assert [status["systems"][name]["maintenance"] for name in ("emias", "gosuslugi")] == [True, False]
     assert (status["brakes"], status["deliveries"]["due"], status["deliveries"]["dead"]) == ([], 1, 0)
-    assert not await phone_there(systems, emias_ref, "+79160000005")
-    ends.write_text(usual)  # end the maintenance window
-    await ran(systems, "sync")
-    assert await phone_there(systems, emias_ref, "+79160000005")
-    assert (await ran_status(systems))["systems"]["emias"]["maintenance"] is False
+    assert not await has_phone(systems, emias_ref, "+79160000005")
+    systems_file.write_text(original)  # end the maintenance window
+    await run_command(systems, "sync")
+    assert await has_phone(systems, emias_ref, "+79160000005")
+    assert (await get_status(systems))["systems"]["emias"]["maintenance"] is False
 
 
-async def tripped(systems: Systems, *codes: str, **settings: str) -> list[str]:
+async def assert_active_brakes(systems: Systems, *codes: str, **settings: str) -> list[str]:
     """Assert that the active brakes have exactly these codes, and return their IDs."""
-    rows = (await ran(systems, "brakes", "list", "--json", code=1, **settings)).json()
+    rows = (await run_command(systems, "brakes", "list", "--json", code=1, **settings)).json()
     assert sorted(row["code"] for row in rows) == sorted(codes)
     return [str(row["id"]) for row in rows]
 
 
 @asynccontextmanager
-async def unmarked(address: str) -> AsyncIterator[str]:
+async def proxy_without_marker(address: str) -> AsyncIterator[str]:
     """Run a proxy to the system that strips the header identifying it as a simulator."""
 
-    async def pass_on(request: web.Request) -> web.Response:
+    async def forward(request: web.Request) -> web.Response:
         headers = {
             name: value for name, value in request.headers.items() if name not in ("Host", "Content-Length")
         }
@@ -118,7 +122,7 @@ async def unmarked(address: str) -> AsyncIterator[str]:
             return web.Response(status=response.status, body=await response.read(), headers=response_headers)
 
     application = web.Application()
-    application.router.add_route("*", "/{path:.*}", pass_on)
+    application.router.add_route("*", "/{path:.*}", forward)
     async with aiohttp.ClientSession() as session:
         runner = web.AppRunner(application)
         await runner.setup()

@@ -11,11 +11,11 @@ import pytest
 
 from services.brokers import broker
 from support.databases import FreshDatabase
-from support.e2e.assert_in_sync import comes_level, doubled
-from support.e2e.processes import link_everyone, medmost, stand
+from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
+from support.e2e.processes import link_all_citizens, medmost, simulator_process
 
 pytestmark = pytest.mark.slow
-PEOPLE = 1000 if os.environ.get("MEDMOST_FULL") else 30
+POPULATION = 1000 if os.environ.get("MEDMOST_FULL") else 30
 
 
 @pytest.mark.parametrize("name", ["RabbitMQ", "Kafka"])
@@ -28,13 +28,13 @@ async def test_systems_synchronize_through_broker(
         "MEDMOST_QUEUE__URL": broker(name.lower()),
         "MEDMOST_QUEUE__PREFIX": f"world-{token_hex(4)}",  # other tests share the broker
     }
-    async with stand(tmp_path, people=PEOPLE, seed=33) as systems:
+    async with simulator_process(tmp_path, people=POPULATION, seed=33) as systems:
         systems.environ.update(engines)
-        linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
-        async with medmost(systems) as running:
-            taken = await comes_level(systems, running, linked, 60 + PEOPLE)
-            status = await running.status()
+        linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
+        async with medmost(systems) as service:
+            elapsed = await wait_until_in_sync(systems, service, linked, 60 + POPULATION)
+            status = await service.status()
             assert status["queue"] == {"broker": name, "code": None}
-            assert await doubled(systems) == []
+            assert await duplicate_writes(systems) == []
     pairs = sum(kind["pairs"] for kind in status["kinds"].values())
-    record_property(f"a world over {name}", f"{PEOPLE} people, {pairs} pairs level after {taken:.0f} s")
+    record_property(f"a world over {name}", f"{POPULATION} people, {pairs} pairs level after {elapsed:.0f} s")

@@ -15,9 +15,9 @@ import pytest_asyncio
 
 from medmost_stand.faults.table import DOCUMENT_EFFECTS, EFFECTS
 from support.e2e.acting import plain, policies_at_both
-from support.e2e.assert_in_sync import comes_level
-from support.e2e.every_fault import PLAYED, SETTINGS, Town, ends_level, every_fault
-from support.e2e.processes import SYSTEMS, Body, Systems, link_everyone, medmost, stand
+from support.e2e.assert_in_sync import wait_until_in_sync
+from support.e2e.every_fault import PLAYED, SETTINGS, FaultEnv, every_fault, wait_for_recovery
+from support.e2e.processes import SYSTEMS, Body, Systems, link_all_citizens, medmost, simulator_process
 
 SECONDS, MIXTURE = 3.0, 20.0
 BEFORE = 10
@@ -30,13 +30,13 @@ SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Town]:
+async def fault_env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[FaultEnv]:
     """Start both systems and medmost, and wait until they are in sync."""
-    async with stand(tmp_path_factory.mktemp("town"), people=20, seed=SEED) as systems:
-        linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
-        async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
-            await comes_level(systems, running, linked)
-            yield Town(systems, running, linked, 0)
+    async with simulator_process(tmp_path_factory.mktemp("town"), people=20, seed=SEED) as systems:
+        linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as service:
+            await wait_until_in_sync(systems, service, linked)
+            yield FaultEnv(systems, service, linked, 0)
 
 
 @pytest.mark.slow
@@ -50,7 +50,7 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
     for number in range(len(parts)):
         (tmp_path / str(number)).mkdir()
     with capsys.disabled():
-        played = await asyncio.gather(
+        results = await asyncio.gather(
             *(
                 every_fault(
                     tmp_path / str(number), seconds=SECONDS, mixture=mixture, life=10, people=40,
@@ -60,43 +60,43 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
                 for number, (effects, mixture) in enumerate(parts)
             )
         )  # fmt: skip
-    fault_runs = [fault_run for town in played for fault_run in town]
+    fault_runs = [fault_run for fault_env in results for fault_run in fault_env]
     assert all(fault_run.fired > 0 for fault_run in fault_runs), [str(fault_run) for fault_run in fault_runs]
-    assert sum(fault_run.acts for fault_run in fault_runs) > 500
+    assert sum(fault_run.user_actions for fault_run in fault_runs) > 500
 
 
 @pytest.mark.slow
 @pytest.mark.asyncio(loop_scope="module")
 @pytest.mark.parametrize("system", SYSTEMS)
-async def test_systems_converge_after_partial_batch(town: Town, system: str) -> None:
+async def test_systems_converge_after_partial_batch(fault_env: FaultEnv, system: str) -> None:
     """Synchronize the successful part of another client's batch, and then the retried remainder."""
-    changes = await changed_policies(town.systems, system)
-    await town.systems.faults(system, {"effect": "bulk-partial"})
-    statuses = await batch(town.systems, system, changes)
+    changes = await changed_policies(fault_env.systems, system)
+    await fault_env.systems.faults(system, {"effect": "bulk-partial"})
+    statuses = await batch(fault_env.systems, system, changes)
     assert sorted(statuses) == [200, 200, 503, 503]
-    await town.systems.faults(system)
-    await ends_level(town, ["bulk-partial"])
-    left = [change for change, status in zip(changes, statuses, strict=True) if status == 503]
-    assert await batch(town.systems, system, left) == [200, 200]
-    await ends_level(town, ["bulk-partial"])
+    await fault_env.systems.faults(system)
+    await wait_for_recovery(fault_env, ["bulk-partial"])
+    failed_changes = [change for change, status in zip(changes, statuses, strict=True) if status == 503]
+    assert await batch(fault_env.systems, system, failed_changes) == [200, 200]
+    await wait_for_recovery(fault_env, ["bulk-partial"])
 
 
 async def changed_policies(systems: Systems, system: str) -> list[Body]:
     """Return four batch operations, each changing a policy field that this system owns."""
-    own = {
+    field_names = {
         "gosuslugi": ("Электронная почта", "редакция", 1),
         "emias": ("validTo", "version", 2),
     }
-    name, version, index = own[system]
+    name, version, index = field_names[system]
     records = await systems.export(system, "policies")
     changed = []
-    for number, found in enumerate(sorted(await policies_at_both(systems, 4))):
-        record = records[found[index]]
+    for number, policy in enumerate(sorted(await policies_at_both(systems, 4))):
+        record = records[policy[index]]
         value = "2031-12-31" if system == "emias" else f"batch-{number}@post.example"
         changed.append(
             {
                 "method": "PUT",
-                "id": found[index],
+                "id": policy[index],
                 version: record[version],
                 "record": plain(record) | {name: value},
             }
@@ -109,7 +109,7 @@ async def batch(systems: Systems, system: str, operations: list[Body]) -> list[i
     token = await systems.call(system, "POST", "/stand/tokens", {"kind": "valid"})
     headers = {"Authorization": f"Bearer {token['access_token']}"}
     headers["X-API-Key"] = (systems.folder / "secrets" / "emias.api-key").read_text().strip()
-    sent, got, path = {
+    sent, results_key, path = {
         "gosuslugi": ("operations", "results", "/api/exchange/v1/policies/batch"),
         "emias": ("items", "items", "/api/v1/policies:batch"),
     }[system]
@@ -117,7 +117,7 @@ async def batch(systems: Systems, system: str, operations: list[Body]) -> list[i
         systems.urls[system] + path, json={sent: operations}, headers=headers
     ) as response:
         assert response.status in (200, 207), await response.text()
-        return [row["status"] for row in (await response.json())[got]]
+        return [row["status"] for row in (await response.json())[results_key]]
 
 
 def test_every_simulator_fault_is_covered() -> None:

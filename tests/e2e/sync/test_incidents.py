@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from support.e2e.processes import command, link_everyone, stand
+from support.e2e.processes import command, link_all_citizens, simulator_process
 
 
 @pytest.mark.full
 async def test_read_returning_another_patient_quarantines_pair(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=10, seed=3) as systems:
-        await link_everyone(systems)
+    async with simulator_process(tmp_path, people=10, seed=3) as systems:
+        await link_all_citizens(systems)
         await command(systems, "migrate")
         planted = await systems.planted("emias")
         rows = await systems.export("emias", "policies")

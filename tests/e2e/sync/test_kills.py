@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from support.e2e.kills import run_kills
-from support.e2e.processes import stand
+from support.e2e.processes import simulator_process
 
-KILLS, ON_THE_WIRE = 30, 10
+KILLS, IN_FLIGHT_KILLS = 30, 10
 pytestmark = pytest.mark.slow
 
 
@@ -19,12 +19,12 @@ async def test_kills_cause_no_lost_or_duplicate_writes(
 ) -> None:
     """Set MEDMOST_CHAOS_SEED to use other data. The timing of the kills is not reproducible."""
     seed = int(os.environ.get("MEDMOST_CHAOS_SEED") or 547287)
-    async with stand(tmp_path, people=100, seed=seed) as systems:
-        toll = await run_kills(systems, kills=KILLS, seconds=0, seed=seed)
+    async with simulator_process(tmp_path, people=100, seed=seed) as systems:
+        stats = await run_kills(systems, kills=KILLS, seconds=0, seed=seed)
     with capsys.disabled():
-        print(f"\nseed {seed}: {toll}")  # noqa: T201  # the counts are part of what the test shows
-    assert toll.trouble == [], f"seed {seed}"
-    assert toll.kills >= KILLS
-    assert toll.on_the_wire >= ON_THE_WIRE
-    assert min(toll.effects.values()) > 50
-    assert toll.witnessed >= ON_THE_WIRE  # users made concurrent edits
+        print(f"\nseed {seed}: {stats}")  # noqa: T201  # the counts are part of what the test shows
+    assert stats.errors == [], f"seed {seed}"
+    assert stats.kills >= KILLS
+    assert stats.unconfirmed >= IN_FLIGHT_KILLS
+    assert min(stats.effects.values()) > 50
+    assert stats.verified >= IN_FLIGHT_KILLS  # users made concurrent edits

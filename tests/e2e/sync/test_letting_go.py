@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import COUNT, begun, held, partner, policies
-from e2e.mapping.test_drift_after_writes import let_go, of, shows
+from e2e.mapping.test_drift import COUNT, create_policies, held_fields, partner, policies
+from e2e.mapping.test_drift_after_writes import altered_responses, end_holds, gosuslugi_ref_for
 from medmost.domain.record import Side
 from medmost.mapping.drift.classify import Finding
 from medmost.store.history import journal
@@ -21,7 +21,7 @@ from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import record_finding
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
 PART = 10
 PHONE = Finding(what="lost", risk="breaking", field="phone", at="phone")
@@ -33,70 +33,72 @@ def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "ENTRIES", 3)
 
 
-async def held_while_all_change(here: Town) -> list[str]:
+async def held_while_all_change(env: MemoryEnv) -> list[str]:
     """Change each policy in turn while the EMIAS phone field is held, and return the refs."""
-    refs = await begun(here)
+    refs = await create_policies(env)
 
     def hold(tx: Any) -> None:
-        work = UnitOfWork(tx, here.context, "test")
+        work = UnitOfWork(tx, env.context, "test")
         record_finding(work, (Side.EMIAS, "policy"), PHONE)
         work.commit()
 
-    await here.database.write(hold)
-    with shows(here.emias, lambda doc: doc.pop("phone", None)):
+    await env.database.write(hold)
+    with altered_responses(env.emias, lambda doc: doc.pop("phone", None)):
         for ref in refs:
-            here.emias.edit("policy", ref, phone="+79990000001", validFrom="2016-04-01")
-            await here.engine.pollers[Side.EMIAS].poll_once("policy")
-        await here.settles()
-    assert [finding[:2] for finding in await held(here)] == [("lost", "phone")]
+            env.emias.edit("policy", ref, phone="+79990000001", validFrom="2016-04-01")
+            await env.engine.pollers[Side.EMIAS].poll_once("policy")
+        await env.synchronize()
+    assert [finding[:2] for finding in await held_fields(env)] == [("lost", "phone")]
     return refs
 
 
-async def left(here: Town) -> int:
-    return len(await here.database.read(held_releases.tasks))
+async def pending_tasks(env: MemoryEnv) -> int:
+    return len(await env.database.read(held_releases.tasks))
 
 
 async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
     put_back = UnitOfWork.commit
 
-    def counted(work: UnitOfWork, **entry: object) -> None:
+    def counting_commit(work: UnitOfWork, **entry: object) -> None:
         if work.act == "drift.end":
             sizes.append(len(work.rows))
         put_back(work, **entry)
 
-    monkeypatch.setattr(UnitOfWork, "commit", counted)
-    async with town(tmp_path) as env:
+    monkeypatch.setattr(UnitOfWork, "commit", counting_commit)
+    async with memory_env(tmp_path) as env:
         refs = await held_while_all_change(env)
-        await let_go(env)
-        assert await left(env) == 1
-        await env.settles()
-        assert await left(env) == 0
+        await end_holds(env)
+        assert await pending_tasks(env) == 1
+        await env.synchronize()
+        assert await pending_tasks(env) == 0
         assert len(sizes) > COUNT / PART / 2
         assert max(sizes) <= PART
-        await env.settles()
+        await env.synchronize()
         assert {partner(env, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
         assert await env.states("policy") == {"level": COUNT}
 
 
 async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
     """Also check that the remaining work resumes after a restart."""
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         refs = await held_while_all_change(env)
-        await let_go(env)
-        env.gosuslugi.edit("policy", of(env, refs[-1]), **{"Электронная почта": "new@post.example"})
+        await end_holds(env)
+        env.gosuslugi.edit(
+            "policy", gosuslugi_ref_for(env, refs[-1]), **{"Электронная почта": "new@post.example"}
+        )
         await env.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
         before = env.emias.written()
         await env.engine.deliverers[Side.EMIAS].run_until_idle(0.1)
         assert env.emias.written() == before
         assert (await env.database.read(deliveries.pending))["waiting"] == 1
         systems = env.systems
-    async with town(tmp_path, systems=systems) as env:
+    async with memory_env(tmp_path, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
-        assert await left(env) == 1
-        await env.settles()
-        await env.settles()
-        assert await left(env) == 0
+        assert await pending_tasks(env) == 1
+        await env.synchronize()
+        await env.synchronize()
+        assert await pending_tasks(env) == 0
         assert env.emias.doc("policy", refs[-1])["email"] == "new@post.example"
         assert env.emias.doc("policy", refs[-1])["phone"] == "+79990000001"
         assert {partner(env, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
@@ -104,26 +106,26 @@ async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
 
 async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
     """Include entries that have the same timestamp."""
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
 
         def written(tx: Any) -> list[set[int]]:
             for number in range(1, 9):
                 writer, at = "ab"[number % 2], 10.0 + number // 4
                 journal.append(tx, writer, at, {"act": "test", "pairs": {str(number): "level"}}, [])
-            found, position = [], JournalPosition(10.0)
+            pair_ids, position = [], JournalPosition(10.0)
             while position is not None:
-                some, position = journal.pairs_after(tx, position, 11.5, 2)
-                found.append(some)
-            return found
+                batch, position = journal.pairs_after(tx, position, 11.5, 2)
+                pair_ids.append(batch)
+            return pair_ids
 
-        found = await env.database.write(written)
-        assert sorted(pair for some in found for pair in some) == [1, 2, 3, 4, 5, 6, 7]
+        pair_ids = await env.database.write(written)
+        assert sorted(pair for batch in pair_ids for pair in batch) == [1, 2, 3, 4, 5, 6, 7]
 
 
 async def test_manual_sync_delivers_every_batch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Cover the path that `medmost sync` and `medmost stage set` use if no server is running."""
     monkeypatch.setattr(wakeups, "BATCH_SIZE", 3)
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         await check_mapping_versions(env.context, env.database)
         policies(env, 8)
         for poller in env.engine.pollers.values():

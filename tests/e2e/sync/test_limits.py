@@ -24,9 +24,9 @@ from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.console.server import CONFIG, Client, Office, office
+from support.console.server import CONFIG, Client, ConsoleEnv, console_env
 from support.databases import FreshDatabase
-from support.memory.app import MASTER, mappings
+from support.memory.app import MASTER_KEY, mappings
 from support.memory.systems import MemorySystem
 
 BRAKES = {
@@ -39,38 +39,38 @@ BRAKES = {
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as env:
+async def harness(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as env:
         yield env
 
 
-async def sends(client: Client, place: str, **form: Any) -> tuple[int, str]:
+async def sends(client: Client, path: str, **form: Any) -> tuple[int, str]:
     """Submit the limits form and return the response status and text."""
-    data = {"_csrf": client.mark, **form}
-    async with client.session.post(f"/limits/{place}", data=data, allow_redirects=False) as response:
+    data = {"_csrf": client.csrf_token, **form}
+    async with client.session.post(f"/limits/{path}", data=data, allow_redirects=False) as response:
         return response.status, await response.text()
 
 
-async def test_changed_limits_apply_immediately_and_persist(here: Office) -> None:
-    engine, context = here.town.engine, here.town.context
-    async with here.browser("senior") as client:
+async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv) -> None:
+    engine, context = harness.backend.engine, harness.backend.context
+    async with harness.browser("senior") as client:
         assert (await sends(client, "poll", min="6", max="7,5"))[0] == 303
         assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
-        assert (await client.ask("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
-        _, response = await client.ask("GET", "/api/v1/schedule")
+        assert (await client.request("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
+        _, response = await client.request("GET", "/api/v1/schedule")
     assert (engine.schedule.pace, engine.freshness.pace) == (PollInterval(360, 450), PollInterval(360, 450))
-    assert (here.town.emias.allowed, context.limits.deletes) == (900, Limit(10, 5, 50))
+    assert (harness.backend.emias.allowed, context.limits.deletes) == (900, Limit(10, 5, 50))
     assert {section: entry["by"] for section, entry in response["changed"].items()} == dict.fromkeys(
         ("poll", "emias", "brakes"), "senior"
     )
-    _, journal = await here.does("journal.page", act="limits.set")
+    _, journal = await harness.operate("journal.page", act="limits.set")
     assert {"place": "emias", "per_minute": 900, "reason": "просит ЕМИАС"}.items() <= journal["rows"][
         1
     ].items()
     engine.schedule.set_interval(PollInterval())  # as in a newly started process
-    await LiveSettings(here.app.config, engine).check()
+    await LiveSettings(harness.app.config, engine).check()
     assert engine.schedule.pace == PollInterval(360, 450)
-    assert (await here.does("limits.reset", place="poll", actor="senior"))[0] == 0
+    assert (await harness.operate("limits.reset", place="poll", actor="senior"))[0] == 0
     assert engine.schedule.pace == PollInterval(300, 900)
 
 
@@ -80,10 +80,10 @@ async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabas
     first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     engine = Engine(
-        Context(dict(mappings()), Cipher(MASTER)), second_db, dict(systems), Wakeup(), PollInterval()
+        Context(dict(mappings()), Cipher(MASTER_KEY)), second_db, dict(systems), Wakeup(), PollInterval()
     )
     stop = asyncio.Event()
-    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
+    reload_task = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
     override = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
     await first_db.write(lambda tx: store_override(tx, "emias", override))
     async with asyncio.timeout(20):
@@ -91,26 +91,28 @@ async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabas
             await asyncio.sleep(0.02)
     assert engine.context.in_maintenance(Side.EMIAS)
     stop.set()
-    await heeding
+    await reload_task
     for database in (first_db, second_db):
         await database.close()
 
 
 async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) -> None:
     """Check that the hold and release of the phone field by one process apply to the other."""
-    url, where = fresh_postgresql(), (Side.EMIAS, "policy")
+    url, field_key = fresh_postgresql(), (Side.EMIAS, "policy")
     first_db, second_db = [await PostgresqlDatabase(url, None).open() for _ in range(2)]
     systems = {side: MemorySystem(side) for side in BOTH}
     first, engine = [
-        Engine(Context(dict(mappings()), Cipher(MASTER)), database, dict(systems), Wakeup(), PollInterval())
+        Engine(
+            Context(dict(mappings()), Cipher(MASTER_KEY)), database, dict(systems), Wakeup(), PollInterval()
+        )
         for database in (first_db, second_db)
     ]
     stop = asyncio.Event()
-    heeding = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
+    reload_task = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
 
     def lose(tx: Any) -> None:
         work = UnitOfWork(tx, first.context, "test")
-        record_finding(work, where, Finding(what="lost", risk="breaking", field="phone", at="phone"))
+        record_finding(work, field_key, Finding(what="lost", risk="breaking", field="phone", at="phone"))
         work.commit()
 
     def regain(tx: Any) -> None:
@@ -118,19 +120,19 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
         release_fields(work, drift.standing(tx), "returned")
         work.commit()
 
-    for act, held in ((lose, {where: frozenset(["phone"])}), (regain, {})):
-        await first_db.write(act)
+    for action, expected_holds in ((lose, {field_key: frozenset(["phone"])}), (regain, {})):
+        await first_db.write(action)
         async with asyncio.timeout(20):
-            while engine.context.watch.held != held:
+            while engine.context.watch.held != expected_holds:
                 await asyncio.sleep(0.02)
     stop.set()
-    await heeding
+    await reload_task
     for database in (first_db, second_db):
         await database.close()
 
 
 @pytest.mark.parametrize(
-    ("place", "form", "said"),
+    ("setting", "form", "message"),
     [
         ("poll", {"min": "1", "max": "10"}, "не чаще раза в 5 минут и не реже раза в 15"),
         ("poll", {"min": "часто", "max": "10"}, "нужны числа"),
@@ -140,22 +142,22 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
     ],
 )
 async def test_out_of_range_limit_is_rejected(
-    here: Office, place: str, form: dict[str, Any], said: str
+    harness: ConsoleEnv, setting: str, form: dict[str, Any], message: str
 ) -> None:
-    async with here.browser("admin") as client:
-        status, text = await sends(client, place, **form)
-    assert (status, said in text, "MM-LIMIT-VALUE" in text) == (400, True, True)
-    assert (await here.does("schedule"))[1]["changed"] == {}
+    async with harness.browser("admin") as client:
+        status, text = await sends(client, setting, **form)
+    assert (status, message in text, "MM-LIMIT-VALUE" in text) == (400, True, True)
+    assert (await harness.operate("schedule"))[1]["changed"] == {}
 
 
-async def test_one_time_maintenance_window_can_be_added_and_removed(here: Office) -> None:
-    context, now = here.town.context, datetime.now(UTC).astimezone(MOSCOW)
-    begin, end = now - timedelta(minutes=5), now + timedelta(minutes=5)
-    night = {"day": "daily", "date": f"{begin:%Y-%m-%d}", "begin": f"{begin:%H:%M}", "end": f"{end:%H:%M}"}
-    async with here.browser("senior") as client:
+async def test_one_time_maintenance_window_can_be_added_and_removed(harness: ConsoleEnv) -> None:
+    context, now = harness.backend.context, datetime.now(UTC).astimezone(MOSCOW)
+    start, end = now - timedelta(minutes=5), now + timedelta(minutes=5)
+    night = {"day": "daily", "date": f"{start:%Y-%m-%d}", "begin": f"{start:%H:%M}", "end": f"{end:%H:%M}"}
+    async with harness.browser("senior") as client:
         assert (await sends(client, "emias", per_minute="60000", **night))[0] == 303
         assert (context.in_maintenance(Side.EMIAS), context.in_maintenance(Side.GOSUSLUGI)) == (True, False)
-        _, page = await client.ask("GET", "/schedule")
-        assert f"{begin:%d.%m.%Y} {begin:%H:%M}–{end:%H:%M}" in page.decode()
+        _, page = await client.request("GET", "/schedule")
+        assert f"{start:%d.%m.%Y} {start:%H:%M}–{end:%H:%M}" in page.decode()
         assert (await sends(client, "emias", per_minute="60000"))[0] == 303  # remove the window
     assert not context.in_maintenance(Side.EMIAS)

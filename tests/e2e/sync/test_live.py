@@ -13,17 +13,26 @@ import pytest
 import pytest_asyncio
 
 from support.e2e.acting import (
-    Hour,
+    FreeSlot,
     analysis,
-    at_other,
     cabinet_page,
-    free_hours,
+    find_record,
+    free_slots,
     policies_at_both,
-    settled,
     vaccination,
-    webhooks_arrive,
+    wait_for_initial_sync,
+    wait_for_webhooks,
 )
-from support.e2e.processes import SYSTEMS, Body, Running, Systems, link_everyone, medmost, stand, until
+from support.e2e.processes import (
+    SYSTEMS,
+    Body,
+    Running,
+    Systems,
+    link_all_citizens,
+    medmost,
+    simulator_process,
+    until,
+)
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 HOUR = (3600, 3600)
@@ -36,40 +45,40 @@ class Live:
     systems: Systems
     running: Running
     linked: list[Body]
-    hours: list[Hour]
+    hours: list[FreeSlot]
 
-    def hour(self) -> Hour:
+    def hour(self) -> FreeSlot:
         return self.hours.pop()
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def live(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Live]:
-    async with stand(tmp_path_factory.mktemp("live"), people=60, seed=5) as systems:
-        linked = [citizen for citizen in await link_everyone(systems) if not citizen["planted"]]
-        async with medmost(systems, poll=HOUR) as running:
-            await settled(running)
-            await webhooks_arrive(systems)
-            yield Live(systems, running, linked, await free_hours(systems, 8))
+    async with simulator_process(tmp_path_factory.mktemp("live"), people=60, seed=5) as systems:
+        linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
+        async with medmost(systems, poll=HOUR) as service:
+            await wait_for_initial_sync(service)
+            await wait_for_webhooks(systems)
+            yield Live(systems, service, linked, await free_slots(systems, 8))
 
 
-async def measured(what: str, look: Callable[[], Awaitable[Any]]) -> Any:
+async def measure(description: str, check: Callable[[], Awaitable[Any]]) -> Any:
     started_at = time.monotonic()
-    found = await until(look, what, GENEROUS)
-    print(f"{what}: {time.monotonic() - started_at:.2f} s")  # noqa: T201  # the measured latency is a result
-    return found
+    result = await until(check, description, GENEROUS)
+    print(f"{description}: {time.monotonic() - started_at:.2f} s")  # noqa: T201  # the measured latency is a result
+    return result
 
 
 async def test_visit_booked_at_gosuslugi_appears_at_emias(live: Live) -> None:
     hour, number = live.hour(), live.linked[0]["policy_number"]
-    await live.systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
-    wanted = {
+    await live.systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+    expected = {
         "policyNumber": number,
         "startTime": hour.slot["startTime"],
         "status": "BOOKED",
         "source": "PORTAL",
     }
-    await measured(
-        "booked at Gosuslugi, at EMIAS", lambda: at_other(live.systems, "emias", "visits", **wanted)
+    await measure(
+        "booked at Gosuslugi, at EMIAS", lambda: find_record(live.systems, "emias", "visits", **expected)
     )
     slot = await live.systems.record("emias", "slots", hour.slot["id"])
     assert slot is not None
@@ -78,9 +87,9 @@ async def test_visit_booked_at_gosuslugi_appears_at_emias(live: Live) -> None:
 
 async def test_cancellation_in_emias_reaches_gosuslugi(live: Live) -> None:
     systems, hour, number = live.systems, live.hour(), live.linked[1]["policy_number"]
-    booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+    booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
-    emias_visit = await until(lambda: at_other(systems, "emias", "visits", **key), "the booking at EMIAS")
+    emias_visit = await until(lambda: find_record(systems, "emias", "visits", **key), "the booking at EMIAS")
     await systems.change(
         "emias", "visits", emias_visit["id"], status="CANCELLED", cancelReason="Врач заболел"
     )
@@ -92,19 +101,19 @@ async def test_cancellation_in_emias_reaches_gosuslugi(live: Live) -> None:
             "Врач заболел",
         )
 
-    await measured("cancelled at EMIAS, at Gosuslugi", cancelled)
+    await measure("cancelled at EMIAS, at Gosuslugi", cancelled)
 
 
 async def test_lab_result_reaches_citizen_page(live: Live) -> None:
     citizen = live.linked[2]
     oid = live.hours[0].schedule["lpuOid"]
-    await live.systems.act("emias", "POST", "results", analysis(citizen["policy_number"], oid))
+    await live.systems.as_user("emias", "POST", "results", analysis(citizen["policy_number"], oid))
 
     async def on_page() -> bool:
         text = await cabinet_page(live.systems, citizen["login"])
         return "Определение витамина D в крови" in text and "25-гидроксивитамин D 31,75 нг/мл 30–100" in text
 
-    await measured("analysis entered at EMIAS, on the citizen's page", on_page)
+    await measure("analysis entered at EMIAS, on the citizen's page", on_page)
     other = await cabinet_page(live.systems, live.linked[3]["login"])
     assert "25-гидроксивитамин D" not in other
 
@@ -113,13 +122,13 @@ async def test_vaccination_reaches_the_citizens_page(live: Live) -> None:
     citizen = live.linked[4]
     oid = live.hours[0].schedule["lpuOid"]
     body = vaccination(citizen["policy_number"], oid, "Флю-М тетра")
-    await live.systems.act("emias", "POST", "vaccinations", body)
+    await live.systems.as_user("emias", "POST", "vaccinations", body)
     day = ".".join(reversed(body["dateVaccination"].split("-")))
 
     async def on_page() -> bool:
         return f"{day} Грипп 1 Флю-М тетра" in await cabinet_page(live.systems, citizen["login"])
 
-    await measured("vaccination entered at EMIAS, on the citizen's page", on_page)
+    await measure("vaccination entered at EMIAS, on the citizen's page", on_page)
 
 
 async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
@@ -127,15 +136,15 @@ async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
     first, second = live.linked[5], live.linked[6]
     # Drop the webhook so that the portal still shows the slot as free.
     await systems.faults("emias", {"effect": "webhook-lost"})
-    await systems.act("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
+    await systems.as_user("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
     await systems.faults("emias")
-    booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(second["policy_number"]))
+    booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(second["policy_number"]))
 
     async def rejected() -> Body | None:
         portal_visit = await systems.record("gosuslugi", "visits", str(booked["id"])) or {}
         return portal_visit if portal_visit.get("Статус записи") == "Отклонена" else None
 
-    portal_visit = await measured("a slot taken meanwhile, rejected at Gosuslugi", rejected)
+    portal_visit = await measure("a slot taken meanwhile, rejected at Gosuslugi", rejected)
     assert "занят" in portal_visit["Причина отмены"].lower()
     assert "SIM_" not in portal_visit["Причина отмены"]
     page = await cabinet_page(systems, second["login"])
@@ -148,15 +157,15 @@ async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
         if visit.get("startTime") == hour.slot["startTime"]
         and visit.get("scheduleId") == hour.schedule["scheduleId"]
     ] == [first["policy_number"]]
-    status = await live.running.quiet()
+    status = await live.running.wait_until_idle()
     assert status["kinds"]["visit"]["refused"] == status["kinds"]["visit"]["behind"] == 0
 
 
 async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(live: Live) -> None:
-    systems, running = live.systems, live.running
-    await running.quiet()
+    systems, service = live.systems, live.running
+    await service.wait_until_idle()
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
-    counted = await running.metrics()
+    metrics = await service.metrics()
     for seed, system in enumerate(SYSTEMS):
         faults = (
             {"effect": "webhook-duplicate", "times": 5},
@@ -181,21 +190,21 @@ async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(liv
         ),
     )
 
-    async def heard() -> dict[str, float] | None:
+    async def fetch_webhook_counts() -> dict[str, float] | None:
         """Return the webhook counts if all webhooks have arrived, otherwise None.
 
         Each change and each echo of medmost's writes is sent six times, in addition to forged webhooks.
         """
-        now = await running.metrics()
+        now = await service.metrics()
         webhook_counts = {
-            name: value - counted.get(name, 0)
+            name: value - metrics.get(name, 0)
             for name, value in now.items()
             if name.startswith("medmost_webhooks_total")
         }
         return webhook_counts if sum(webhook_counts.values()) >= 2 * 6 * 2 * BURST else None
 
-    webhook_counts = await until(heard, "all webhooks", 60)
-    await running.quiet()
+    webhook_counts = await until(fetch_webhook_counts, "all webhooks", 60)
+    await service.wait_until_idle()
     for system in SYSTEMS:
         await systems.faults(system)
         effects = await systems.effects(system, before[system])
@@ -221,16 +230,16 @@ async def test_polling_recovers_lost_webhooks(live: Live) -> None:
     assert await live.running.process.stop() == 0
     for system in SYSTEMS:
         await systems.faults(system, {"effect": "webhook-lost", "share": 1})
-    async with medmost(systems, poll=(5, 5), name="medmost-polling") as running:
-        await settled(running)
+    async with medmost(systems, poll=(5, 5), name="medmost-polling") as service:
+        await wait_for_initial_sync(service)
         hour, citizen, oid = live.hour(), live.linked[7], live.hours[0].schedule["lpuOid"]
         number = citizen["policy_number"]
-        booked = await systems.act("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
-        await systems.act("emias", "POST", "results", analysis(number, oid))
-        await systems.act("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-М"))
+        booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+        await systems.as_user("emias", "POST", "results", analysis(number, oid))
+        await systems.as_user("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-М"))
         key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
         emias_visit = await until(
-            lambda: at_other(systems, "emias", "visits", **key), "the next poll of Gosuslugi", GENEROUS
+            lambda: find_record(systems, "emias", "visits", **key), "the next poll of Gosuslugi", GENEROUS
         )
 
         async def on_page() -> bool:
@@ -241,14 +250,18 @@ async def test_polling_recovers_lost_webhooks(live: Live) -> None:
         await systems.change(
             "emias", "visits", emias_visit["id"], status="CANCELLED", cancelReason="Врач заболел"
         )
-        wanted = {"id": booked["id"], "Статус записи": "Отменена"}
+        expected = {"id": booked["id"], "Статус записи": "Отменена"}
         await until(
-            lambda: at_other(systems, "gosuslugi", "visits", **wanted),
+            lambda: find_record(systems, "gosuslugi", "visits", **expected),
             "the cancellation by polling",
             GENEROUS,
         )
         webhook_counts = {
-            name: value for name, value in (await running.metrics()).items() if "webhooks_total{" in name
+            name: value for name, value in (await service.metrics()).items() if "webhooks_total{" in name
         }
-        news = [value for name, value in webhook_counts.items() if 'outcome="duplicate"' not in name]
-        assert sum(news) == 0, webhook_counts  # a webhook whose response was lost in the restart is resent
+        non_duplicates = [
+            value for name, value in webhook_counts.items() if 'outcome="duplicate"' not in name
+        ]
+        assert sum(non_duplicates) == 0, (
+            webhook_counts
+        )  # a webhook whose response was lost in the restart is resent

@@ -14,15 +14,15 @@ import pytest
 from medmost.domain.record import Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
-from support.e2e.processes import command, link_everyone, medmost, stand, until
-from support.memory.app import Town, town
+from support.e2e.processes import command, link_all_citizens, medmost, simulator_process, until
+from support.memory.app import MemoryEnv, memory_env
 
 MOSCOW = timezone(timedelta(hours=3))
 
 
 async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=40, seed=5) as systems:
-        linked = {citizen["policy_number"] for citizen in await link_everyone(systems)}
+    async with simulator_process(tmp_path, people=40, seed=5) as systems:
+        linked = {citizen["policy_number"] for citizen in await link_all_citizens(systems)}
         assert (await command(systems, "migrate")).code == 0
         slots = [
             record
@@ -44,9 +44,9 @@ async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
             "source": "REGISTRY",
         }
         async with medmost(systems, poll=(3600, 3600)):
-            booked = await systems.act("emias", "POST", "visits", body)
+            booked = await systems.as_user("emias", "POST", "visits", body)
 
-            async def at_portal(when: str) -> dict[str, Any] | None:
+            async def find_portal_visit(when: str) -> dict[str, Any] | None:
                 portal_time = datetime.fromisoformat(when).strftime("%d.%m.%Y %H:%M")
                 for record in (await systems.export("gosuslugi", "visits")).values():
                     if (
@@ -56,20 +56,22 @@ async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
                         return record
                 return None
 
-            before = await until(lambda: at_portal(first["startTime"]), "the visit at the portal", within=60)
+            before = await until(
+                lambda: find_portal_visit(first["startTime"]), "the visit at the portal", within=60
+            )
             to = {
                 "startTime": second["startTime"],
                 "endTime": second["endTime"],
                 "scheduleId": second["scheduleId"],
             }
-            moved = await systems.act("emias", "POST", f"visits/{booked['id']}:move", to)
+            moved = await systems.as_user("emias", "POST", f"visits/{booked['id']}:move", to)
             assert moved["id"] != booked["id"]
             after = await until(
-                lambda: at_portal(second["startTime"]), "the new time at the portal", within=60
+                lambda: find_portal_visit(second["startTime"]), "the new time at the portal", within=60
             )
             assert after["id"] == before["id"]
             assert after["Статус записи"] == "Записан"
-            assert await at_portal(first["startTime"]) is None
+            assert await find_portal_visit(first["startTime"]) is None
 
 
 def _two_hours(slots: list[dict[str, Any]]) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -87,15 +89,15 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
     tmp_path: Path,
 ) -> None:
     """Deliver only the last of three webhooks, so medmost must fetch the unknown predecessors."""
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         number, booked = await _patient(env)
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11, 12)]
         env.emias.put("visit", booked | {"startTime": hours[0].isoformat()}, "1")
-        await env.settles()
+        await env.synchronize()
         (before,), portal = _on_that_day(env, number), env.gosuslugi.written("visit")[-1].ref
-        ended = {"status": "CANCELLED", "movedTo": "3", "movedFrom": "1"}
+        cancellation = {"status": "CANCELLED", "movedTo": "3", "movedFrom": "1"}
         env.emias.put("visit", booked | {"startTime": hours[2].isoformat(), "movedFrom": "2"}, "3")
-        env.emias.put("visit", booked | ended | {"startTime": hours[1].isoformat()}, "2")
+        env.emias.put("visit", booked | cancellation | {"startTime": hours[1].isoformat()}, "2")
         env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
         receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)
         assert (
@@ -103,40 +105,40 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
             == "accepted"
         )
         await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
-        await env.settles()
+        await env.synchronize()
         (after,) = _on_that_day(env, number)
         assert after == before | {"Начало приёма": f"{hours[2]:%d.%m.%Y %H:%M}"}
         assert env.gosuslugi.written("visit")[-1].ref == portal
 
 
-@pytest.mark.parametrize("how", ["called off", "both called off", "deleted", "moved on"])
-async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Path, how: str) -> None:
+@pytest.mark.parametrize("variant", ["called off", "both called off", "deleted", "moved on"])
+async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Path, variant: str) -> None:
     """Move a visit in EMIAS to a time that the patient just booked on the portal, then free it."""
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         number, booked = await _patient(env)
         first, second = (datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11))
         env.emias.put("visit", booked | {"startTime": first.isoformat()}, "1")
-        await env.settles()
+        await env.synchronize()
         (before,) = _on_that_day(env, number)
-        at_portal = env.gosuslugi.put("visit", before | {"Начало приёма": f"{second:%d.%m.%Y %H:%M}"})
+        portal_ref = env.gosuslugi.put("visit", before | {"Начало приёма": f"{second:%d.%m.%Y %H:%M}"})
         await env.engine.poll_once()  # not yet delivered to EMIAS
         env.emias.put("visit", booked | {"startTime": second.isoformat(), "movedFrom": "1"}, "2")
         env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
-        await env.settles()
+        await env.synchronize()
         assert (await env.states("visit"))["ambiguous"] == 2
 
-        if how == "both called off":
+        if variant == "both called off":
             (moved,) = (
                 ref for ref in env.gosuslugi.refs("visit") if env.gosuslugi.doc("visit", ref) == before
             )
             env.gosuslugi.edit("visit", moved, **{"Статус записи": "Отменена"})
-        if how.endswith("called off"):
-            env.gosuslugi.edit("visit", at_portal, **{"Статус записи": "Отменена"})
-        elif how == "deleted":
-            env.gosuslugi.remove("visit", at_portal)
+        if variant.endswith("called off"):
+            env.gosuslugi.edit("visit", portal_ref, **{"Статус записи": "Отменена"})
+        elif variant == "deleted":
+            env.gosuslugi.remove("visit", portal_ref)
         else:
             env.emias.edit("visit", "2", startTime=first.isoformat())
-        await env.settles()
+        await env.synchronize()
         assert "ambiguous" not in await env.states("visit")
         portal_visits = sorted(
             (visit["Начало приёма"][-5:], visit["Статус записи"]) for visit in _on_that_day(env, number)
@@ -148,24 +150,24 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
                 "both called off": [("11:00", "Отменена"), ("11:00", "Отменена")],
                 "deleted": [("11:00", "Записан")],
                 "moved on": [("10:00", "Записан"), ("11:00", "Записан")],
-            }[how]
+            }[variant]
         )
 
 
-async def _patient(here: Town) -> tuple[str, dict[str, Any]]:
+async def _patient(env: MemoryEnv) -> tuple[str, dict[str, Any]]:
     """Return a linked patient's policy number and an EMIAS visit for them without a start time."""
-    world = here.inhabit(20, 5, datetime.now(MOSCOW).date())
+    world = env.populate(20, 5, datetime.now(MOSCOW).date())
     number = next(citizen.policy_number for citizen in world.citizens if citizen.trusted)
-    await here.links(number)
-    known = [here.emias.doc("visit", ref) for ref in here.emias.refs("visit")]
-    like = next(visit for visit in known if visit["status"] == "BOOKED")
-    return number, {name: like[name] for name in ("lpuOid", "doctor", "source", "status")} | {
+    await env.link(number)
+    known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
+    template = next(visit for visit in known if visit["status"] == "BOOKED")
+    return number, {name: template[name] for name in ("lpuOid", "doctor", "source", "status")} | {
         "policyNumber": number
     }
 
 
-def _on_that_day(here: Town, number: str) -> list[dict[str, Any]]:
-    portal = [here.gosuslugi.doc("visit", ref) for ref in here.gosuslugi.refs("visit")]
+def _on_that_day(env: MemoryEnv, number: str) -> list[dict[str, Any]]:
+    portal = [env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit")]
     return [
         visit
         for visit in portal
@@ -175,22 +177,22 @@ def _on_that_day(here: Town, number: str) -> list[dict[str, Any]]:
 
 async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
     """Ingest the old, already canceled record first, when neither record is known."""
-    async with town(tmp_path) as env:
-        world = env.inhabit(20, 5, datetime.now(MOSCOW).date())
+    async with memory_env(tmp_path) as env:
+        world = env.populate(20, 5, datetime.now(MOSCOW).date())
         number = next(citizen.policy_number for citizen in world.citizens if citizen.trusted)
-        await env.settles()
-        await env.links(number)
-        await env.settles()
+        await env.synchronize()
+        await env.link(number)
+        await env.synchronize()
         known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
-        like = next(visit for visit in known if visit["status"] == "BOOKED")
+        template = next(visit for visit in known if visit["status"] == "BOOKED")
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11)]
-        named = (
+        copied_fields = (
             "lpuOid",
             "doctor",
             "source",
             "status",
         )  # omit the schedule to avoid clashes with other visits
-        booked = {name: like[name] for name in named} | {"policyNumber": number}
+        booked = {name: template[name] for name in copied_fields} | {"policyNumber": number}
         old = booked | {"startTime": hours[0], "status": "CANCELLED", "movedTo": "moved-2"}
         env.emias.put("visit", booked | {"startTime": hours[1], "movedFrom": "moved-1"}, "moved-2")
         env.emias.put("visit", old, "moved-1")
@@ -198,7 +200,7 @@ async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
         assert first is not None
         observations = [env.context.map_observation(first)]
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, observations, act="webhook"))
-        await env.settles()
+        await env.synchronize()
         portal_visits = _on_that_day(env, number)
         assert [(record["Начало приёма"], record["Статус записи"]) for record in portal_visits] == [
             ("14.01.2030 11:00", "Записан")
@@ -207,16 +209,16 @@ async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
 
 async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) -> None:
     """Use an unlinked patient, so that no portal record ties the chain together."""
-    async with town(tmp_path) as env:
-        env.inhabit(20, 5, datetime.now(MOSCOW).date())
+    async with memory_env(tmp_path) as env:
+        env.populate(20, 5, datetime.now(MOSCOW).date())
         known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
-        like = next(visit for visit in known if visit["status"] == "BOOKED")
-        booked = {name: like[name] for name in ("lpuOid", "doctor", "source", "policyNumber", "status")}
+        template = next(visit for visit in known if visit["status"] == "BOOKED")
+        booked = {name: template[name] for name in ("lpuOid", "doctor", "source", "policyNumber", "status")}
         hours = [
             datetime.combine(date(2030, 1, 14), time(hour), MOSCOW).isoformat() for hour in (10, 11, 12, 13)
         ]
         env.emias.put("visit", booked | {"startTime": hours[0]}, "1")
-        await env.settles()
+        await env.synchronize()
         before = sum((await env.states("visit")).values())
         env.emias.edit("visit", "1", status="CANCELLED", movedTo="2")
         for index in (2, 3):
@@ -226,11 +228,13 @@ async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) 
         for ref in "1423":
             record = await env.emias.read("visit", ref)
             assert record is not None
-            seen = [env.context.map_observation(record)]
+            observations = [env.context.map_observation(record)]
             await env.database.write(
-                lambda tx, seen=seen: ingest_mapped(tx, env.context, seen, act="webhook")
+                lambda tx, observations=observations: ingest_mapped(
+                    tx, env.context, observations, act="webhook"
+                )
             )
-        await env.settles()
+        await env.synchronize()
         assert sum((await env.states("visit")).values()) == before
 
 
@@ -240,18 +244,18 @@ async def test_visit_moved_before_first_sync_is_not_duplicated(
     tmp_path: Path, first: Side, backwards: bool
 ) -> None:
     """Start with a visit that EMIAS has moved while the portal still has the old time."""
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         number, booked = await _patient(env)
         for kind in ("organization", "schedule", "policy"):
             await env.engine.poll_once([kind])
         hours = [datetime.combine(date(2030, 1, 14), time(hour), MOSCOW) for hour in (10, 11)]
-        ended = {"startTime": hours[0].isoformat(), "status": "CANCELLED", "movedTo": "moved-2"}
+        cancellation = {"startTime": hours[0].isoformat(), "status": "CANCELLED", "movedTo": "moved-2"}
         successor = {"startTime": hours[1].isoformat(), "movedFrom": "moved-1"}
-        halves = [("moved-2", booked | successor), ("moved-1", booked | ended)]
+        halves = [("moved-2", booked | successor), ("moved-1", booked | cancellation)]
         for ref, body in reversed(halves) if backwards else halves:
             env.emias.put("visit", body, ref)
         snils = booked["doctor"]["snils"]
-        at_portal = {
+        portal_fields = {
             "Номер полиса": number,
             "OID организации": booked["lpuOid"],
             "СНИЛС врача": f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}",
@@ -259,9 +263,9 @@ async def test_visit_moved_before_first_sync_is_not_duplicated(
             "Статус записи": "Записан",
             "Кем записан": "Регистратура",
         }
-        env.gosuslugi.put("visit", at_portal, "shown")
+        env.gosuslugi.put("visit", portal_fields, "shown")
         await env.engine.pollers[first].poll_once("visit")
-        await env.settles()
+        await env.synchronize()
         portal = {ref: env.gosuslugi.doc("visit", ref) for ref in env.gosuslugi.refs("visit")}
         times = {
             ref: visit["Начало приёма"]

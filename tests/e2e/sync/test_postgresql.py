@@ -9,7 +9,7 @@ import pytest
 
 from support.databases import FreshDatabase
 from support.e2e.comparing import compare_all
-from support.e2e.processes import COLLECTIONS, SYSTEMS, Systems, command, link_everyone, stand
+from support.e2e.processes import COLLECTIONS, SYSTEMS, Systems, command, link_all_citizens, simulator_process
 
 pytestmark = pytest.mark.slow
 WITHIN = 180.0
@@ -17,13 +17,13 @@ WITHIN = 180.0
 
 async def only_planted_stays_apart(systems: Systems) -> None:
     seeded_gosuslugi, seeded_emias = [await systems.planted(system) for system in SYSTEMS]
-    for collection, apart in (await compare_all(systems)).items():
-        assert apart.only["gosuslugi"] == set(seeded_gosuslugi[collection]["foreign"]), collection
-        assert len(apart.only["emias"]) == seeded_emias[collection]["unlinked"], collection
-        assert {pair[0] for pair in apart.differing} == set(seeded_gosuslugi[collection]["conflict"]), (
+    for collection, diff in (await compare_all(systems)).items():
+        assert diff.only["gosuslugi"] == set(seeded_gosuslugi[collection]["foreign"]), collection
+        assert len(diff.only["emias"]) == seeded_emias[collection]["unlinked"], collection
+        assert {pair[0] for pair in diff.differing} == set(seeded_gosuslugi[collection]["conflict"]), (
             collection
         )
-        assert apart.rejected == set(seeded_gosuslugi[collection]["rejected"]), collection
+        assert diff.rejected == set(seeded_gosuslugi[collection]["rejected"]), collection
 
 
 async def one_write_per_difference(systems: Systems) -> None:
@@ -36,28 +36,28 @@ async def one_write_per_difference(systems: Systems) -> None:
 
 
 async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
-    async with stand(tmp_path, people=25, seed=31) as systems:
+    async with simulator_process(tmp_path, people=25, seed=31) as systems:
         systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
-        await link_everyone(systems)
+        await link_all_citizens(systems)
         migrated = await command(systems, "migrate", "--json", within=WITHIN)
         assert migrated.code == 0, str(migrated)
         await only_planted_stays_apart(systems)
         await one_write_per_difference(systems)
-        for words in (("audit", "--json"), ("status", "--json"), ("journal", "verify")):
-            result = await command(systems, *words, within=WITHIN)
+        for arguments in (("audit", "--json"), ("status", "--json"), ("journal", "verify")):
+            result = await command(systems, *arguments, within=WITHIN)
             assert result.code == 0, str(result)
         planned = await command(systems, "migrate", "--dry-run", "--json", within=WITHIN)
         assert (planned.code, planned.json()["planned"]) == (0, 0), (
             "nothing is planned for systems that are in sync"
         )
-        refused = await command(systems, "backup", "copy.db")
-        assert "MM-STATE-DUMP" in refused.err + refused.out
-        assert refused.code == 1
+        backup_result = await command(systems, "backup", "copy.db")
+        assert "MM-STATE-DUMP" in backup_result.err + backup_result.out
+        assert backup_result.code == 1
 
 
 async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
-    async with stand(tmp_path, people=25, seed=32) as systems:
-        linked = {citizen["policy_number"] for citizen in await link_everyone(systems)}
+    async with simulator_process(tmp_path, people=25, seed=32) as systems:
+        linked = {citizen["policy_number"] for citizen in await link_all_citizens(systems)}
         migrated = await command(systems, "migrate", "--json", within=WITHIN)
         assert migrated.code == 0, str(migrated)
         before = {system: await systems.last_effect(system) for system in SYSTEMS}
@@ -65,19 +65,18 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
         moved = await command(systems, "state", "move", url, within=WITHIN)
         assert moved.code == 0, str(moved)
         systems.environ["MEDMOST_STATE__URL"] = url
-        for words in (("migrate", "--json"), ("audit", "--json"), ("journal", "verify")):
-            result = await command(systems, *words, within=WITHIN)
+        for arguments in (("migrate", "--json"), ("audit", "--json"), ("journal", "verify")):
+            result = await command(systems, *arguments, within=WITHIN)
             assert result.code == 0, str(result)
         assert {system: await systems.effects(system, before[system]) for system in SYSTEMS} == {
             system: [] for system in SYSTEMS
         }
         results = await systems.export("emias", "results")
-        apart = (await compare_all(systems))["results"]
+        diff = (await compare_all(systems))["results"]
         ref = next(
             ref
             for ref, body in results.items()
-            if body.get("policyNumber") in linked
-            and ref not in apart.only["emias"] | apart.unreadable["emias"]
+            if body.get("policyNumber") in linked and ref not in diff.only["emias"] | diff.unreadable["emias"]
         )
         await systems.change("emias", "results", ref, title="Общий анализ крови, повторный")
         result = await command(systems, "sync", within=WITHIN)

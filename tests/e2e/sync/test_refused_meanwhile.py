@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from support.memory.app import town
+from support.memory.app import memory_env
 from support.memory.records import TickingClock
 
 NUMBER = "7756410834123459"
@@ -22,31 +22,31 @@ VISIT: dict[str, Any] = {
 
 
 async def test_visit_canceled_during_write_is_not_marked_rejected(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         for system in env.systems.values():
             system.now = TickingClock()
         env.emias.put("policy", POLICY)
-        await env.settles()
-        await env.links(NUMBER)
+        await env.synchronize()
+        await env.link(NUMBER)
         ref = env.gosuslugi.put("visit", VISIT)
-        env.emias.refuses(
+        env.emias.reject_writes(
             "visit", "SIM_SLOT_TAKEN", "Это время уже занято", lambda doc: doc["status"] == "BOOKED"
         )
 
         send = env.emias.write
 
-        async def write(asked: Any) -> Any:
+        async def write(request: Any) -> Any:
             """Cancel the visit and ingest the cancellation while the request is in flight."""
             env.emias.write = send
             env.gosuslugi.edit("visit", ref, **{"Статус записи": "Отменена", "Причина отмены": "Заболела"})
             await env.engine.pollers[env.gosuslugi.side].poll_once("visit")
-            return await send(asked)
+            return await send(request)
 
         env.emias.write = write
-        env.gosuslugi.refuses(
+        env.gosuslugi.reject_writes(
             "visit", "status_backward", when=lambda doc: doc["Статус записи"] == "Отклонена"
         )
-        await env.settles(6)
+        await env.synchronize(6)
         (emias_visit,) = [env.emias.doc("visit", policy_ref) for policy_ref in env.emias.refs("visit")]
         assert emias_visit["status"] == "CANCELLED"
         assert env.gosuslugi.doc("visit", ref)["Статус записи"] == "Отменена"

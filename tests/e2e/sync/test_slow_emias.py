@@ -14,8 +14,8 @@ import pytest
 
 from chaos.proxy import Proxy
 from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
-from support.e2e.hub_workers import ToldBack
-from support.e2e.processes import Body, Systems, medmost, stand, until
+from support.e2e.hub_workers import StatusReceiver
+from support.e2e.processes import Body, Systems, medmost, simulator_process, until
 from support.ports import free_port
 
 pytestmark = pytest.mark.slow
@@ -26,7 +26,7 @@ SETTINGS = {
     "MEDMOST_SYSTEMS__EMIAS__DEADLINE": "4",
     "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": str(WITHIN),
 }
-WAYS: dict[str, list[Body]] = {
+FAULTS: dict[str, list[Body]] = {
     "never answers": [{"effect": "latency", "ms": 60_000}],
     "drips a byte a second": [{"effect": "slow-drip", "ms": 1000}],
     "answers too late": [{"effect": "latency", "ms": 2500}],
@@ -41,20 +41,20 @@ WAYS: dict[str, list[Body]] = {
 
 
 @asynccontextmanager
-async def spoilt(systems: Systems, line: Proxy, way: str) -> AsyncIterator[None]:
-    """Make EMIAS misbehave as described by `way` for the duration of the block."""
-    if rules := WAYS[way]:
+async def faulty_emias(systems: Systems, line: Proxy, fault: str) -> AsyncIterator[None]:
+    """Make EMIAS misbehave as described by `fault` for the duration of the block."""
+    if rules := FAULTS[fault]:
         await systems.faults("emias", *({"path": "/api/v1/visits*"} | rule for rule in rules))
         yield
         await systems.faults("emias")
-    elif way == "takes no connection":
+    elif fault == "takes no connection":
         async with line.away():
             yield
     else:
         line.reset()
-        line.mood = "half-open"
+        line.mode = "half-open"
         yield
-        line.mood = "well"  # buffered requests are delivered now
+        line.mode = "well"  # buffered requests are delivered now
 
 
 def cpu_waits(*pids: int) -> dict[Path, float]:
@@ -79,50 +79,52 @@ class Citizen:
         self.numbers: dict[str, str] = {}
         self.took: dict[str, float] = {}
 
-    async def books(self, slot: str, way: str) -> str | None:
-        response = await self._timed("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", way)
+    async def book(self, slot: str, fault: str) -> str | None:
+        response = await self._timed("CreateAppointment", f"<Slot_Id>{slot}</Slot_Id>", fault)
         number = response.findtext(".//{*}Book_Id_Mis")
         self.booked[slot] = number is not None
         if number is not None:
             self.numbers[slot] = number
         return number
 
-    async def cancels(self, slot: str, way: str) -> None:
+    async def cancel(self, slot: str, fault: str) -> None:
         fields = f"<Book_Id_Mis>{self.numbers[slot]}</Book_Id_Mis>"
-        response = await self._timed("CancelAppointment", fields, way)
+        response = await self._timed("CancelAppointment", fields, fault)
         self.booked[slot] = response.findtext(".//{*}Status_Code") != "SUCCESS"
 
-    async def _timed(self, method: str, fields: str, way: str):
+    async def _timed(self, method: str, fields: str, fault: str):
         before, started_at = cpu_waits(*self._pids), time.monotonic()
         try:
             return await self._hub.call(method, fields)
         finally:
             elapsed = time.monotonic() - started_at
             waited = sum(total - before.get(thread, 0.0) for thread, total in cpu_waits(*self._pids).items())
-            self.took[f"{method}, EMIAS {way}"] = elapsed - waited
+            self.took[f"{method}, EMIAS {fault}"] = elapsed - waited
 
 
 async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_path: Path) -> None:
-    told_back = ToldBack()
-    async with stand(tmp_path, people=30) as systems, told_back.served() as hub_url:
+    callbacks = StatusReceiver()
+    async with simulator_process(tmp_path, people=30) as systems, callbacks.served() as hub_url:
         port = urlsplit(systems.urls["emias"]).port
         assert port is not None
         async with Proxy(at=free_port(), to=port) as line:
-            own = SETTINGS | {
+            settings = SETTINGS | {
                 "MEDMOST_SYSTEMS__EMIAS__BASE_URL": f"http://127.0.0.1:{line.at}",
                 "MEDMOST_SYSTEMS__GOSUSLUGI__FER__HUB_URL": hub_url,
             }
-            async with medmost(systems, poll=(1, 2), **BY_HUB, **own) as running:
-                await until(lambda: everything_read(running), "everything read", 60)
-                hub, before = Hub(running), set(await visits(systems))
+            async with medmost(systems, poll=(1, 2), **BY_HUB, **settings) as service:
+                await until(lambda: everything_read(service), "everything read", 60)
+                hub, before = Hub(service), set(await visits(systems))
                 await hub.call("GetPatientInfo", await patient(systems))
-                times, citizen = iter(await hub.free_times()), Citizen(hub, running.process.pid)
-                for way in WAYS:
+                times, citizen = iter(await hub.free_times()), Citizen(hub, service.process.pid)
+                for fault in FAULTS:
                     first, second = next(times), next(times)
-                    await until(lambda slot=first: citizen.books(slot, "well"), f"booked before it {way}", 60)
-                    async with spoilt(systems, line, way):
-                        await citizen.books(second, way)
-                        await citizen.cancels(first, way)
+                    await until(
+                        lambda slot=first: citizen.book(slot, "well"), f"booked before it {fault}", 60
+                    )
+                    async with faulty_emias(systems, line, fault):
+                        await citizen.book(second, fault)
+                        await citizen.cancel(first, fault)
 
                 async def untrue() -> list[str]:
                     """Return the slots whose state in EMIAS differs from what was reported to the citizen."""
@@ -138,11 +140,11 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
                         slot
                         for slot, booked in citizen.booked.items()
                         if booked_times.count(slot.rpartition(".")[2])
-                        != (booked and citizen.numbers.get(slot) not in told_back.ended)
+                        != (booked and citizen.numbers.get(slot) not in callbacks.ended)
                     ]
 
                 async def all_true() -> bool:
                     return not await untrue()
 
                 await until(all_true, f"all as it was told: {citizen.booked}", 90)
-    assert {what: took for what, took in citizen.took.items() if took > WITHIN + SLACK} == {}
+    assert {step: took for step, took in citizen.took.items() if took > WITHIN + SLACK} == {}

@@ -10,7 +10,7 @@ import pytest
 from medmost_demo.channel_activity import book_visit, complete_requests
 from medmost_demo.channels import SIMULATOR_FLAGS
 from support.e2e.hub_client import everything_read, visits
-from support.e2e.processes import answered, link_everyone, medmost, stand, until
+from support.e2e.processes import link_all_citizens, medmost, simulator_process, try_operation, until
 
 pytestmark = pytest.mark.slow
 SETTINGS = {
@@ -20,12 +20,12 @@ SETTINGS = {
 
 
 async def test_all_channels_survive_kills(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=30, seed=1, arguments=list(SIMULATOR_FLAGS)) as systems:
+    async with simulator_process(tmp_path, people=30, seed=1, arguments=list(SIMULATOR_FLAGS)) as systems:
         requests = (await systems.export("emias", "requests")).values()
-        trusted = {person["policy_number"] for person in await systems.people() if person["trusted"]}
+        trusted = {person["policy_number"] for person in await systems.citizens() if person["trusted"]}
         applicants = {request["policyNumber"] for request in requests if request.get("statusId") == 2}
         linked = {*sorted(applicants & trusted)[:2], *sorted(trusted, key=lambda n: (-len(n), n))[:3]}
-        await link_everyone(systems, trusted - linked)
+        await link_all_citizens(systems, trusted - linked)
         policies = [
             item
             for item in (await systems.export("emias", "policies")).values()
@@ -34,20 +34,20 @@ async def test_all_channels_survive_kills(tmp_path: Path) -> None:
         visits_before = set(await visits(systems))
 
         async def documents() -> dict[str, int]:
-            return (await answered(systems, "documents.list"))[1]["counts"]
+            return (await try_operation(systems, "documents.list"))[1]["counts"]
 
         async def received(service: str, key: str) -> list:
             return (await systems.call("gosuslugi", "GET", f"/stand/{service}"))[key]
 
-        async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as server:
             await until(documents, "the first document")
-            await running.process.kill()
-        async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
-            await until(lambda: everything_read(running), "everything read")
-            assert await book_visit(f"{running.url}/fer/ErWebService", policies[0])
+            await server.process.kill()
+        async with medmost(systems, poll=(1, 1), **SETTINGS) as server:
+            await until(lambda: everything_read(server), "everything read")
+            assert await book_visit(f"{server.url}/fer/ErWebService", policies[0])
             async with aiohttp.ClientSession(systems.urls["emias"]) as emias:
                 completed = await complete_requests(emias, linked)
-            await running.process.kill()
+            await server.process.kill()
 
         async def finished() -> bool:
             sent = len(await received("smev3", "messages")) >= completed
@@ -55,7 +55,7 @@ async def test_all_channels_survive_kills(tmp_path: Path) -> None:
             return sent and bool(checked) and set(await documents()) == {"registered"}
 
         async def audit_is_clean() -> bool:
-            code, report = await answered(systems, "audit")
+            code, report = await try_operation(systems, "audit")
             return (code, report["findings"]) == (0, [])
 
         async with medmost(systems, poll=(1, 1), **SETTINGS):

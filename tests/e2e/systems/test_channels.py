@@ -6,22 +6,22 @@ from pathlib import Path
 
 import pytest
 
-from support.e2e.processes import command, stand
+from support.e2e.processes import command, simulator_process
 
 pytestmark = pytest.mark.slow
 NONE = {"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__SCHEDULE": "none"}
 
 
 async def test_changed_channel_is_rejected_until_old_records_are_purged(tmp_path: Path) -> None:
-    async with stand(tmp_path, people=10) as systems:
+    async with simulator_process(tmp_path, people=10) as systems:
         await command(systems, "sync")
-        refused = await command(systems, "sync", **NONE)
-        assert (refused.code, "MM-CHANNEL-CHANGED" in refused.err) == (2, True), str(refused)
+        rejected = await command(systems, "sync", **NONE)
+        assert (rejected.code, "MM-CHANNEL-CHANGED" in rejected.err) == (2, True), str(rejected)
         early = await command(systems, "channel", "forget", "schedule", **NONE)
         assert (early.code, "MM-CHANNEL-BUSY" in early.err) == (2, True), str(early)
         assert (await command(systems, "stage", "set", "schedule", "stopped", **NONE)).code == 0
-        forgotten = (await command(systems, "channel", "forget", "schedule", "--json", **NONE)).json()
-        assert forgotten["forgotten"] > 0
+        reset_result = (await command(systems, "channel", "forget", "schedule", "--json", **NONE)).json()
+        assert reset_result["forgotten"] > 0
         last_before = await systems.last_effect("gosuslugi")
         await command(systems, "stage", "set", "schedule", "full", **NONE)
         await command(systems, "stage", "approve", "schedule", SUDO_USER="boris", **NONE)

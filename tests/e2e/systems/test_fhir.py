@@ -16,12 +16,12 @@ import pytest
 from medmost.domain.record import Side
 from medmost.mapping.load import load_mappings
 from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
-from services.brokers import alone_at, broker
+from services.brokers import broker, exclusive_server
 from support.e2e.fhir_kills import play
 from support.ports import free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
-KILLS, PEOPLE, SEED = 10, 30, 5
+KILLS, POPULATION, SEED = 10, 30, 5
 """The tests run sequentially and share one data set per server, because two would share schedules."""
 KINDS = {
     "organization": "Organization",
@@ -46,52 +46,56 @@ def objects(value: Any) -> Iterator[dict[str, Any]]:
 
 async def read_all(session: aiohttp.ClientSession, url: str, resource: str) -> dict[str, dict[str, Any]]:
     """Return all resources of one type, keyed by reference."""
-    found: dict[str, dict[str, Any]] = {}
+    resources: dict[str, dict[str, Any]] = {}
     while True:
-        query = {"_sort": "_id", "_count": "50", "_offset": str(len(found))}
+        query = {"_sort": "_id", "_count": "50", "_offset": str(len(resources))}
         async with session.get(f"{url}/{resource}", params=query) as response:
             rows = [entry["resource"] for entry in (await response.json(content_type=None)).get("entry", ())]
-        found |= {f"{resource}/{row['id']}": row for row in rows}
+        resources |= {f"{resource}/{row['id']}": row for row in rows}
         if len(rows) < 50:
-            return found
+            return resources
 
 
-@pytest.mark.parametrize(("name", "people", "seed"), [("medplum", PEOPLE, SEED), ("hapi", 60, 1)])
-async def test_clinic_data_round_trips_through_third_party_server(name: str, people: int, seed: int) -> None:
+@pytest.mark.parametrize(("name", "population", "seed"), [("medplum", POPULATION, SEED), ("hapi", 60, 1)])
+async def test_clinic_data_round_trips_through_third_party_server(
+    name: str, population: int, seed: int
+) -> None:
     """With references resolved, the mapped fields equal those read from the simulated EMIAS."""
-    with alone_at(name) as url:
-        counted = await fill(url, people, seed)
+    with exclusive_server(name) as url:
+        counts = await fill(url, population, seed)
         async with aiohttp.ClientSession(headers={"Cache-Control": "no-cache"}) as session:
-            held = {resource: await read_all(session, url, resource) for resource in counted}
-    everybody = {reference: row for rows in held.values() for reference, row in rows.items()}
-    for row in everybody.values():
+            stored = {resource: await read_all(session, url, resource) for resource in counts}
+    by_reference = {reference: row for rows in stored.values() for reference, row in rows.items()}
+    for row in by_reference.values():
         for node in objects(row):
             target = node.get("reference", "#")
             if not target.startswith("#"):
-                named = {
-                    name: everybody[target][name] for name in ("name",) if target.startswith("Practitioner/")
+                names = {
+                    name: by_reference[target][name]
+                    for name in ("name",)
+                    if target.startswith("Practitioner/")
                 }
                 node |= {
                     "type": target.partition("/")[0],
-                    "identifier": everybody[target]["identifier"][0],
-                    **named,
+                    "identifier": by_reference[target]["identifier"][0],
+                    **names,
                 }
     shipped, fhir = load_mappings(), load_mappings(FHIR_KINDS)
-    records = await clinic_records(people, seed)
+    records = await clinic_records(population, seed)
     for kind, resource in KINDS.items():
-        assert len(records[shipped[kind].kind.collection]) == counted[resource] > 0
+        assert len(records[shipped[kind].kind.collection]) == counts[resource] > 0
         for ref, record in records[shipped[kind].kind.collection]:
-            reading = fhir[kind].read(Side.EMIAS, held[resource][f"{resource}/{ref}"])
-            at_stand = shipped[kind].read(Side.EMIAS, record).fields
-            for row in at_stand.get("observations") or ():
+            reading = fhir[kind].read(Side.EMIAS, stored[resource][f"{resource}/{ref}"])
+            simulator_fields = shipped[kind].read(Side.EMIAS, record).fields
+            for row in simulator_fields.get("observations") or ():
                 if not re.fullmatch(r"-?[\d.]+", row["value"]):
                     row["unit"] = None  # FHIR has no unit for a text value
-            assert reading.fields == at_stand, (kind, ref)
+            assert reading.fields == simulator_fields, (kind, ref)
 
 
 async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) -> None:
     """The demo synchronizes the simulated Gosuslugi and HAPI FHIR both ways, and its audit passes."""
-    with alone_at("hapi") as url:
+    with exclusive_server("hapi") as url:
         arguments = ["--once", "--people", "60", "--emias", "fhir-r4", "--emias-url", url, "--folder", "demo"]
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "medmost_demo.demo", *arguments,
@@ -105,7 +109,7 @@ async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) ->
 
 
 async def test_each_change_is_delivered_once_despite_ten_kills(tmp_path: Path) -> None:
-    toll = await play(tmp_path, "medplum", broker("medplum"), people=PEOPLE, kills=KILLS, seed=SEED)
-    assert toll.trouble == []
-    assert toll.kills == KILLS
-    assert toll.marked > 0
+    stats = await play(tmp_path, "medplum", broker("medplum"), people=POPULATION, kills=KILLS, seed=SEED)
+    assert stats.errors == []
+    assert stats.kills == KILLS
+    assert stats.marked > 0

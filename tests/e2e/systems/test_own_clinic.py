@@ -10,7 +10,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.mapping.load import KindFolders
-from support.e2e.processes import Systems, command, link_everyone, medmost, stand, until
+from support.e2e.processes import Systems, command, link_all_citizens, medmost, simulator_process, until
 from support.fakes.odd_clinics import PASSWORD, Register, serving
 from support.paths import ROOT
 
@@ -18,42 +18,45 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 FILES = ROOT / "tests" / "contract" / "odd_clinics"
 
 
-def joins(systems: Systems, url: str) -> None:
+def install_clinic(systems: Systems, url: str) -> None:
     """Install the system file, its kinds and the settings in the documented locations."""
-    own, settings = systems.folder / "systems", systems.folder / "systems.toml"
-    own.mkdir()
-    shutil.copyfile(FILES / "register.yaml", own / "register.yaml")
-    shutil.copytree(FILES / "register" / "kinds", own / "register" / "kinds")
+    systems_dir, settings = systems.folder / "systems", systems.folder / "systems.toml"
+    systems_dir.mkdir()
+    shutil.copyfile(FILES / "register.yaml", systems_dir / "register.yaml")
+    shutil.copytree(FILES / "register" / "kinds", systems_dir / "register" / "kinds")
     secret = systems.folder / "secrets" / "clinic"
     secret.write_text(PASSWORD)
     secret.chmod(0o600)
-    words = {"system": "register", "base_url": url, "environment": "stand", "client_id": "medmost"}
+    keywords = {"system": "register", "base_url": url, "environment": "stand", "client_id": "medmost"}
     table = "".join(
-        f'{name} = "{value}"\n' for name, value in {**words, "client_secret": "file:secrets/clinic"}.items()
+        f'{name} = "{value}"\n'
+        for name, value in {**keywords, "client_secret": "file:secrets/clinic"}.items()
     )
     settings.write_text(settings.read_text().partition("[emias]\n")[0] + "[emias]\n" + table)
 
 
 async def test_custom_clinic_synchronizes_with_gosuslugi(tmp_path: Path) -> None:
     clinic = Register()
-    async with serving(clinic) as url, stand(tmp_path, people=10, seed=3) as systems:
+    async with serving(clinic) as url, simulator_process(tmp_path, people=10, seed=3) as systems:
         shipped = load_mappings()["policy"]
-        own = load_mappings(KindFolders(of_systems=(FILES / "register" / "kinds",)))["policy"]
+        custom_mapping = load_mappings(KindFolders(of_systems=(FILES / "register" / "kinds",)))["policy"]
         for number, policy in enumerate((await systems.export("emias", "policies")).values(), 1):
-            clinic.keep(number, own.write(Side.EMIAS, shipped.read(Side.EMIAS, policy).fields, None))
-        joins(systems, url)
-        for words in (["mapping", "check"], ["system", "try", "emias", "--write"], ["check"]):
-            result = await command(systems, *words, within=120)
+            clinic.store(
+                number, custom_mapping.write(Side.EMIAS, shipped.read(Side.EMIAS, policy).fields, None)
+            )
+        install_clinic(systems, url)
+        for arguments in (["mapping", "check"], ["system", "try", "emias", "--write"], ["check"]):
+            result = await command(systems, *arguments, within=120)
             assert result.code == 0, str(result)
             assert "ЕМИАС" not in result.out + result.err
-        linked = {str(citizen["policy_number"]) for citizen in await link_everyone(systems)}
-        for words in (["migrate"], ["audit"]):
-            result = await command(systems, *words, within=120)
+        linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
+        for arguments in (["migrate"], ["audit"]):
+            result = await command(systems, *arguments, within=120)
             assert result.code == 0, str(result)
-        level = [
+        synced = [
             number for number, row in clinic.rows.items() if row.get("enp") in linked and row.get("phone")
         ]
-        clinic.keep(level[0], {**clinic.rows[level[0]], "phone": "+79100000001"})
+        clinic.store(synced[0], {**clinic.rows[synced[0]], "phone": "+79100000001"})
 
         async def arrived() -> bool:
             policies = (await systems.export("gosuslugi", "policies")).values()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from e2e.documents.test_document_pages import waiting_document
-from e2e.rollout.test_audit import quietly
+from e2e.rollout.test_audit import edit_without_version
 from medmost.domain.record import Side
 from medmost.domain.states import PairState
 from medmost.features.notifications.state import Event
@@ -17,42 +17,46 @@ from medmost.store.controls.trials import Proposal
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_versions import check_mapping_versions
-from support.console.server import Office, policy
+from support.console.server import ConsoleEnv, policy
 
-SOMEBODY = "anna"
+PROPOSER = "anna"
 """The author of the proposals, which a different user has to approve."""
 
 
-async def something_everywhere(env: Office) -> dict[str, str]:
+async def populate_all_pages(env: ConsoleEnv) -> dict[str, str]:
     """Create a pending item for every console page.
 
     Return a concrete URL path for each parameterized route, such as `/conflicts/1` for
     `/conflicts/{id_:int}`.
     """
-    await env.disagree(3)
+    await env.create_conflicts(3)
     pair = await _add_dead_letters(env)
-    env.town.emias.put("policy", policy(94) | {"status": "PAUSED"})
-    env.town.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
-    await env.town.engine.poll_once(["policy"])
-    await check_mapping_versions(env.town.context, env.town.database)
-    comparison = await env.town.database.write(lambda tx: _add_review_items(tx, env, pair))
-    _, bulk = await env.does("bulk.propose", act="conflicts.resolve", take="emias", actor=SOMEBODY)
+    env.backend.emias.put("policy", policy(94) | {"status": "PAUSED"})
+    env.backend.emias.put("policy", policy(95) | {"birthDate": "31.02.1980"})
+    await env.backend.engine.poll_once(["policy"])
+    await check_mapping_versions(env.backend.context, env.backend.database)
+    comparison = await env.backend.database.write(lambda tx: _add_review_items(tx, env, pair))
+    _, bulk = await env.operate("bulk.propose", act="conflicts.resolve", take="emias", actor=PROPOSER)
     consent = {"text": "на бумаге"}
     link_row = {"oid": "1000000001", "policy_number": policy(1)["policyNumber"], "consent": consent}
-    await env.does("link.import", rows=[link_row])
-    await env.town.database.write(lambda tx: _add_citizen_report(tx, env, pair))
+    await env.operate("link.import", rows=[link_row])
+    await env.backend.database.write(lambda tx: _add_citizen_report(tx, env, pair))
     ambiguous_pair = await _add_ambiguous_policy(env)
     await waiting_document(env)
-    quietly(env.town, "policy", env.town.emias.refs("policy")[0], "emias", firstName="Ульяна")
-    await env.does("audit", kind="policy")
-    _, runs = await env.does("runs.list", what="audit")
-    await env.does("notices.contact", name="Дежурный", urls=[env.url.replace("http", "json")], actor=SOMEBODY)
-    await env.does("notices.silence", minutes=60, group="disk", actor=SOMEBODY)
+    edit_without_version(
+        env.backend, "policy", env.backend.emias.refs("policy")[0], "emias", firstName="Ульяна"
+    )
+    await env.operate("audit", kind="policy")
+    _, runs = await env.operate("runs.list", what="audit")
+    await env.operate(
+        "notices.contact", name="Дежурный", urls=[env.url.replace("http", "json")], actor=PROPOSER
+    )
+    await env.operate("notices.silence", minutes=60, group="disk", actor=PROPOSER)
     await env.app.notifier.event(
         Event(kind="brake", at=datetime.now(UTC), system="emias", code="MM-BRAKE-DELETES")
     )
     await env.app.notifier.tick()
-    _, conflicts = await env.does("conflicts.page")
+    _, conflicts = await env.operate("conflicts.page")
     return {
         "/conflicts/{id_:int}": f"/conflicts/{conflicts['rows'][0]['id']}",
         "/pairs/{pair:int}": f"/pairs/{ambiguous_pair}",
@@ -67,8 +71,8 @@ async def something_everywhere(env: Office) -> dict[str, str]:
     }
 
 
-def _add_citizen_report(tx: Transaction, env: Office, pair: int) -> None:
-    context = env.town.context
+def _add_citizen_report(tx: Transaction, env: ConsoleEnv, pair: int) -> None:
+    context = env.backend.context
     patient = pairs.by_ids(tx, context.cipher, [pair])[pair].patient_index
     assert patient is not None
     citizen_reports.add(
@@ -85,25 +89,25 @@ def _add_citizen_report(tx: Transaction, env: Office, pair: int) -> None:
     )
 
 
-async def _add_ambiguous_policy(env: Office) -> int:
+async def _add_ambiguous_policy(env: ConsoleEnv) -> int:
     """Add a policy that may be the linked patient's new one and needs review. Return its pair ID."""
-    env.town.emias.put("policy", policy(93) | {"lastName": "Ежова"})
-    await env.town.engine.poll_once(["policy"])
-    _, waiting = await env.does("pairs.list", state="ambiguous")
+    env.backend.emias.put("policy", policy(93) | {"lastName": "Ежова"})
+    await env.backend.engine.poll_once(["policy"])
+    _, waiting = await env.operate("pairs.list", state="ambiguous")
     (pair,) = [row["pair"] for row in waiting if row["hold"] == "new_policy"]
     return int(pair)
 
 
-async def _add_dead_letters(env: Office) -> int:
+async def _add_dead_letters(env: ConsoleEnv) -> int:
     """Create two dead letters and mark the pair of the first as rejected. Return the ID of that pair."""
-    backend = env.town
+    backend = env.backend
     refs = [backend.emias.put("policy", policy(number)) for number in (91, 92)]
-    await backend.settles()
-    backend.gosuslugi.goes_down()
+    await backend.synchronize()
+    backend.gosuslugi.start_outage()
     for ref in refs:
         backend.emias.edit("policy", ref, phone="+79161112233")
     await backend.engine.poll_once(["policy"])
-    backend.gosuslugi.comes_back()
+    backend.gosuslugi.end_outage()
 
     def mark_dead(tx: Transaction) -> int:
         tx.execute("UPDATE delivery SET state = 'dead', attempts = 40, reason = 'MM-SYS-DOWN'")
@@ -117,12 +121,12 @@ async def _add_dead_letters(env: Office) -> int:
     return await backend.database.write(mark_dead)
 
 
-def _add_review_items(tx: Transaction, env: Office, pair: int) -> int:
+def _add_review_items(tx: Transaction, env: ConsoleEnv, pair: int) -> int:
     """Add a safety stop, schema drift, a changed mapping, a stage proposal and two double-entry mismatches.
 
     Return the ID of the mismatch that has no verdict yet.
     """
-    now = env.town.context.clock.now()
+    now = env.backend.context.clock.now()
     brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
     drift.find(
         tx,
@@ -143,7 +147,7 @@ def _add_review_items(tx: Transaction, env: Office, pair: int) -> int:
     approved = mapping_versions.in_state(tx, "approved")["slot"]
     changed = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
     mapping_versions.save(tx, changed)
-    trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=SOMEBODY, proposed_at=now))
+    trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=PROPOSER, proposed_at=now))
     to_review, to_correct = (
         Comparison(
             kind="policy",

@@ -16,7 +16,7 @@ FOR_SCRIPTS = {"/own/passkey"}
 """Routes that return data to a page's JavaScript instead of pages."""
 
 
-def people_routes(console: Litestar) -> tuple[dict[str, Right], dict[str, Right]]:
+def user_routes(console: Litestar) -> tuple[dict[str, Right], dict[str, Right]]:
     """Return the pages and the actions for signed-in users, each as a map from route to required right."""
     pages: dict[str, Right] = {}
     actions: dict[str, Right] = {}

@@ -2,8 +2,8 @@
 
 The operations and the database are real, and there is an account for every role. For example:
 
-    async with office(tmp_path, people=40) as env, env.browser("senior") as client:
-        await client.ask("GET", "/api/v1/conflicts")
+    async with console_env(tmp_path, people=40) as env, env.browser("senior") as client:
+        await client.request("GET", "/api/v1/conflicts")
 """
 
 from __future__ import annotations
@@ -34,15 +34,15 @@ from medmost.server.run import console_ports
 from medmost.store.history.throughput import Throughput
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from support.console.shared_routes import share_routes
-from support.console.users import add_people, csrf, sign_in
-from support.memory.app import MASTER, Town, town
+from support.console.users import add_accounts, csrf, sign_in
+from support.memory.app import MASTER_KEY, MemoryEnv, memory_env
 from support.memory.systems import MemorySystem
 from support.ports import free_port
 
 share_routes()
 
 CONFIG = Config(
-    state=State(key=MASTER),
+    state=State(key=MASTER_KEY),
     environment=Environment(name="stand"),
     console=Console(public_url="http://127.0.0.1:8800"),
     systems=Systems(
@@ -80,7 +80,7 @@ async def _no_subscription(system: object) -> None:
     """Do nothing, because these tests do not use webhooks."""
 
 
-def app_of(env: Town, folder: Path, config: Config = CONFIG) -> App:
+def app_of(env: MemoryEnv, folder: Path, config: Config = CONFIG) -> App:
     """Build an `App` as `open_app` does, but with in-memory systems."""
     config = msgspec.structs.replace(config, folder=folder)
     return App(
@@ -101,27 +101,27 @@ def app_of(env: Town, folder: Path, config: Config = CONFIG) -> App:
 
 
 @dataclass
-class Office:
-    town: Town
+class ConsoleEnv:
+    backend: MemoryEnv
     app: App
     console: Litestar
     url: str
 
-    async def does(self, name: str, /, **args: Any) -> tuple[int, Any]:
+    async def operate(self, name: str, /, **args: Any) -> tuple[int, Any]:
         """Run an operation as the CLI or a page would. Return its exit code and result."""
         return await operate(self.app, name, args, lambda *_: None)
 
-    async def disagree(self, count: int) -> None:
+    async def create_conflicts(self, count: int) -> None:
         """Create `count` policies, each with a last name that the two systems changed to different values."""
-        backend = self.town
+        backend = self.backend
         refs = [backend.emias.put("policy", policy(number)) for number in range(count)]
-        await backend.settles()
+        await backend.synchronize()
         for ref in refs:
             backend.emias.edit("policy", ref, lastName="Ежова")
         for ref in backend.gosuslugi.refs("policy"):
             if backend.gosuslugi.doc("policy", ref).get("Фамилия") == "Рыбова":
                 backend.gosuslugi.edit("policy", ref, Фамилия="Чижова")
-        await backend.settles()
+        await backend.synchronize()
 
     @asynccontextmanager
     async def browser(self, role: str) -> AsyncIterator[Client]:
@@ -134,11 +134,11 @@ class Office:
 @dataclass
 class Client:
     session: aiohttp.ClientSession
-    mark: str
+    csrf_token: str
 
-    async def ask(self, method: str, path: str, body: Any = None, **options: Any) -> tuple[int, Any]:
+    async def request(self, method: str, path: str, body: Any = None, **options: Any) -> tuple[int, Any]:
         """Send a request. Return the status and the body, which is parsed if it is JSON."""
-        headers = {"X-CSRF-Token": self.mark}
+        headers = {"X-CSRF-Token": self.csrf_token}
         async with self.session.request(method, path, json=body, headers=headers, **options) as response:
             content = (
                 await response.json(content_type=None)
@@ -149,39 +149,39 @@ class Client:
 
 
 @asynccontextmanager
-async def office(
+async def console_env(
     folder: Path,
     *,
     people: int = 0,
     seed: int = 5,
-    with_code: tuple[Any, ...] = (),
-    most_cards: int = 0,
+    second_factor: tuple[Any, ...] = (),
+    max_cards: int = 0,
     undo_seconds: int = 0,
     systems: dict[Side, MemorySystem] | None = None,
     **settings: Any,
-) -> AsyncIterator[Office]:
+) -> AsyncIterator[ConsoleEnv]:
     """Start a console server and yield its environment.
 
     Args:
         people: The number of citizens to generate in both systems, including conflicts and invalid records.
-        with_code: The roles that require a second factor.
-        most_cards: The number of records that a user can open per hour without giving a reason.
+        second_factor: The roles that require a second factor.
+        max_cards: The number of records that a user can open per hour without giving a reason.
         undo_seconds: How long a decision can be undone.
-        systems: The systems of a previous `office`, to simulate a restart.
+        systems: The systems of a previous `console_env`, to simulate a restart.
         settings: Configuration sections to override.
     """
-    async with town(folder, systems=systems) as env:
+    async with memory_env(folder, systems=systems) as env:
         if people:
-            env.inhabit(people, seed, date(2026, 12, 17))
-            await env.settles()
+            env.populate(people, seed, date(2026, 12, 17))
+            await env.synchronize()
         if systems is None:
-            await env.database.write(add_people)
+            await env.database.write(add_accounts)
         port = free_port()
         console = Console(
             port=port,
             public_url=f"http://127.0.0.1:{port}",
-            second_factor=with_code,
-            cards_an_hour=most_cards,
+            second_factor=second_factor,
+            cards_an_hour=max_cards,
             undo_seconds=undo_seconds,
         )
         app = app_of(env, folder, msgspec.structs.replace(CONFIG, console=console, **settings))
@@ -191,10 +191,10 @@ async def office(
         server_task = asyncio.create_task(serve(console_app, "127.0.0.1", port, stop, bound=bound.set_result))
         await bound
         try:
-            yield Office(env, app, console_app, console.url)
+            yield ConsoleEnv(env, app, console_app, console.url)
         finally:
             stop.set()
             await server_task
 
 
-__all__ = ["CONFIG", "Client", "Office", "app_of", "office", "policy"]
+__all__ = ["CONFIG", "Client", "ConsoleEnv", "app_of", "console_env", "policy"]

@@ -34,7 +34,7 @@ def _password_hash() -> str:
         return thread.submit(lambda: asyncio.run(passwords.hash_password(PASSWORD))).result()
 
 
-def add_people(tx: Transaction) -> None:
+def add_accounts(tx: Transaction) -> None:
     """Create an account for each role, named after the role."""
     for role in Role:
         account = accounts.Account(
@@ -50,12 +50,12 @@ def _database_template() -> bytes:
         path = Path(folder) / "state.db"
         upgrade.upgrade(path)
         with closing(sqlite3.connect(path)) as connection, connection:
-            add_people(connection)
+            add_accounts(connection)
         return path.read_bytes()
 
 
 @asynccontextmanager
-async def state_with_people(folder: Path) -> AsyncIterator[Database]:
+async def database_with_accounts(folder: Path) -> AsyncIterator[Database]:
     path = folder / "console.db"
     path.write_bytes(_database_template())
     database = await SqliteDatabase(path).open()
@@ -66,10 +66,10 @@ async def state_with_people(folder: Path) -> AsyncIterator[Database]:
 
 
 @asynccontextmanager
-async def gate_with_people(
+async def auth_with_accounts(
     folder: Path, now: Callable[[], float] = time.time, *, secure: bool = False
 ) -> AsyncIterator[Auth]:
-    async with state_with_people(folder) as database:
+    async with database_with_accounts(folder) as database:
         yield Auth(database, now, secure=secure, cipher=Cipher(bytes(32)))
 
 

@@ -23,9 +23,9 @@ from medmost.systems.channels import ChannelRouter
 from medmost.systems.contract import HandsOverDocuments
 from medmost.systems.signing.signer import make_signer
 from support.documents.samples import EDITIONS, samples
-from support.memory.app import HandClock, Town, mappings, town
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.systems import MemorySystem
-from support.memory.visits import ANNA, anna_arrives
+from support.memory.visits import ANNA, register_anna
 from support.signing_keys import ecdsa_files
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -39,12 +39,12 @@ NEWEST = {"result": ("186", "174"), "vaccination": ("170",)}
 async def clinic(
     folder: Path,
     *command: str,
-    clock: HandClock | None = None,
+    clock: ManualClock | None = None,
     remd: RemdClient | None = None,
     systems: dict[Side, MemorySystem] | None = None,
     emias: HandsOverDocuments | None = None,
     editions: Mapping[str, Sequence[str]] = NEWEST,
-) -> AsyncIterator[Town]:
+) -> AsyncIterator[MemoryEnv]:
     """Create the environment, with dictionaries, an organization and Anna's linked policy.
 
     Args:
@@ -53,8 +53,8 @@ async def clinic(
         systems: The systems of a previous environment, to simulate a restart on the same database.
         emias: The source of signed documents, if medmost does not create them itself.
     """
-    options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or HandClock(), "people": True}
-    async with town(folder, systems=systems, **options) as env:
+    options: dict[str, Any] = {"channels": CHANNELS, "clock": clock or ManualClock(), "patient_keys": True}
+    async with memory_env(folder, systems=systems, **options) as env:
         drafts = DraftBuilder(env.context, EDITIONS, editions)
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         registration = (
@@ -75,7 +75,7 @@ async def clinic(
         clinic = {field.name: field.example for field in organization.rule.fields}
         clinic |= {"oid": "1.2.643.5.1.13.13.12.2.77.10425", "parent_oid": None}
         env.emias.put("organization", organization.write(E, clinic, None))
-        await anna_arrives(env)
+        await register_anna(env)
         yield env
 
 
@@ -85,13 +85,13 @@ def record(kind: str, **overrides: Any) -> dict[str, Any]:
     return mapping.write(E, fields | {"policy_number": ANNA} | overrides, None)
 
 
-async def deliver(env: Town) -> None:
+async def deliver(env: MemoryEnv) -> None:
     await env.engine.poll_once()
     while await env.engine.deliverers[G]._run_once():
         pass
 
 
-async def waiting(env: Town) -> list[StoredDocument]:
+async def waiting(env: MemoryEnv) -> list[StoredDocument]:
     cipher = env.context.cipher
     return await env.database.read(lambda tx: documents.in_state(tx, cipher, DocumentState.UNSIGNED, 10))
 
@@ -100,11 +100,11 @@ async def signature(folder: Path, file: bytes, snils: str = DOCTOR) -> bytes:
     return await make_signer("ecdsa", *map(str, ecdsa_files(folder, snils))).sign_cms(file)
 
 
-async def sign(env: Town, document: StoredDocument, detached_signature: bytes) -> StoredDocument | None:
+async def sign(env: MemoryEnv, document: StoredDocument, detached_signature: bytes) -> StoredDocument | None:
     return await signing_queue.sign(env.database, env.context, document, detached_signature, "anna")
 
 
-async def sign_all(env: Town, folder: Path) -> None:
+async def sign_all(env: MemoryEnv, folder: Path) -> None:
     """Sign every unsigned document as its doctor, then run the deliveries."""
     for document in await waiting(env):
         await sign(env, document, await signature(folder, document.contents.file, document.contents.doctor))

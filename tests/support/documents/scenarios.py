@@ -31,7 +31,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost_stand.world.identifiers import snils
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
-from support.memory.app import HandClock, Town, mappings
+from support.memory.app import ManualClock, MemoryEnv, mappings
 from support.memory.visits import ANNA
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -56,17 +56,17 @@ class Killed(BaseException):
 class Day:
     """The events of a scenario and the invariant violations at its end."""
 
-    troubles: Counter[str] = field(default_factory=Counter)
+    faults: Counter[str] = field(default_factory=Counter)
     kills: Counter[str] = field(default_factory=Counter)
-    story: list[str] = field(default_factory=list)
-    wrong: list[str] = field(default_factory=list)
+    history: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
 
 class _Process:
     """One run of medmost. It crashes at a random step, after which every step raises `Killed`."""
 
-    def __init__(self, env: Town, day: Day, rng: random.Random, register: Register) -> None:
-        self.dead, self.calm = False, False
+    def __init__(self, env: MemoryEnv, day: Day, rng: random.Random, register: Register) -> None:
+        self.dead, self.kills_disabled = False, False
         self._day, self._rnd = day, rng
         database: Any = env.database
         self._write = database.write
@@ -87,15 +87,15 @@ class _Process:
         probability = (
             KILL_PROBABILITY / 30 if any(name in step for name in FREQUENT_STEPS) else KILL_PROBABILITY
         )
-        if not self.dead and not self.calm and self._rnd.random() < probability:
+        if not self.dead and not self.kills_disabled and self._rnd.random() < probability:
             self.dead = True
             self._day.kills[step] += 1
-            self._day.story.append(f"killed {step}")
+            self._day.history.append(f"killed {step}")
         if self.dead:
             raise Killed
 
 
-class _People:
+class _Patients:
     """Three patients, each with a lab result and a vaccination.
 
     The first is linked, the second withdraws consent halfway through the scenario, and the third is never
@@ -105,38 +105,38 @@ class _People:
     def __init__(self, rng: random.Random) -> None:
         self._rnd = rng
         self.texts: dict[tuple[str, str], tuple[str, str]] = {}  # kind and ref -> patient and last text
-        self.may_be_told: set[str] = set()  # the SNILS of the patients whose data the registry may receive
+        self.consenting: set[str] = set()  # the SNILS of the patients whose data the registry may receive
 
-    async def arrive(self, env: Town) -> None:
+    async def register(self, env: MemoryEnv) -> None:
         policy = mappings()["policy"]
         example = {rule.name: rule.example for rule in policy.rule.fields}
-        self.may_be_told = {_digits(number) for number in (example["snils"], snils(2))}
+        self.consenting = {_digits(number) for number in (example["snils"], snils(2))}
         for number, patient in enumerate((WITHDRAWN, UNLINKED), 2):
             person = example | {"policy_number": patient, "snils": snils(number)}
             env.emias.put("policy", policy.write(E, person, None))
-        await env.settles()
-        await env.links(WITHDRAWN)
+        await env.synchronize()
+        await env.link(WITHDRAWN)
         for patient in (LINKED, WITHDRAWN, UNLINKED):
             for kind, name in TEXTS.items():
                 values = {"policy_number": patient, name: "S0"}
                 values |= {"document_id": f"LAB-{patient[-2:]}"} if kind == "result" else {}
                 self.texts[kind, env.emias.put(kind, record(kind, **values))] = patient, "S0"
 
-    def correct(self, env: Town, number: int) -> None:
+    def correct(self, env: MemoryEnv, number: int) -> None:
         kind, ref = self._rnd.choice(sorted(self.texts))
         self.texts[kind, ref] = self.texts[kind, ref][0], f"S{number}"
         env.emias.edit(kind, ref, **{TEXTS[kind]: f"S{number}"})
 
-    async def withdraw(self, env: Town) -> None:
+    async def withdraw(self, env: MemoryEnv) -> None:
         def close(tx: Transaction) -> None:
             for link in links.list_all(tx, env.context.cipher):
                 if link.policy_number == WITHDRAWN:
                     close_link(tx, env.context, link.id, "anna")
 
         await env.database.write(close)
-        self.may_be_told = {number for number in self.may_be_told if number != _digits(snils(2))}
+        self.consenting = {number for number in self.consenting if number != _digits(snils(2))}
 
-    def wrong_in(self, register: Register) -> list[str]:
+    def check(self, register: Register) -> list[str]:
         """Compare the registered documents with the records in EMIAS, and return the violations."""
         latest = [file.decode() for file in register.latest().values()]
         errors = []
@@ -157,46 +157,46 @@ def _digits(number: str) -> str:
 
 async def play(seed: int, folder: Path, steps: int = 40) -> Day:
     """Run one scenario."""
-    rng, clock, day, register = random.Random(seed), HandClock(), Day(), Register()
-    patients, codes, faults_disabled = _People(rng), sorted(load_error_actions()), False
+    rng, clock, day, register = random.Random(seed), ManualClock(), Day(), Register()
+    patients, codes, faults_disabled = _Patients(rng), sorted(load_error_actions()), False
 
     def has_fault(fault: str) -> bool:
         injected = not faults_disabled and rng.random() < FAULT_PROBABILITY
-        day.troubles[fault] += injected
+        day.faults[fault] += injected
         return injected
 
     def check_consent(_: str, patient: str) -> None:
-        if patient not in patients.may_be_told:
-            day.wrong.append(f"the registry received data of {patient}")
+        if patient not in patients.consenting:
+            day.errors.append(f"the registry received data of {patient}")
 
-    register.chance, register.hears = has_fault, check_consent
-    register.refusal = lambda: rng.choice(codes) if has_fault("refusal") else ""
+    register.has_fault, register.on_receive = has_fault, check_consent
+    register.rejection_code = lambda: rng.choice(codes) if has_fault("refusal") else ""
     remd, systems, number = register.at(folder), None, 0
     while True:
         async with clinic(folder, clock=clock, remd=remd, systems=systems) as env:
             if systems is None:
-                await patients.arrive(env)
+                await patients.register(env)
             systems = env.systems
-            register.calls(env)
+            register.connect(env)
             process = _Process(env, day, rng, register)
             remd._soap._transport = process.call  # type: ignore[assignment]
             try:
                 while number < steps:
                     number += 1
-                    day.story.append(f"step {number}")
+                    day.history.append(f"step {number}")
                     if rng.random() < 0.5:
                         patients.correct(env, number)
                     if number == steps // 2:
                         await patients.withdraw(env)
                     await _run_cycle(env, folder, register, rng)
                     clock.at += rng.choice((1.0, 120.0, 700.0, 4000.0, 25_000.0))
-                faults_disabled = process.calm = True
+                faults_disabled = process.kills_disabled = True
                 for _ in range(25):
                     await env.database.write(partial(_release, env=env))
                     await _run_cycle(env, folder, register)
                     clock.at += 3601
-                day.wrong += patients.wrong_in(register)
-                day.wrong += [
+                day.errors += patients.check(register)
+                day.errors += [
                     f"{kind}: {states}"
                     for kind in TEXTS
                     if set(states := await env.states(kind)) - {"level", "no_consent"}
@@ -207,7 +207,9 @@ async def play(seed: int, folder: Path, steps: int = 40) -> Day:
                     task.cancel()
 
 
-async def _run_cycle(env: Town, folder: Path, register: Register, rng: random.Random | None = None) -> None:
+async def _run_cycle(
+    env: MemoryEnv, folder: Path, register: Register, rng: random.Random | None = None
+) -> None:
     """Run delivery, signing and the registry once. With `rng`, the last two are sometimes skipped."""
     await deliver(env)
     if rng is None or rng.random() < 0.7:
@@ -216,7 +218,7 @@ async def _run_cycle(env: Town, folder: Path, register: Register, rng: random.Ra
         await register.work()
 
 
-def _release(tx: Transaction, env: Town) -> None:
+def _release(tx: Transaction, env: MemoryEnv) -> None:
     """Retry the documents that the registry rejected, as an operator would."""
     work = UnitOfWork(tx, env.context, "test")
     work.load(pairs.ids_in_states(tx, list(TEXTS), ["refused"], 100))
@@ -233,9 +235,9 @@ def main(first: int, days: int, report: Callable[[str], None]) -> int:
     for seed in range(first, first + days):
         with TemporaryDirectory() as folder:
             day = asyncio.run(play(seed, Path(folder)))
-        faults, kills, failed = faults + day.troubles, kills + day.kills, failed + bool(day.wrong)
-        if day.wrong:
-            report("\n".join([f"seed {seed}:", *day.wrong, *day.story]))
+        faults, kills, failed = faults + day.faults, kills + day.kills, failed + bool(day.errors)
+        if day.errors:
+            report("\n".join([f"seed {seed}:", *day.errors, *day.history]))
     report(f"faults: {dict(faults)}\nkilled: {dict(kills)}\n{days} days from seed {first}, {failed} failed")
     return 1 if failed else 0
 

@@ -17,7 +17,7 @@ def _rules() -> OfficialRules:
     return OfficialRules(FOLDER)
 
 
-def misfits(edition: str, document: bytes) -> tuple[list[str], int]:
+def validation_errors(edition: str, document: bytes) -> tuple[list[str], int]:
     """Return a document's validation errors and the number of Schematron rules that were applied to it."""
     result = _rules().check(edition, document)
     assert result is not None

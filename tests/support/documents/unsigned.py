@@ -10,9 +10,9 @@ from medmost.store.channels import documents
 from medmost.store.channels.documents import Contents, StoredDocument
 from medmost.store.records import links, pairs
 from medmost.sync.pairs.clinics import index_clinics
-from support.console.server import Office
+from support.console.server import ConsoleEnv
 from support.memory.app import mappings
-from support.memory.visits import ANNA, anna_arrives
+from support.memory.visits import ANNA, register_anna
 
 ZVEREV, LISIN = "08765430300", "11223344595"
 MINIMAL_FILE = b'<ClinicalDocument><effectiveTime value="202611011200+0300"/></ClinicalDocument>'
@@ -20,16 +20,16 @@ DAY = 86_400.0
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.10425", "1.2.643.5.1.13.13.12.2.77.8075")
 
 
-async def three_documents(env: Office) -> list[int]:
+async def three_documents(env: ConsoleEnv) -> list[int]:
     """Create three unsigned documents for Anna, from two clinics, two doctors and three days."""
-    backend = env.town
-    await anna_arrives(backend)
+    backend = env.backend
+    await register_anna(backend)
     sample = mappings()["result"].rule.sample
     assert sample is not None
     for number, clinic in enumerate((*CLINICS, CLINICS[0])):
         fields = {"policyNumber": ANNA, "lpuOid": clinic, "documentId": f"d-{number}"}
         backend.emias.put("result", sample.shown(Side.EMIAS) | fields)
-    await backend.settles()
+    await backend.synchronize()
     anna = links.patient_index(backend.context.cipher, ANNA)
 
     def store(tx: Any) -> list[int]:

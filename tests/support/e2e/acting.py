@@ -8,12 +8,12 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from stand.visiting import Visitor, new_session
-from support.e2e.processes import STAMPS, Body, Running, Systems, command, until
+from support.e2e.processes import SERVER_FIELDS, Body, Running, Systems, command, until
 from support.field_tables import MOSCOW
 
 
 @dataclass(frozen=True)
-class Hour:
+class FreeSlot:
     """A slot that is free in both systems, and its schedule."""
 
     slot: Body  # in the EMIAS format
@@ -26,7 +26,7 @@ class Hour:
         return {
             "Номер полиса": policy_number,
             "OID организации": self.schedule["lpuOid"],
-            "СНИЛС врача": _dashed(doctor["snils"]),
+            "СНИЛС врача": _format_snils(doctor["snils"]),
             "Начало приёма": f"{self.starts_at:%d.%m.%Y %H:%M}",
             "Окончание приёма": f"{datetime.fromisoformat(self.slot['endTime']):%d.%m.%Y %H:%M}",
             "Расписание": self.schedule["scheduleId"],
@@ -55,29 +55,29 @@ class Hour:
         }
 
 
-def _dashed(snils: str) -> str:
+def _format_snils(snils: str) -> str:
     return f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"
 
 
 def plain(record: Body) -> Body:
     """Return a record without its metadata fields, as a user would submit it."""
-    return {name: value for name, value in record.items() if name not in STAMPS}
+    return {name: value for name, value in record.items() if name not in SERVER_FIELDS}
 
 
-async def free_hours(systems: Systems, count: int) -> list[Hour]:
+async def free_slots(systems: Systems, count: int) -> list[FreeSlot]:
     """Return slots that start in more than a day, are free in both systems and allow self-booking."""
-    schedules = {one["scheduleId"]: one for one in (await systems.export("emias", "schedules")).values()}
-    shown = await systems.export("gosuslugi", "slots")
+    schedules = {row["scheduleId"]: row for row in (await systems.export("emias", "schedules")).values()}
+    slots = await systems.export("gosuslugi", "slots")
     free = {
-        (one.get("Расписание"), one.get("Начало"))
-        for one in shown.values()
-        if one.get("Состояние") == "Свободно"
+        (row.get("Расписание"), row.get("Начало"))
+        for row in slots.values()
+        if row.get("Состояние") == "Свободно"
     }
     visits = (await systems.export("gosuslugi", "visits")).values()
-    free -= {(one.get("Расписание"), one.get("Начало приёма")) for one in visits}
-    earliest, found = datetime.now(MOSCOW) + timedelta(days=1), []
+    free -= {(row.get("Расписание"), row.get("Начало приёма")) for row in visits}
+    earliest, available = datetime.now(MOSCOW) + timedelta(days=1), []
     for slot in (await systems.export("emias", "slots")).values():
-        if slot.get("status") != "FREE" or len(found) == count:
+        if slot.get("status") != "FREE" or len(available) == count:
             continue
         starts_at = datetime.fromisoformat(slot["startTime"])
         schedule = schedules.get(slot["scheduleId"], {})
@@ -86,9 +86,9 @@ async def free_hours(systems: Systems, count: int) -> list[Hour]:
             and schedule.get("selfBooking")
             and (slot["scheduleId"], f"{starts_at:%d.%m.%Y %H:%M}") in free
         ):
-            found.append(Hour(slot, schedule, starts_at))
-    assert len(found) == count, f"only {len(found)} free hours"
-    return found
+            available.append(FreeSlot(slot, schedule, starts_at))
+    assert len(available) == count, f"only {len(available)} free hours"
+    return available
 
 
 def analysis(
@@ -138,12 +138,12 @@ def vaccination(policy_number: str, organization_oid: str, vaccine: str = "Ул�
 async def cabinet_page(systems: Systems, login: str, page: str = "/cabinet/health") -> str:
     """Sign in through ESIA and return the text of a page of the citizen's personal account."""
     async with new_session() as session:
-        shown = await Visitor(systems.urls["gosuslugi"], session).enter(login, page)
-    assert (shown.status, shown.path) == (200, page), shown.text[:3000]
-    return shown.text
+        response = await Visitor(systems.urls["gosuslugi"], session).enter(login, page)
+    assert (response.status, response.path) == (200, page), response.text[:3000]
+    return response.text
 
 
-async def at_other(systems: Systems, system: str, collection: str, **equal: Any) -> Body | None:
+async def find_record(systems: Systems, system: str, collection: str, **equal: Any) -> Body | None:
     """Return the newest live record with the given field values. A dotted name refers to a nested field."""
     for record in reversed((await systems.export(system, collection)).values()):
         if all(_value(record, path) == value for path, value in equal.items()) and "deletedAt" not in record:
@@ -158,55 +158,55 @@ def _value(record: Body, path: str) -> Any:
     return value
 
 
-async def settled(running: Running, within: float = 60.0) -> Body:
+async def wait_for_initial_sync(service: Running, within: float = 60.0) -> Body:
     """Wait until every kind has been read from both systems and the resulting writes are delivered."""
 
-    async def whole() -> Body | None:
-        told = await running.status()
-        unread = [kind for kind, numbers in told["kinds"].items() if numbers["freshness_seconds"] is None]
-        moving = sum(number for state, number in told["deliveries"].items() if state != "dead")
-        return None if unread or moving else told
+    async def fetch_status() -> Body | None:
+        status = await service.status()
+        unread = [kind for kind, numbers in status["kinds"].items() if numbers["freshness_seconds"] is None]
+        pending = sum(number for state, number in status["deliveries"].items() if state != "dead")
+        return None if unread or pending else status
 
-    return await until(whole, "the first synchronization", within)
+    return await until(fetch_status, "the first synchronization", within)
 
 
 async def policies_at_both(systems: Systems, count: int) -> list[tuple[str, str, str]]:
     """Return active policies with a phone that both systems have, as (number, Gosuslugi ID, EMIAS ID)."""
-    here = {
-        one["policyNumber"]: one["id"]
-        for one in (await systems.export("emias", "policies")).values()
-        if "phone" in one
+    emias_refs = {
+        policy["policyNumber"]: policy["id"]
+        for policy in (await systems.export("emias", "policies")).values()
+        if "phone" in policy
     }
-    there = await systems.export("gosuslugi", "policies")
-    found = [
-        (number, str(one["id"]), here[number])
-        for one in there.values()
-        if (number := one.get("Номер полиса")) in here
-        and one.get("Телефон")
-        and one.get("Статус") == "Действует"
+    gosuslugi_policies = await systems.export("gosuslugi", "policies")
+    matches = [
+        (number, str(policy["id"]), emias_refs[number])
+        for policy in gosuslugi_policies.values()
+        if (number := policy.get("Номер полиса")) in emias_refs
+        and policy.get("Телефон")
+        and policy.get("Статус") == "Действует"
     ]
-    assert len(found) >= count, f"only {len(found)} policies at both"
-    return found[:count]
+    assert len(matches) >= count, f"only {len(matches)} policies at both"
+    return matches[:count]
 
 
-async def webhooks_arrive(systems: Systems) -> None:
+async def wait_for_webhooks(systems: Systems) -> None:
     """Verify that both systems send webhooks, by changing a policy in each and waiting for the other."""
-    number, there, here = (await policies_at_both(systems, 1))[0]
+    number, gosuslugi_ref, emias_ref = (await policies_at_both(systems, 1))[0]
     email = f"{uuid.uuid4().hex[:12]}@post.example"
-    await systems.change("gosuslugi", "policies", there, **{"Электронная почта": email})
+    await systems.change("gosuslugi", "policies", gosuslugi_ref, **{"Электронная почта": email})
     await until(
-        lambda: at_other(systems, "emias", "policies", policyNumber=number, email=email),
+        lambda: find_record(systems, "emias", "policies", policyNumber=number, email=email),
         "a webhook of Gosuslugi",
     )
     insurer = f"АО «Страховая {uuid.uuid4().hex[:6]}»"
     code = {"code": "77099", "name": insurer}
-    await systems.change("emias", "policies", here, insurer=code)
-    wanted = {"Номер полиса": number, "Страховая организация": insurer}
-    await until(lambda: at_other(systems, "gosuslugi", "policies", **wanted), "a webhook of EMIAS")
+    await systems.change("emias", "policies", emias_ref, insurer=code)
+    fields = {"Номер полиса": number, "Страховая организация": insurer}
+    await until(lambda: find_record(systems, "gosuslugi", "policies", **fields), "a webhook of EMIAS")
 
 
 async def ok(systems: Systems, *arguments: str, code: int = 0, **environ: str) -> Any:
     """Run a command, assert that it exits with `code`, and return its output, parsed if it is JSON."""
-    ran = await command(systems, *arguments, **environ)
-    assert ran.code == code, f"medmost {' '.join(arguments)}: {ran}"
-    return ran.json() if ran.out.lstrip().startswith(("{", "[")) else ran.out
+    result = await command(systems, *arguments, **environ)
+    assert result.code == code, f"medmost {' '.join(arguments)}: {result}"
+    return result.json() if result.out.lstrip().startswith(("{", "[")) else result.out

@@ -50,27 +50,27 @@ class Canary:
 
 
 def _spellings(name: str, value: str) -> list[str]:
-    found = [value]
+    spellings = [value]
     if name == "birth_date":
         year, month, day = value.split("-")
-        found += [f"{day}.{month}.{year}", f"{year}{month}{day}"]
+        spellings += [f"{day}.{month}.{year}", f"{year}{month}{day}"]
     elif name == "snils":
-        found += [
+        spellings += [
             f"{value[:3]}-{value[3:6]}-{value[6:9]} {value[9:]}",
             f"{value[:3]}-{value[3:6]}-{value[6:9]}-{value[9:]}",
         ]
     elif "phone" in name:
-        found = [
+        spellings = [
             value[2:],
             f"({value[2:5]}){value[5:]}",
             f"{value[2:5]}-{value[5:8]}-{value[8:10]}-{value[10:]}",
         ]
     elif name == "value":
-        found.append(value.replace(".", ","))
+        spellings.append(value.replace(".", ","))
     elif not value.isascii():
-        found += [value.lower(), value.upper(), value.replace("ё", "е"), value.lower().replace("ё", "е")]
-        found += [part for part in value.split("-") if len(part) > 5]
-    return list(dict.fromkeys(found))
+        spellings += [value.lower(), value.upper(), value.replace("ё", "е"), value.lower().replace("ё", "е")]
+        spellings += [part for part in value.split("-") if len(part) > 5]
+    return list(dict.fromkeys(spellings))
 
 
 def forms(text: str) -> Iterator[tuple[str, bytes]]:
@@ -93,16 +93,16 @@ def forms(text: str) -> Iterator[tuple[str, bytes]]:
             yield "base64url", middle.replace(b"+", b"-").replace(b"/", b"_")
 
 
-def traces(canary: Canary, where: bytes) -> list[str]:
-    """Return the name and encoding of each canary value that occurs in `where`."""
-    lowercase = where.lower()
-    found = {
+def traces(canary: Canary, content: bytes) -> list[str]:
+    """Return the name and encoding of each canary value that occurs in `content`."""
+    lowercase = content.lower()
+    leaks = {
         label
         for (needle, exact), labels in _needles(canary).items()
-        if needle in (where if exact else lowercase)
+        if needle in (content if exact else lowercase)
         for label in labels
     }
-    return sorted(found)
+    return sorted(leaks)
 
 
 @cache
@@ -122,12 +122,12 @@ def _needles(canary: Canary) -> dict[tuple[bytes, bool], set[str]]:
 def traces_in_folder(canary: Canary, folder: Path) -> list[str]:
     """Return the traces in every file under a directory."""
     return [
-        f"{file.name}: {one}"
+        f"{file.name}: {trace}"
         for file in sorted(folder.rglob("*"))
         if file.is_file()
-        for one in traces(canary, file.read_bytes())
+        for trace in traces(canary, file.read_bytes())
     ]
 
 
-def as_bytes(told: object) -> bytes:
-    return orjson.dumps(told)
+def as_bytes(value: object) -> bytes:
+    return orjson.dumps(value)

@@ -11,7 +11,7 @@ from typing import Any
 from support.e2e.acting import ok
 from support.e2e.processes import SYSTEMS, Body, Systems, command, until
 
-SLIPS: dict[str, dict[str, Body]] = {  # the mistyped value by field and system
+TYPOS: dict[str, dict[str, Body]] = {  # the mistyped value by field and system
     "phone": {"gosuslugi": {"Телефон": "+7(910)0000000"}, "emias": {"phone": "+79100000000"}},
     "birth_date": {"gosuslugi": {"Дата рождения": "12.03.1985"}, "emias": {"birthDate": "1985-03-12"}},
     "first_name": {"gosuslugi": {"Имя": "Алина"}, "emias": {"firstName": "Алина"}},
@@ -47,24 +47,26 @@ def policy(number: str) -> dict[str, Body]:
     }  # fmt: skip
 
 
-async def shows(systems: Systems, *arguments: str, fits: Callable[[Any], bool], within: float = 120.0) -> Any:
-    """Repeat a command until its JSON output satisfies `fits`, and return that output."""
-    said: Any = None
+async def wait_for_output(
+    systems: Systems, *arguments: str, condition: Callable[[Any], bool], within: float = 120.0
+) -> Any:
+    """Repeat a command until its JSON output satisfies `condition`, and return that output."""
+    last_result: Any = None
 
-    async def look() -> bool:
-        nonlocal said
-        ran = await command(systems, *arguments)
-        said = ran.json() if ran.out else ran.err
-        if ran.out and fits(said):
+    async def check() -> bool:
+        nonlocal last_result
+        result = await command(systems, *arguments)
+        last_result = result.json() if result.out else result.err
+        if result.out and condition(last_result):
             return True
         await asyncio.sleep(1)  # each attempt starts a process
         return False
 
     try:
-        await until(look, f"medmost {' '.join(arguments)}", within)
+        await until(check, f"medmost {' '.join(arguments)}", within)
     except AssertionError as error:
-        raise AssertionError(f"{error}; last output: {said}") from None
-    return said
+        raise AssertionError(f"{error}; last output: {last_result}") from None
+    return last_result
 
 
 class Clerks:
@@ -75,42 +77,48 @@ class Clerks:
         self.planted: dict[str, tuple[str, str]] = {}
         self._next = seed % 1000 * 10_000
 
-    async def enter(self, many: int, *, slips: int = 0, wrong_field: str = "", asking: bool = False) -> None:
-        """Enter `many` policies in both systems.
+    async def enter(
+        self, count: int, *, typos: int = 0, wrong_field: str = "", skip_synced: bool = False
+    ) -> None:
+        """Enter `count` policies in both systems.
 
         Args:
             slips: The number of policies that have a typo in one system.
             wrong_field: A field that medmost currently maps incorrectly.
             asking: Skip the policy numbers that medmost already synchronizes in a partial rollout.
         """
-        erring = set(self.chance.sample(range(many), slips))
-        for place in range(many):
+        typo_indexes = set(self.chance.sample(range(count), typos))
+        for index in range(count):
             number = self._new_number()
-            while asking and (await ok(self.systems, "entries", "needed", number))["policy"] == "once":
+            while skip_synced and (await ok(self.systems, "entries", "needed", number))["policy"] == "once":
                 number = self._new_number()
             docs = policy(number)
-            if place in erring:
-                field, side = self.chance.choice(sorted(SLIPS)), self.chance.choice(SYSTEMS)
-                docs[side] |= SLIPS[field][side]
+            if index in typo_indexes:
+                field, side = self.chance.choice(sorted(TYPOS)), self.chance.choice(SYSTEMS)
+                docs[side] |= TYPOS[field][side]
                 self.planted[number[-4:]] = (field, side)
             elif wrong_field:
                 self.planted[number[-4:]] = (wrong_field, "medmost")
             for side in self.chance.sample(SYSTEMS, 2):
-                await self.systems.act(side, "POST", "policies", docs[side])
+                await self.systems.as_user(side, "POST", "policies", docs[side])
 
     def _new_number(self) -> str:
         self._next += 1
         return f"77564108{self._next:08}"
 
-    async def judge(self) -> None:
+    async def review(self) -> None:
         """Wait until exactly the planted mistakes are listed, and record a verdict for each."""
-        wanted = {end: [field] for end, (field, _) in self.planted.items()}
+        expected = {side: [field] for side, (field, _) in self.planted.items()}
 
-        def found(told: Any) -> bool:
+        def has_all_differences(told: Any) -> bool:
             """On a slow machine, a late entry may be listed temporarily."""
-            return {row["key"][-4:]: row["fields"] for row in told["rows"]} == wanted
+            return {row["key"][-4:]: row["fields"] for row in told["rows"]} == expected
 
-        rows = (await shows(self.systems, "entries", "list", "--limit", "500", "--json", fits=found))["rows"]
-        answers = sorted((self.planted.pop(row["key"][-4:])[1], str(row["id"])) for row in rows)
-        for verdict, some in groupby(answers, key=lambda answer: answer[0]):
-            await ok(self.systems, "entries", "judge", verdict, *(id_ for _, id_ in some))
+        rows = (
+            await wait_for_output(
+                self.systems, "entries", "list", "--limit", "500", "--json", condition=has_all_differences
+            )
+        )["rows"]
+        verdicts = sorted((self.planted.pop(row["key"][-4:])[1], str(row["id"])) for row in rows)
+        for verdict, group in groupby(verdicts, key=lambda answer: answer[0]):
+            await ok(self.systems, "entries", "judge", verdict, *(id_ for _, id_ in group))

@@ -14,7 +14,7 @@ REJECTED = 5
 
 
 @dataclass
-class Apart:
+class Differences:
     """The differences in one collection between the two systems, by record ID."""
 
     only: dict[str, set[str]] = field(default_factory=lambda: {"gosuslugi": set(), "emias": set()})
@@ -24,33 +24,35 @@ class Apart:
     equal: int = 0
 
 
-def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, Body]) -> Apart:
+def compare(collection: str, gosuslugi: Mapping[str, Body], emias: Mapping[str, Body]) -> Differences:
     """Match records by natural key. If several share a key (a repeated booking), match equal ones first."""
-    found = Apart()
-    there = _by_key("gosuslugi", collection, gosuslugi, found)
-    here = _by_key("emias", collection, emias, found)
-    for key in there.keys() | here.keys():
-        left, right = dict(there.get(key, {})), dict(here.get(key, {}))
+    diff = Differences()
+    gosuslugi_by_key = _by_key("gosuslugi", collection, gosuslugi, diff)
+    emias_by_key = _by_key("emias", collection, emias, diff)
+    for key in gosuslugi_by_key.keys() | emias_by_key.keys():
+        left, right = dict(gosuslugi_by_key.get(key, {})), dict(emias_by_key.get(key, {}))
         for ref, fields in list(left.items()):
-            twin = next((other for other, theirs in right.items() if theirs == fields), None)
-            if twin is not None:
-                del left[ref], right[twin]
-                found.equal += 1
+            match = next((other for other, emias_fields in right.items() if emias_fields == fields), None)
+            if match is not None:
+                del left[ref], right[match]
+                diff.equal += 1
         for ref in [
             ref for ref, fields in left.items() if collection == "visits" and fields["status"] == REJECTED
         ]:
             del left[ref]
-            found.rejected.add(ref)
+            diff.rejected.add(ref)
         while left and right:
-            (one, mine), (two, theirs) = left.popitem(), right.popitem()
-            found.differing[one, two] = sorted(name for name in mine if mine[name] != theirs[name])
-        found.only["gosuslugi"] |= set(left)
-        found.only["emias"] |= set(right)
-    return found
+            (gosuslugi_ref, gosuslugi_fields), (emias_ref, emias_fields) = left.popitem(), right.popitem()
+            diff.differing[gosuslugi_ref, emias_ref] = sorted(
+                name for name in gosuslugi_fields if gosuslugi_fields[name] != emias_fields[name]
+            )
+        diff.only["gosuslugi"] |= set(left)
+        diff.only["emias"] |= set(right)
+    return diff
 
 
 def _by_key(
-    system: str, collection: str, records: Mapping[str, Body], found: Apart
+    system: str, collection: str, records: Mapping[str, Body], diff: Differences
 ) -> dict[tuple[object, ...], dict[str, Fields]]:
     by_key: dict[tuple[object, ...], dict[str, Fields]] = {}
     for ref, body in records.items():
@@ -59,13 +61,13 @@ def _by_key(
         try:
             fields = read(system, collection, body)
         except (ValueError, TypeError):
-            found.unreadable[system].add(ref)
+            diff.unreadable[system].add(ref)
             continue
         by_key.setdefault(tuple(fields[name] for name in KEYS[collection]), {})[ref] = fields
     return by_key
 
 
-async def compare_all(systems: Systems) -> dict[str, Apart]:
+async def compare_all(systems: Systems) -> dict[str, Differences]:
     """Compare the current contents of every collection."""
     return {
         collection: compare(

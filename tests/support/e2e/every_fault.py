@@ -18,16 +18,16 @@ from pathlib import Path
 from typing import Any
 
 from medmost.domain.errors import MedmostError
-from support.e2e.assert_in_sync import comes_level, doubled
+from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
 from support.e2e.processes import (
     SYSTEMS,
     Body,
     Running,
     Systems,
-    answered,
-    link_everyone,
+    link_all_citizens,
     medmost,
-    stand,
+    simulator_process,
+    try_operation,
     until,
 )
 
@@ -36,7 +36,7 @@ SETTINGS = {
     "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",  # so that even a small data set has several pages
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
 }
-LEVEL_SECONDS = 90.0
+SYNC_TIMEOUT_SECONDS = 90.0
 LONGER = 10
 """The maximum number of periods for a fault that has not fired yet, because medmost may be backing off."""
 BASE = {"gosuslugi": "/api/exchange/v1", "emias": "/api/v1"}
@@ -74,14 +74,14 @@ PLAYED: dict[str, Body] = {
 """
 
 
-ASKS_A_PERSON = {"field-renamed", "field-missing", "other-person", "empty-list", "versions-back"}
+NEEDS_OPERATOR = {"field-renamed", "field-missing", "other-person", "empty-list", "versions-back"}
 """Faults that require an operator's decision. They are excluded from the combined run."""
 PLANTED = [1, 1]
 """The versions of a planted conflict. It stays open, while the simulated operator resolves all others.
 
 A write based on a record with a renamed field restores that field after the rename is reverted.
 """
-SHOWN_OTHERWISE = {"field-missing", "field-renamed", "enum-unknown"}
+ALTERS_RECORDS = {"field-missing", "field-renamed", "enum-unknown"}
 """Faults that change the returned content of a record without changing its version."""
 
 HELD: dict[str, Body] = {"quarantined": {}, "refused": {}, "ambiguous": {"kind": "visit"}}
@@ -93,31 +93,31 @@ Visits are ambiguous if EMIAS moved one to a time that the same patient had just
 
 def rule(system: str, effect: str, seed: int) -> Body:
     """Return the rule that injects a fault into the exchange API of one system."""
-    told = {
+    params = {
         name: value[system] if isinstance(value, dict) else value for name, value in PLAYED[effect].items()
     }
     path = {} if effect.startswith("webhook-") else {"path": f"{BASE[system]}/*"}
-    return {"effect": effect, "seed": seed, **path, **told}
+    return {"effect": effect, "seed": seed, **path, **params}
 
 
 @dataclass
-class Played:
+class FaultResult:
     """The outcome of one fault or of a combination of faults."""
 
     name: str
     fired: int
-    acts: int
-    level_after: float | None  # None if the next fault followed immediately
-    looked_at: list[str] = field(default_factory=list)  # the holds that the operator released
+    user_actions: int
+    sync_seconds: float | None  # None if the next fault followed immediately
+    released: list[str] = field(default_factory=list)  # the holds that the operator released
 
     def __str__(self) -> str:
-        person = f"; a person released {', '.join(self.looked_at)}" if self.looked_at else ""
-        level = "" if self.level_after is None else f", level after {self.level_after:.1f} s"
-        return f"{self.name}: fired {self.fired}, {self.acts} acts{level}{person}"
+        person = f"; a person released {', '.join(self.released)}" if self.released else ""
+        sync_note = "" if self.sync_seconds is None else f", level after {self.sync_seconds:.1f} s"
+        return f"{self.name}: fired {self.fired}, {self.user_actions} acts{sync_note}{person}"
 
 
 @dataclass(frozen=True)
-class Town:
+class FaultEnv:
     """Both systems, the running medmost and the number of user actions per second."""
 
     systems: Systems
@@ -127,17 +127,17 @@ class Town:
 
 
 async def play(
-    town: Town, effects: list[str], seconds: float, seed: int, *, left: Collection[str] = ()
-) -> Played:
+    env: FaultEnv, effects: list[str], seconds: float, seed: int, *, left: Collection[str] = ()
+) -> FaultResult:
     """Inject faults during user activity, and then stop both.
 
     If `left` is not empty, wait until the systems have recovered from the faults that it lists.
     """
-    systems, life = town.systems, town.life
+    systems, activity_rate = env.systems, env.life
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
     for system in SYSTEMS:
         await systems.faults(system, *(rule(system, effect, seed) for effect in effects))
-        await systems.life(system, life / 2)
+        await systems.life(system, activity_rate / 2)
     fired = 0
     for _ in range(LONGER):
         await asyncio.sleep(seconds)  # duration of the fault
@@ -147,38 +147,39 @@ async def play(
     for system in SYSTEMS:
         await systems.life(system, 0)
         await systems.faults(system)
-    acts = sum([len(await systems.effects(system, before[system], "person")) for system in SYSTEMS])
+    user_edits = sum([len(await systems.effects(system, before[system], "person")) for system in SYSTEMS])
     if not left:
-        return Played(" + ".join(effects), fired, acts, None)
-    level_after, looked_at = await ends_level(town, left)
-    return Played(" + ".join(effects), fired, acts, level_after, looked_at)
+        return FaultResult(" + ".join(effects), fired, user_edits, None)
+    sync_seconds, reviewed = await wait_for_recovery(env, left)
+    return FaultResult(" + ".join(effects), fired, user_edits, sync_seconds, reviewed)
 
 
-async def ends_level(town: Town, effects: Collection[str]) -> tuple[float, list[str]]:
+async def wait_for_recovery(env: FaultEnv, effects: Collection[str]) -> tuple[float, list[str]]:
     """Wait until the systems are in sync. Return the elapsed seconds and the holds that were released."""
-    systems = town.systems
-    looked_at: list[str] = []
+    systems = env.systems
+    reviewed: list[str] = []
     person = asyncio.create_task(
-        release_what_is_held(systems, looked_at, audits=not SHOWN_OTHERWISE.isdisjoint(effects))
+        release_what_is_held(systems, reviewed, audits=not ALTERS_RECORDS.isdisjoint(effects))
     )
     try:
-        level_after = await comes_level(systems, town.running, town.linked, LEVEL_SECONDS)
-        await until(lambda: all_readable(systems), "all readable", LEVEL_SECONDS)
+        sync_seconds = await wait_until_in_sync(systems, env.running, env.linked, SYNC_TIMEOUT_SECONDS)
+        await until(lambda: all_readable(systems), "all readable", SYNC_TIMEOUT_SECONDS)
     except AssertionError as error:
         if person.done():
             await person  # the operator's exception is more informative
-        told = [
-            (await answered(systems, what))[1] for what in ("conflicts.list", "pairs.list", "brakes.list")
+        listings = [
+            (await try_operation(systems, operation))[1]
+            for operation in ("conflicts.list", "pairs.list", "brakes.list")
         ]
         raise AssertionError(
-            f"{effects}: {error}; conflicts {told[0]}, waiting {told[1]}, brakes {told[2]}"
+            f"{effects}: {error}; conflicts {listings[0]}, waiting {listings[1]}, brakes {listings[2]}"
         ) from None
     finally:
         person.cancel()
-    return level_after, sorted(set(looked_at))
+    return sync_seconds, sorted(set(reviewed))
 
 
-async def release_what_is_held(systems: Systems, looked_at: list[str], *, audits: bool) -> None:
+async def release_what_is_held(systems: Systems, reviewed: list[str], *, audits: bool) -> None:
     """Act as an operator who releases safety stops, schema drift and held pairs, until canceled.
 
     If `audits` is true, also run one repairing audit, as the runbook advises after a system has returned
@@ -186,63 +187,67 @@ async def release_what_is_held(systems: Systems, looked_at: list[str], *, audits
     """
     audited = not audits
     while True:
-        _, brakes = await answered(systems, "brakes.list")
+        _, brakes = await try_operation(systems, "brakes.list")
         if brakes:
-            looked_at += [str(one["code"]) for one in brakes]
-            await act(systems, "brakes.release", ids=[one["id"] for one in brakes])
-        _, drifted = await answered(systems, "mapping.drift")
-        over = [one for one in drifted["findings"] if one["risk"] == "breaking"]
-        if over:
-            looked_at += [f"MM-DRIFT-{one['what'].upper()} {one['system']} {one['field']}" for one in over]
-            await act(systems, "mapping.drift.end", ids=[one["id"] for one in over])
-        for state, which in HELD.items():
-            _, held = await answered(systems, "pairs.list", state=state, **which)
+            reviewed += [str(item["code"]) for item in brakes]
+            await operate_if_current(systems, "brakes.release", ids=[item["id"] for item in brakes])
+        _, drifted = await try_operation(systems, "mapping.drift")
+        breaking = [item for item in drifted["findings"] if item["risk"] == "breaking"]
+        if breaking:
+            reviewed += [
+                f"MM-DRIFT-{item['what'].upper()} {item['system']} {item['field']}" for item in breaking
+            ]
+            await operate_if_current(systems, "mapping.drift.end", ids=[item["id"] for item in breaking])
+        for state, filters in HELD.items():
+            _, held_pairs = await try_operation(systems, "pairs.list", state=state, **filters)
             if state == "ambiguous":
-                await call_off(systems, only_at_portal(held))
-            for one in held:
-                looked_at.append(state)
-                await act(systems, "pairs.release", pair=one["pair"])
-        _, open_ = await answered(systems, "conflicts.list")
-        for one in open_:
-            if one["state"] == "open" and one["versions"] != PLANTED:
-                looked_at.append(f"conflict {one['field']}")
-                await act(systems, "conflicts.resolve", id=one["id"], take="emias", actor="duty")
-        for one in await unreadable(systems):
-            looked_at.append("invalid")
-            await act(systems, "pairs.release", pair=one["pair"])
-        if not audited and not over:
-            _, told = await answered(systems, "audit", repair=True)
-            looked_at += ["audit"] if told.get("repaired") else []
+                await cancel_visits(systems, only_at_portal(held_pairs))
+            for item in held_pairs:
+                reviewed.append(state)
+                await operate_if_current(systems, "pairs.release", pair=item["pair"])
+        _, open_ = await try_operation(systems, "conflicts.list")
+        for item in open_:
+            if item["state"] == "open" and item["versions"] != PLANTED:
+                reviewed.append(f"conflict {item['field']}")
+                await operate_if_current(
+                    systems, "conflicts.resolve", id=item["id"], take="emias", actor="duty"
+                )
+        for item in await unreadable(systems):
+            reviewed.append("invalid")
+            await operate_if_current(systems, "pairs.release", pair=item["pair"])
+        if not audited and not breaking:
+            _, audit_result = await try_operation(systems, "audit", repair=True)
+            reviewed += ["audit"] if audit_result.get("repaired") else []
             audited = True
         await asyncio.sleep(1)
 
 
-async def act(systems: Systems, do: str, **args: Any) -> None:
+async def operate_if_current(systems: Systems, operation: str, **args: Any) -> None:
     """Run an operation and ignore a rejection, because its target may have changed since it was listed."""
     with suppress(MedmostError):
-        await answered(systems, do, **args)
+        await try_operation(systems, operation, **args)
 
 
-async def ask_patients(systems: Systems) -> None:
+async def cancel_double_bookings(systems: Systems) -> None:
     """Keep canceling the bookings for a time to which EMIAS has moved the same patient."""
     while True:
-        _, held = await answered(systems, "pairs.list", state="ambiguous", kind="visit")
-        await call_off(systems, only_at_portal(held))
+        _, held_pairs = await try_operation(systems, "pairs.list", state="ambiguous", kind="visit")
+        await cancel_visits(systems, only_at_portal(held_pairs))
         await asyncio.sleep(1)
 
 
 def only_at_portal(pairs: Collection[Body]) -> list[str]:
     """Return the IDs of the bookings that do not exist in EMIAS."""
-    return [one["gosuslugi"]["ref"] for one in pairs if one["emias"]["ref"] is None]
+    return [pair["gosuslugi"]["ref"] for pair in pairs if pair["emias"]["ref"] is None]
 
 
-async def call_off(systems: Systems, refs: Collection[str]) -> None:
+async def cancel_visits(systems: Systems, refs: Collection[str]) -> None:
     """Cancel the given Gosuslugi bookings, so that the patient keeps only the visit in EMIAS."""
     for ref in refs:
         present = await systems.record("gosuslugi", "visits", ref)
         if present is not None and present["Статус записи"] == "Записан":
-            told = {"Статус записи": "Отменена", "Причина отмены": "Записан дважды"}
-            await systems.change("gosuslugi", "visits", ref, **told)
+            cancellation = {"Статус записи": "Отменена", "Причина отмены": "Записан дважды"}
+            await systems.change("gosuslugi", "visits", ref, **cancellation)
 
 
 async def all_readable(systems: Systems) -> bool:
@@ -252,8 +257,8 @@ async def all_readable(systems: Systems) -> bool:
 
 async def unreadable(systems: Systems) -> list[Any]:
     """Return the pairs that a fault made invalid. Planted invalid records exist in only one system."""
-    _, listed = await answered(systems, "pairs.list", state="invalid")
-    return [one for one in listed if all(one[system]["presence"] == "here" for system in SYSTEMS)]
+    _, listed = await try_operation(systems, "pairs.list", state="invalid")
+    return [pair for pair in listed if all(pair[system]["presence"] == "here" for system in SYSTEMS)]
 
 
 async def every_fault(
@@ -266,7 +271,7 @@ async def every_fault(
     seed: int,
     together: int = 1,
     only: Collection[str] = tuple(PLAYED),
-) -> list[Played]:
+) -> list[FaultResult]:
     """Inject each fault for `seconds`, and then six faults together for `mixture` seconds, unless it is 0.
 
     Convergence is checked after every `together` faults.
@@ -275,45 +280,47 @@ async def every_fault(
         AssertionError: The systems did not converge, or a write was duplicated.
     """
     rng = random.Random(seed)
-    played: list[Played] = []
-    async with stand(folder, people=people, seed=seed) as systems:
-        linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
-        async with medmost(systems, poll=(2, 2), **SETTINGS) as running:
-            town = Town(systems, running, linked, life)
-            await comes_level(systems, running, linked)
+    results: list[FaultResult] = []
+    async with simulator_process(folder, people=people, seed=seed) as systems:
+        linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
+        async with medmost(systems, poll=(2, 2), **SETTINGS) as service:
+            env = FaultEnv(systems, service, linked, life)
+            await wait_until_in_sync(systems, service, linked)
             effects = list(only)
-            for place, effect in enumerate(effects, 1):
-                ends = place % together == 0 or place == len(effects)
-                left = effects[(place - 1) // together * together : place] if ends else ()
-                played.append(await play(town, [effect], seconds, rng.randrange(10**6), left=left))
-                say(played[-1])
+            for position, effect in enumerate(effects, 1):
+                ends_group = position % together == 0 or position == len(effects)
+                recent_effects = (
+                    effects[(position - 1) // together * together : position] if ends_group else ()
+                )
+                results.append(await play(env, [effect], seconds, rng.randrange(10**6), left=recent_effects))
+                report(results[-1])
             if mixture:
-                mixed = rng.sample(sorted(set(PLAYED) - ASKS_A_PERSON), 6)
-                played.append(await play(town, mixed, mixture, rng.randrange(10**6), left=mixed))
-                say(played[-1])
-            twice = await doubled(systems)
-            assert twice == [], twice
-    return played
+                mixed = rng.sample(sorted(set(PLAYED) - NEEDS_OPERATOR), 6)
+                results.append(await play(env, mixed, mixture, rng.randrange(10**6), left=mixed))
+                report(results[-1])
+            duplicates = await duplicate_writes(systems)
+            assert duplicates == [], duplicates
+    return results
 
 
-def say(one: Any) -> None:
-    sys.stdout.write(f"{one}\n")
+def report(result: Any) -> None:
+    sys.stdout.write(f"{result}\n")
     sys.stdout.flush()
 
 
 def main() -> None:
-    asked = argparse.ArgumentParser(description=__doc__)
-    asked.add_argument("--seconds", type=float, default=20.0)
-    asked.add_argument("--mixture", type=float, default=300.0)
-    asked.add_argument("--together", type=int, default=1)
-    asked.add_argument("--life", type=float, default=10.0)
-    asked.add_argument("--people", type=int, default=40)
-    asked.add_argument("--only", nargs="+", choices=PLAYED, default=list(PLAYED))
-    asked.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
-    given = vars(asked.parse_args())
-    say(f"seed {given['seed']}")
-    with tempfile.TemporaryDirectory() as folder:
-        asyncio.run(every_fault(Path(folder), **given))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seconds", type=float, default=20.0)
+    parser.add_argument("--mixture", type=float, default=300.0)
+    parser.add_argument("--together", type=int, default=1)
+    parser.add_argument("--life", type=float, default=10.0)
+    parser.add_argument("--people", type=int, default=40)
+    parser.add_argument("--only", nargs="+", choices=PLAYED, default=list(PLAYED))
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
+    args = vars(parser.parse_args())
+    report(f"seed {args['seed']}")
+    with tempfile.TemporaryDirectory() as directory:
+        asyncio.run(every_fault(Path(directory), **args))
 
 
 if __name__ == "__main__":

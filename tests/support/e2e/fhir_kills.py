@@ -27,12 +27,12 @@ from support.e2e.processes import (
     Body,
     Process,
     Systems,
-    answers,
     command,
-    link_everyone,
+    link_all_citizens,
     medmost,
-    stand,
+    simulator_process,
     until,
+    wait_until_ready,
 )
 
 OMS = "https://fhir.ru/ig/core/systems/oms"
@@ -43,20 +43,20 @@ FAST = {"MEDMOST_POLL__MIN": "1", "MEDMOST_POLL__MAX": "1"}
 
 
 @dataclass
-class Toll:
+class RunResult:
     """The counts and errors of a run."""
 
     kills: int = 0
     changes: int = 0
     marked: int = 0
     seconds: float = 0.0
-    trouble: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         return (
             f"{self.kills} kills, {self.changes} changes of people, "
             f"{self.marked} records made by medmost at the "
-            f"server, {self.seconds:.0f} s, {len(self.trouble)} troubles"
+            f"server, {self.seconds:.0f} s, {len(self.errors)} troubles"
         )
 
 
@@ -68,9 +68,9 @@ class Clinic:
         self._session, self._url = session, url
 
     async def _call(self, method: str, path: str, body: Body | None = None) -> Body:
-        async with self._session.request(method, f"{self._url}/{path}", json=body) as answer:
-            assert answer.status < 300, await answer.text()
-            return dict(await answer.json(content_type=None))
+        async with self._session.request(method, f"{self._url}/{path}", json=body) as response:
+            assert response.status < 300, await response.text()
+            return dict(await response.json(content_type=None))
 
     async def rows(self, path: str) -> list[Body]:
         return [
@@ -84,7 +84,7 @@ class Clinic:
 
     async def set_phone(self, policy: str, phone: str) -> None:
         patient = await self.patient(policy)
-        others = [one for one in patient.get("telecom", ()) if one["system"] != "phone"]
+        others = [contact for contact in patient.get("telecom", ()) if contact["system"] != "phone"]
         patient["telecom"] = [*others, {"system": "phone", "value": phone}]
         await self._call("PUT", f"Patient/{patient['id']}", patient)
 
@@ -95,21 +95,28 @@ class Clinic:
 
     async def marks(self) -> list[str]:
         """Return the origin ID of each resource that medmost created."""
-        made: dict[str, Body] = {}
+        created: dict[str, Body] = {}
         for kind in ("Patient", "Appointment"):
             start = 0
             while rows := await self.rows(f"{kind}?_sort=_id&_count=50&_offset={start}"):
-                made |= {f"{kind}/{row['id']}": row for row in rows}
+                created |= {f"{kind}/{row['id']}": row for row in rows}
                 start += len(rows)
-        rows = list(made.values())
-        return [mark["value"] for one in rows for mark in one.get("identifier", ()) if mark["system"] == MARK]
+        rows = list(created.values())
+        return [
+            identifier["value"]
+            for patient in rows
+            for identifier in patient.get("identifier", ())
+            if identifier["system"] == MARK
+        ]
 
 
 def email_of(patient: Body) -> str:
-    return next((one["value"] for one in patient.get("telecom", ()) if one["system"] == "email"), "")
+    return next(
+        (contact["value"] for contact in patient.get("telecom", ()) if contact["system"] == "email"), ""
+    )
 
 
-def stands_in(systems: Systems, server: str, url: str) -> None:
+def replace_emias(systems: Systems, server: str, url: str) -> None:
     """Replace EMIAS with the FHIR server in the generated configuration."""
     if server == "medplum":
         (systems.folder / "systems").mkdir()
@@ -119,16 +126,16 @@ def stands_in(systems: Systems, server: str, url: str) -> None:
     file.write_text(before + table + re.sub("base_url = .*", f'system = "{name}"\nbase_url = "{url}"', emias))
 
 
-async def untroubled(systems: Systems, linked: list[Body]) -> dict[str, str]:
+async def synced_policies(systems: Systems, linked: list[Body]) -> dict[str, str]:
     """Return the Gosuslugi ID of each linked, active and synchronized policy, by policy number."""
-    told = (await command(systems, "status", "--json")).json()["kinds"]["policy"]["named"]
-    troubled = {one["gosuslugi"] for rows in told.values() for one in rows}
-    numbers = {one["policy_number"] for one in linked}
+    listed = (await command(systems, "status", "--json")).json()["kinds"]["policy"]["named"]
+    blocked_refs = {row["gosuslugi"] for rows in listed.values() for row in rows}
+    numbers = {row["policy_number"] for row in linked}
     policies = await systems.export("gosuslugi", "policies")
     return {
         body["Номер полиса"]: ref
         for ref, body in policies.items()
-        if body["Номер полиса"] in numbers and ref not in troubled and body["Статус"] == "Действует"
+        if body["Номер полиса"] in numbers and ref not in blocked_refs and body["Статус"] == "Действует"
     }
 
 
@@ -141,77 +148,79 @@ class Round:
         self.emails: dict[str, str] = {}
         self._before = 0
 
-    async def kill(self, kills: int, chance: random.Random, log: Path) -> None:
+    async def kill(self, kills: int, rng: random.Random, log: Path) -> None:
         """Repeatedly change a policy in each system, start medmost and kill it shortly afterward."""
         self._before = await self._systems.last_effect("gosuslugi")
-        chosen = chance.sample(sorted(self._policies), 2 * kills)
+        selected = rng.sample(sorted(self._policies), 2 * kills)
         environ = {**os.environ, "MEDMOST_CONFIG": str(self._systems.folder), **FAST}
         process = Process("medmost", ["medmost.cli.main", "run"], log, environ)
-        for turn, (one, other) in enumerate(zip(chosen[:kills], chosen[kills:], strict=True)):
-            self.phones[one] = f"+7910{self._number:03}{turn:04}"
-            self.emails[other] = f"after-kill-{self._number}-{turn}@example.ru"
-            await self._clinic.set_phone(one, self.phones[one])
+        for index, (first, other) in enumerate(zip(selected[:kills], selected[kills:], strict=True)):
+            self.phones[first] = f"+7910{self._number:03}{index:04}"
+            self.emails[other] = f"after-kill-{self._number}-{index}@example.ru"
+            await self._clinic.set_phone(first, self.phones[first])
             changed = {"Электронная почта": self.emails[other]}
             await self._systems.change("gosuslugi", "policies", self._policies[other], **changed)
             await process.start()
-            await answers(f"{self._systems.console}/health/live", process)
-            await asyncio.sleep(chance.uniform(0.0, 1.5))
+            await wait_until_ready(f"{self._systems.console}/health/live", process)
+            await asyncio.sleep(rng.uniform(0.0, 1.5))
             assert process.running, process.tail()
             await process.kill()
 
     async def written(self) -> Counter[Any]:
         """Return how many times medmost wrote each Gosuslugi policy during this round."""
         effects = await self._systems.effects("gosuslugi", self._before, client="medmost")
-        return Counter(one["id"] for one in effects if one["collection"] == "policies")
+        return Counter(effect["id"] for effect in effects if effect["collection"] == "policies")
 
     async def arrived(self) -> bool:
-        there = [email_of(await self._clinic.patient(policy)) for policy in self.emails]
-        wanted = {self._policies[policy] for policy in self.phones}
-        return there == list(self.emails.values()) and set(await self.written()) == wanted
+        current_emails = [email_of(await self._clinic.patient(policy)) for policy in self.emails]
+        expected = {self._policies[policy] for policy in self.phones}
+        return current_emails == list(self.emails.values()) and set(await self.written()) == expected
 
-    async def troubles(self) -> list[str]:
+    async def errors(self) -> list[str]:
         """Return a description of each change that was not written exactly once."""
-        twice = [
+        duplicates = [
             f"{ref} was written {times} times" for ref, times in (await self.written()).items() if times != 1
         ]
         for policy, email in self.emails.items():
             if (times := (await self._clinic.emails(policy)).count(email)) != 1:
-                twice.append(f"{email} was written {times} times")
-        return twice
+                duplicates.append(f"{email} was written {times} times")
+        return duplicates
 
 
-async def play(folder: Path, server: str, url: str, *, people: int, kills: int, seed: int) -> Toll:
+async def play(folder: Path, server: str, url: str, *, people: int, kills: int, seed: int) -> RunResult:
     """Fill the empty server, synchronize both systems, and then kill medmost `kills` times."""
-    toll, chance, began = Toll(), random.Random(seed), time.monotonic()
+    stats, rng, started_at = RunResult(), random.Random(seed), time.monotonic()
     await fill(url, people, seed)
     fresh = {"Cache-Control": "no-cache"}
     async with (
-        stand(folder, people=people, seed=seed) as systems,
+        simulator_process(folder, people=people, seed=seed) as systems,
         aiohttp.ClientSession(headers=fresh) as session,
     ):
-        stands_in(systems, server, url)
+        replace_emias(systems, server, url)
         clinic = Clinic(session, url)
-        linked = await link_everyone(systems)
+        linked = await link_all_citizens(systems)
         moved = await command(systems, "migrate", "--json", within=900)
         assert moved.code == 0, str(moved)
-        policies = await untroubled(systems, linked)
-        while toll.kills < kills and not toll.trouble:
-            number = min(ROUND, kills - toll.kills, len(policies) // 2)
-            turn = Round(systems, clinic, policies, toll.kills)
-            await turn.kill(number, chance, folder / "killed.log")
-            async with medmost(systems, poll=(1, 1)) as running:
-                await until(turn.arrived, "every change at the other side", within=240)
-                await running.quiet()
-            toll.kills += number
-            toll.changes += 2 * number
-            toll.trouble += await turn.troubles()
-        marks = await clinic.marks()
-        toll.marked = len(marks)
-        toll.trouble += [
-            f"{mark} was made {times} times" for mark, times in Counter(marks).items() if times > 1
+        policies = await synced_policies(systems, linked)
+        while stats.kills < kills and not stats.errors:
+            number = min(ROUND, kills - stats.kills, len(policies) // 2)
+            kill_round = Round(systems, clinic, policies, stats.kills)
+            await kill_round.kill(number, rng, folder / "killed.log")
+            async with medmost(systems, poll=(1, 1)) as service:
+                await until(kill_round.arrived, "every change at the other side", within=240)
+                await service.wait_until_idle()
+            stats.kills += number
+            stats.changes += 2 * number
+            stats.errors += await kill_round.errors()
+        origin_ids = await clinic.marks()
+        stats.marked = len(origin_ids)
+        stats.errors += [
+            f"{origin_id} was made {times} times"
+            for origin_id, times in Counter(origin_ids).items()
+            if times > 1
         ]
-    toll.seconds = time.monotonic() - began
-    return toll
+    stats.seconds = time.monotonic() - started_at
+    return stats
 
 
 async def main() -> int:
@@ -220,18 +229,18 @@ async def main() -> int:
     parser.add_argument("--kills", type=int, default=50)
     parser.add_argument("--people", type=int, default=100)
     parser.add_argument("--seed", type=int, default=1)
-    given = parser.parse_args()
+    args = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="medmost-fhir-") as name:
-        async with fhir_server(Path(name), None, given.server) as url:
-            folder = Path(name, "run")
-            folder.mkdir()
-            toll = await play(
-                folder, given.server, url, people=given.people, kills=given.kills, seed=given.seed
+        async with fhir_server(Path(name), None, args.server) as url:
+            directory = Path(name, "run")
+            directory.mkdir()
+            stats = await play(
+                directory, args.server, url, people=args.people, kills=args.kills, seed=args.seed
             )
-    for line in toll.trouble:
+    for line in stats.errors:
         sys.stdout.write(f"  {line}\n")
-    sys.stdout.write(f"{given.server}, seed {given.seed}: {toll}\n")
-    return 1 if toll.trouble else 0
+    sys.stdout.write(f"{args.server}, seed {args.seed}: {stats}\n")
+    return 1 if stats.errors else 0
 
 
 if __name__ == "__main__":

@@ -20,14 +20,14 @@ class Hub:
 
     async def call(self, method: str, fields: str = "", seconds: float = 20) -> etree._Element:
         body = f'<{method}Request xmlns="{V2}"><Session_ID>one</Session_ID>{fields}</{method}Request>'
-        whole = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
+        envelope = f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>{body}</s:Body></s:Envelope>'
         headers = {"Content-Type": "text/xml", "SOAPAction": method}
         address, timeout = f"{self._running.url}/fer/ErWebService", aiohttp.ClientTimeout(total=seconds)
         async with self._running.session.post(
-            address, data=whole, headers=headers, timeout=timeout
-        ) as answer:
-            assert (answer.status, answer.headers["Content-Type"]) == (200, "text/xml; charset=utf-8")
-            return etree.fromstring(await answer.read())
+            address, data=envelope, headers=headers, timeout=timeout
+        ) as response:
+            assert (response.status, response.headers["Content-Type"]) == (200, "text/xml; charset=utf-8")
+            return etree.fromstring(await response.read())
 
     async def free_times(self) -> list[str]:
         """Follow the booking steps until a doctor has free slots, and return the slots."""
@@ -36,14 +36,15 @@ class Hub:
             posts = (await self.call("GetServicePostSpecsInfo", f"<MO_Id>{clinic.text}</MO_Id>")).iter(
                 "{*}Post_Id"
             )
-            wanted = "".join(f"<Post><Post_Id>{post.text}</Post_Id></Post>" for post in posts)
-            asked = f"<Service_Posts>{wanted}</Service_Posts><MO_OID>{clinic.text}</MO_OID>"
-            for doctor in (await self.call("GetMOResourceInfo", asked)).iter("{*}Resource"):
+            posts_xml = "".join(f"<Post><Post_Id>{post.text}</Post_Id></Post>" for post in posts)
+            query = f"<Service_Posts>{posts_xml}</Service_Posts><MO_OID>{clinic.text}</MO_OID>"
+            for doctor in (await self.call("GetMOResourceInfo", query)).iter("{*}Resource"):
                 if doctor.find(".//{*}Available_Date") is not None:
                     snils = doctor.findtext(".//{*}SNILS")
-                    one = f"<Specialist_SNILS>{snils}</Specialist_SNILS><MO_OID>{clinic.text}</MO_OID>"
+                    doctor_xml = f"<Specialist_SNILS>{snils}</Specialist_SNILS><MO_OID>{clinic.text}</MO_OID>"
                     return [
-                        slot.text for slot in (await self.call("GetScheduleInfo", one)).iter("{*}Slot_Id")
+                        slot.text
+                        for slot in (await self.call("GetScheduleInfo", doctor_xml)).iter("{*}Slot_Id")
                     ]
         raise AssertionError("no doctor has a free slot")
 
@@ -51,19 +52,23 @@ class Hub:
 async def patient(systems: Systems) -> str:
     """Return the hub's XML for a citizen who has an active policy in EMIAS."""
     policies = (await systems.export("emias", "policies")).values()
-    one = next(one for one in policies if one.get("status") == "ACTIVE" and one.get("firstName"))
+    policy = next(
+        policy for policy in policies if policy.get("status") == "ACTIVE" and policy.get("firstName")
+    )
     names = {
         "OMS_Number": "policyNumber",
         "Last_Name": "lastName",
         "First_Name": "firstName",
         "Birth_Date": "birthDate",
     }
-    given = "".join(f"<{name}>{one[field]}</{name}>" for name, field in names.items())
-    return f"<Patient_Data>{given}</Patient_Data>"
+    fields_xml = "".join(f"<{name}>{policy[field]}</{name}>" for name, field in names.items())
+    return f"<Patient_Data>{fields_xml}</Patient_Data>"
 
 
 async def visits(systems: Systems) -> dict[str, Body]:
-    return {ref: one for ref, one in (await systems.export("emias", "visits")).items() if "status" in one}
+    return {
+        ref: visit for ref, visit in (await systems.export("emias", "visits")).items() if "status" in visit
+    }
 
 
 async def everything_read(running: Running) -> bool:

@@ -18,67 +18,68 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-from support.e2e.assert_in_sync import comes_level, doubled
-from support.e2e.every_fault import ask_patients
+from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
+from support.e2e.every_fault import cancel_double_bookings
 from support.e2e.processes import (
-    STAMPS,
+    SERVER_FIELDS,
     SYSTEMS,
     Body,
     Process,
     Systems,
     command,
-    link_everyone,
+    link_all_citizens,
     medmost,
-    stand,
+    simulator_process,
 )
 
 DELAY_MS = 200
-ON_THE_WIRE = 0.9 * DELAY_MS / 1000
+UNCONFIRMED_SECONDS = 0.9 * DELAY_MS / 1000
 """The time in seconds after a write is applied during which its response is certainly still pending."""
 WRITES = {"gosuslugi": "/api/exchange/v1/*", "emias": "/api/v1/*"}
 SETTINGS = {"MEDMOST_POLL__MIN": "3", "MEDMOST_POLL__MAX": "3", "MEDMOST_DELIVER__DEADLINE": "3"}
-LEVEL_SECONDS = 60.0
+SYNC_TIMEOUT_SECONDS = 60.0
 
 
 @dataclass
-class Toll:
+class RunResult:
     """The counts and errors of a run."""
 
     kills: int = 0
-    on_the_wire: int = 0
+    unconfirmed: int = 0
     effects: dict[str, int] = field(default_factory=dict)
-    acts: int = 0
-    witnessed: int = 0
-    level_after: float = 0.0
+    user_actions: int = 0
+    verified: int = 0
+    sync_seconds: float = 0.0
     seconds: float = 0.0
-    trouble: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         writes = ", ".join(f"{number} writes at {system}" for system, number in sorted(self.effects.items()))
         return (
-            f"{self.kills} kills, {self.on_the_wire} with a write on the wire; {self.acts} acts of people, "
-            f"{self.witnessed} of them followed by value; {writes}; "
-            f"level {self.level_after:.1f} s after the last "
-            f"fault; {self.seconds:.0f} s in all; {len(self.trouble)} troubles"
+            f"{self.kills} kills, {self.unconfirmed} with a write on the wire; {self.user_actions} "
+            "acts of people, "
+            f"{self.verified} of them followed by value; {writes}; "
+            f"level {self.sync_seconds:.1f} s after the last "
+            f"fault; {self.seconds:.0f} s in all; {len(self.errors)} troubles"
         )
 
 
 # Faults
-async def spoil(systems: Systems, seed: int) -> None:
+async def inject_faults(systems: Systems, seed: int) -> None:
     """Delay the response to every write, and lose one response in five after the write is applied."""
     for system in SYSTEMS:
-        one = {"path": WRITES[system], "seed": seed}
+        rule = {"path": WRITES[system], "seed": seed}
         late: list[Body] = [
-            one | {"effect": "latency", "ms": DELAY_MS, "method": method} for method in ("POST", "PUT")
+            rule | {"effect": "latency", "ms": DELAY_MS, "method": method} for method in ("POST", "PUT")
         ]
         lost: list[Body] = [
-            one | {"effect": "answer-lost", "share": 0.2, "method": method}
+            rule | {"effect": "answer-lost", "share": 0.2, "method": method}
             for method in ("POST", "PUT", "DELETE")
         ]
         await systems.faults(system, *late, *lost)
 
 
-class Wire:
+class WriteMonitor:
     """A monitor of the simulator's write log that detects writes whose response is still pending."""
 
     def __init__(self, systems: Systems) -> None:
@@ -86,17 +87,17 @@ class Wire:
         self._last = dict.fromkeys(SYSTEMS, 0)
         self._at = 0.0
 
-    async def look(self) -> bool:
+    async def poll(self) -> bool:
         """Return whether a write is in flight."""
         for system in SYSTEMS:
-            for one in await self._systems.effects(system, self._last[system]):
-                self._last[system] = int(one["n"])
-                if one["client"] != "person":
-                    self._at = max(self._at, datetime.fromisoformat(one["at"]).timestamp())
+            for effect in await self._systems.effects(system, self._last[system]):
+                self._last[system] = int(effect["n"])
+                if effect["client"] != "person":
+                    self._at = max(self._at, datetime.fromisoformat(effect["at"]).timestamp())
         return self.at(time.time())
 
-    def at(self, moment: float) -> bool:
-        return 0 <= moment - self._at < ON_THE_WIRE
+    def at(self, timestamp: float) -> bool:
+        return 0 <= timestamp - self._at < UNCONFIRMED_SECONDS
 
     async def busy(self, within: float) -> None:
         """Wait until a write is in flight or the timeout expires."""
@@ -106,27 +107,27 @@ class Wire:
 
 
 async def kill_once(
-    systems: Systems, process: Process, wire: Wire, chance: random.Random, toll: Toll
+    systems: Systems, process: Process, wire: WriteMonitor, rng: random.Random, stats: RunResult
 ) -> None:
     """Start medmost and kill it, alternately at a random time and while a write is in flight."""
     await process.start()
-    if toll.kills % 2:
-        await asyncio.sleep(chance.uniform(0.05, 1.6))
+    if stats.kills % 2:
+        await asyncio.sleep(rng.uniform(0.05, 1.6))
     else:
         await wire.busy(within=8)
     await wire.check()
     if not process.running:
-        toll.trouble.append(f"medmost ended by itself with {process.code}")
+        stats.errors.append(f"medmost ended by itself with {process.code}")
         return
-    moment = time.time()
+    timestamp = time.time()
     await process.kill()
-    toll.kills += 1
-    toll.on_the_wire += wire.at(moment)
+    stats.kills += 1
+    stats.unconfirmed += wire.at(timestamp)
 
 
 # Traceable edits
 @dataclass
-class Witness:
+class TrackedChange:
     """An edit with a unique value, and the record that must eventually contain it."""
 
     system: str
@@ -137,127 +138,147 @@ class Witness:
     version: int
 
 
-async def bear_witness(
-    systems: Systems, linked: list[str], chance: random.Random, seen: list[Witness]
+async def make_tracked_changes(
+    systems: Systems, linked: list[str], rng: random.Random, user_edits: list[TrackedChange]
 ) -> None:
     """Alternately change an email address in Gosuslugi and add a result in EMIAS, until canceled."""
     planted = [(await systems.planted("gosuslugi"))["policies"], (await systems.planted("emias"))["results"]]
-    taken = {ref for sets in planted for ref in (*sets["conflict"], *sets["invalid"])}
+    planted_refs = {ref for groups in planted for ref in (*groups["conflict"], *groups["invalid"])}
     while True:
-        number = chance.choice(linked)
-        value = f"witness{len(seen)}@example.ru"
-        if len(seen) % 2:
+        number = rng.choice(linked)
+        value = f"witness{len(user_edits)}@example.ru"
+        if len(user_edits) % 2:
             policies = await systems.export("gosuslugi", "policies")
-            found = [
-                ref for ref, one in policies.items() if one.get("Номер полиса") == number and ref not in taken
+            matches = [
+                ref
+                for ref, record in policies.items()
+                if record.get("Номер полиса") == number and ref not in planted_refs
             ]
-            if found and policies[found[0]].get("Телефон"):
-                shown = await systems.change(
-                    "gosuslugi", "policies", found[0], **{"Электронная почта": value}
+            if matches and policies[matches[0]].get("Телефон"):
+                response = await systems.change(
+                    "gosuslugi", "policies", matches[0], **{"Электронная почта": value}
                 )
-                seen.append(Witness("gosuslugi", "policies", found[0], number, value, shown["редакция"]))
+                user_edits.append(
+                    TrackedChange("gosuslugi", "policies", matches[0], number, value, response["редакция"])
+                )
         else:
             results = await systems.export("emias", "results")
-            mine = [
-                one for ref, one in results.items() if ref not in taken and one.get("policyNumber") == number
+            own_results = [
+                record
+                for ref, record in results.items()
+                if ref not in planted_refs and record.get("policyNumber") == number
             ]
-            like = mine[0] if mine else None
-            if like is not None:
-                kept = {name: said for name, said in like.items() if name not in STAMPS}
-                body = kept | {"documentId": f"witness-{len(seen)}", "conclusion": value, "status": "FINAL"}
-                shown = await systems.act("emias", "POST", "results", body)
-                seen.append(Witness("emias", "results", shown["id"], body["documentId"], value, 1))
+            template = own_results[0] if own_results else None
+            if template is not None:
+                copied = {
+                    name: field_value for name, field_value in template.items() if name not in SERVER_FIELDS
+                }
+                body = copied | {
+                    "documentId": f"witness-{len(user_edits)}",
+                    "conclusion": value,
+                    "status": "FINAL",
+                }
+                response = await systems.as_user("emias", "POST", "results", body)
+                user_edits.append(
+                    TrackedChange("emias", "results", response["id"], body["documentId"], value, 1)
+                )
         await asyncio.sleep(0.5)
 
 
-async def forgotten(systems: Systems, seen: list[Witness]) -> tuple[int, list[str]]:
+async def lost_changes(systems: Systems, user_edits: list[TrackedChange]) -> tuple[int, list[str]]:
     """Return the number of edits that were verified, and a description of each lost or duplicated edit."""
     policies = {system: (await systems.export(system, "policies")).values() for system in SYSTEMS}
     results = (await systems.export("gosuslugi", "results")).values()
     emails = {
-        "gosuslugi": {one.get("Номер полиса"): one.get("Электронная почта") for one in policies["gosuslugi"]},
-        "emias": {one.get("policyNumber"): one.get("email") for one in policies["emias"]},
+        "gosuslugi": {
+            item.get("Номер полиса"): item.get("Электронная почта") for item in policies["gosuslugi"]
+        },
+        "emias": {item.get("policyNumber"): item.get("email") for item in policies["emias"]},
     }
     later: dict[tuple[str, str], int] = {}
     for system in SYSTEMS:
-        for one in await systems.effects(system):
-            if one["client"] == "person":
-                later[system, str(one["id"])] = int(one["version"])
+        for item in await systems.effects(system):
+            if item["client"] == "person":
+                later[system, str(item["id"])] = int(item["version"])
     followed, lost = 0, []
-    for one in seen:
-        if later.get((one.system, one.ref), 0) > one.version:
+    for item in user_edits:
+        if later.get((item.system, item.ref), 0) > item.version:
             continue  # a later edit has replaced the value
         followed += 1
-        if one.collection == "policies":
-            wrong = [system for system in SYSTEMS if emails[system].get(one.key) != one.value]
-            lost += [f"{one.value} is not at {system}" for system in wrong]
+        if item.collection == "policies":
+            outdated = [system for system in SYSTEMS if emails[system].get(item.key) != item.value]
+            lost += [f"{item.value} is not at {system}" for system in outdated]
         else:
-            there = [body for body in results if body.get("Номер документа") == one.key]
-            if [body.get("Заключение") for body in there] != [one.value]:
-                lost.append(f"{one.key} is at Gosuslugi {len(there)} times")
+            matches = [body for body in results if body.get("Номер документа") == item.key]
+            if [body.get("Заключение") for body in matches] != [item.value]:
+                lost.append(f"{item.key} is at Gosuslugi {len(matches)} times")
     return followed, lost
 
 
 # Scenario
-async def run_kills(systems: Systems, *, kills: int, seconds: float, seed: int) -> Toll:
+async def run_kills(systems: Systems, *, kills: int, seconds: float, seed: int) -> RunResult:
     """Kill medmost repeatedly, then stop the faults and user activity, and verify convergence.
 
     The run continues until it has `kills` kills and as many traceable edits, and `seconds` have passed.
     """
-    began, toll, chance, wire = time.monotonic(), Toll(), random.Random(seed), Wire(systems)
-    linked = [str(one["policy_number"]) for one in await link_everyone(systems)]
-    seen: list[Witness] = []
+    started_at, stats, rng, wire = time.monotonic(), RunResult(), random.Random(seed), WriteMonitor(systems)
+    linked = [str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)]
+    user_edits: list[TrackedChange] = []
     environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **SETTINGS}
     arguments = ["medmost.cli.main", "run"]
     process = Process("medmost", arguments, systems.folder.parent / "killed.log", environ)
-    await spoil(systems, seed)
+    await inject_faults(systems, seed)
     for system in SYSTEMS:
         await systems.life(system, 5)
-    witness = asyncio.create_task(bear_witness(systems, linked, chance, seen))
+    editor_task = asyncio.create_task(make_tracked_changes(systems, linked, rng, user_edits))
     try:
-        while not toll.trouble and (min(toll.kills, len(seen)) < kills or time.monotonic() - began < seconds):
-            await kill_once(systems, process, wire, chance, toll)
-            if witness.done():
-                witness.result()
+        while not stats.errors and (
+            min(stats.kills, len(user_edits)) < kills or time.monotonic() - started_at < seconds
+        ):
+            await kill_once(systems, process, wire, rng, stats)
+            if editor_task.done():
+                editor_task.result()
     finally:
-        witness.cancel()
+        editor_task.cancel()
         with suppress(asyncio.CancelledError):
-            await witness
+            await editor_task
         if process.running:
             await process.kill()
     for system in SYSTEMS:
         await systems.life(system, 0)
         await systems.faults(system)
-    await _come_level(systems, linked, seen, toll)
-    toll.seconds = time.monotonic() - began
-    return toll
+    await _verify_recovery(systems, linked, user_edits, stats)
+    stats.seconds = time.monotonic() - started_at
+    return stats
 
 
-async def _come_level(systems: Systems, linked: Collection[str], seen: list[Witness], toll: Toll) -> None:
-    async with medmost(systems, **SETTINGS) as running:
-        patients = asyncio.create_task(ask_patients(systems))
+async def _verify_recovery(
+    systems: Systems, linked: Collection[str], user_edits: list[TrackedChange], stats: RunResult
+) -> None:
+    async with medmost(systems, **SETTINGS) as service:
+        patients = asyncio.create_task(cancel_double_bookings(systems))
         try:
-            toll.level_after = await comes_level(systems, running, linked, LEVEL_SECONDS)
+            stats.sync_seconds = await wait_until_in_sync(systems, service, linked, SYNC_TIMEOUT_SECONDS)
         except AssertionError as error:
-            toll.trouble.append(str(error))
+            stats.errors.append(str(error))
         patients.cancel()
         with suppress(asyncio.CancelledError):
             await patients
-        code = await running.process.stop()
+        code = await service.process.stop()
         if code != 0:
-            toll.trouble.append(f"medmost stopped with {code}")
-    toll.trouble += await doubled(systems)
-    toll.witnessed, lost = await forgotten(systems, seen)
-    toll.trouble += lost
+            stats.errors.append(f"medmost stopped with {code}")
+    stats.errors += await duplicate_writes(systems)
+    stats.verified, lost = await lost_changes(systems, user_edits)
+    stats.errors += lost
     for system in SYSTEMS:
         effects = await systems.effects(system)
-        toll.effects[system] = sum(one["client"] != "person" for one in effects)
-        toll.acts += sum(one["client"] == "person" for one in effects)
+        stats.effects[system] = sum(effect["client"] != "person" for effect in effects)
+        stats.user_actions += sum(effect["client"] == "person" for effect in effects)
     for name in (("journal", "verify"), ("audit", "--json"), ("status", "--json")):
-        ran = await command(systems, *name)
-        if ran.code != 0:
-            told = ran.json()["findings"] if "audit" in name and ran.out else str(ran)
-            toll.trouble.append(f"medmost {' '.join(name)}: {told}")
+        result = await command(systems, *name)
+        if result.code != 0:
+            details = result.json()["findings"] if "audit" in name and result.out else str(result)
+            stats.errors.append(f"medmost {' '.join(name)}: {details}")
 
 
 async def main() -> int:
@@ -268,14 +289,14 @@ async def main() -> int:
     parser.add_argument("--seconds", type=float, default=0.0, help="go on for at least so long")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--people", type=int, default=150)
-    given = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="medmost-chaos-") as folder:
-        async with stand(Path(folder), people=given.people, seed=given.seed) as systems:
-            toll = await run_kills(systems, kills=given.kills, seconds=given.seconds, seed=given.seed)
-    for line in toll.trouble:
+    args = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="medmost-chaos-") as directory:
+        async with simulator_process(Path(directory), people=args.people, seed=args.seed) as systems:
+            stats = await run_kills(systems, kills=args.kills, seconds=args.seconds, seed=args.seed)
+    for line in stats.errors:
         sys.stdout.write(f"  {line}\n")
-    sys.stdout.write(f"chaos seed {given.seed}: {toll}\n")
-    return 1 if toll.trouble else 0
+    sys.stdout.write(f"chaos seed {args.seed}: {stats}\n")
+    return 1 if stats.errors else 0
 
 
 if __name__ == "__main__":

@@ -20,20 +20,28 @@ from typing import Any
 
 import orjson
 
-from support.e2e.assert_in_sync import doubled, unlevel
-from support.e2e.processes import COLLECTIONS, SYSTEMS, Process, Systems, command, link_everyone, stand
+from support.e2e.assert_in_sync import duplicate_writes, sync_differences
+from support.e2e.processes import (
+    COLLECTIONS,
+    SYSTEMS,
+    Process,
+    Systems,
+    command,
+    link_all_citizens,
+    simulator_process,
+)
 
 STARTUP_SECONDS = {True: 1.0, False: 0.05}
 """The CPU seconds before the earliest kill, in a new interpreter and in a forked process."""
 TICKS = os.sysconf("SC_CLK_TCK")
 ENDED = "ended"
 """The step of a migration that had completed but not yet exited when it was killed."""
-PATIENCE = 900.0
+IMPORT_TIMEOUT_SECONDS = 900.0
 """The timeout in seconds for a command that processes all records."""
 
 
 @dataclass
-class Toll:
+class RunResult:
     objects: int = 0
     records: int = 0
     kills: int = 0
@@ -45,7 +53,7 @@ class Toll:
     """The total CPU seconds of all migration processes."""
     writes: dict[str, int] = field(default_factory=dict)
     runs: list[dict[str, Any]] = field(default_factory=list)
-    trouble: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         writes = ", ".join(f"{number} writes at {system}" for system, number in sorted(self.writes.items()))
@@ -53,57 +61,61 @@ class Toll:
         return (
             f"{self.objects} objects in {self.records} records, {self.kills} kills ({steps}), "
             f"peak {self.peak_mb:.0f} MB, {writes}, {self.seconds:.0f} s, {self.processor:.0f} of them "
-            f"processor seconds of medmost, {len(self.trouble)} troubles"
+            f"processor seconds of medmost, {len(self.errors)} troubles"
         )
 
 
-async def migrate(systems: Systems, kills: int, seed: int, longest: float, *, alone: bool = False) -> Toll:
+async def migrate(
+    systems: Systems, kills: int, seed: int, longest: float, *, alone: bool = False
+) -> RunResult:
     """Kill a migration up to `kills` times, each within `longest` CPU seconds, and then let it finish.
 
     Pass `alone` to measure its memory and time without the preloaded modules.
     """
-    chance, toll = random.Random(seed), Toll()
-    linked = {str(one["policy_number"]) for one in await link_everyone(systems)}
-    again = await command(
-        systems, "link", "import", str(systems.folder.parent / "links.csv"), within=PATIENCE
+    rng, stats = random.Random(seed), RunResult()
+    linked = {str(item["policy_number"]) for item in await link_all_citizens(systems)}
+    reimport = await command(
+        systems, "link", "import", str(systems.folder.parent / "links.csv"), within=IMPORT_TIMEOUT_SECONDS
     )
-    if (again.code, again.json()["present"]) != (0, len(linked)):
-        toll.trouble.append(f"an import of consents cannot be repeated: {again}")
+    if (reimport.code, reimport.json()["present"]) != (0, len(linked)):
+        stats.errors.append(f"an import of consents cannot be repeated: {reimport}")
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
-    process, step, began = _medmost(systems, "migrate", alone=alone), "", time.monotonic()
-    while toll.kills < kills and step != ENDED:
+    process, step, started_at = _medmost(systems, "migrate", alone=alone), "", time.monotonic()
+    while stats.kills < kills and step != ENDED:
         await process.start()
-        if not await _lives(process, STARTUP_SECONDS[alone] + chance.uniform(0, longest), toll):
+        if not await _monitor(process, STARTUP_SECONDS[alone] + rng.uniform(0, longest), stats):
             break  # it finished before the kill
         await process.kill()
-        toll.kills += 1
+        stats.kills += 1
         step = await _step(systems)
-        toll.kills_by_step[step] = toll.kills_by_step.get(step, 0) + 1
+        stats.kills_by_step[step] = stats.kills_by_step.get(step, 0) + 1
         if step != ENDED:
             process = _medmost(systems, "migrate", "--resume", alone=alone)
     if step != ENDED and (process.running or process.code != 0):
         await process.start()
-        await _lives(process, float("inf"), toll)
-    toll.seconds = time.monotonic() - began
+        await _monitor(process, float("inf"), stats)
+    stats.seconds = time.monotonic() - started_at
     if step != ENDED and process.code != 0:
-        toll.trouble.append(f"the last migration ended with {process.code}: {process.tail()}")
-    toll.writes = {system: await systems.last_effect(system) - before[system] for system in SYSTEMS}
-    toll.runs = (await command(systems, "runs", "list", "migration", "--json")).json()
-    toll.objects = toll.runs[0]["summary"].get("pairs", 0)
-    toll.records = sum([len(await systems.export(system, one)) for system in SYSTEMS for one in COLLECTIONS])
-    toll.trouble += [*await unlevel(systems, linked), *await doubled(systems)]
-    return toll
+        stats.errors.append(f"the last migration ended with {process.code}: {process.tail()}")
+    stats.writes = {system: await systems.last_effect(system) - before[system] for system in SYSTEMS}
+    stats.runs = (await command(systems, "runs", "list", "migration", "--json")).json()
+    stats.objects = stats.runs[0]["summary"].get("pairs", 0)
+    stats.records = sum(
+        [len(await systems.export(system, item)) for system in SYSTEMS for item in COLLECTIONS]
+    )
+    stats.errors += [*await sync_differences(systems, linked), *await duplicate_writes(systems)]
+    return stats
 
 
 async def audit(systems: Systems) -> str:
     """Run an audit and return a summary of its time and memory use."""
-    process, toll, began = _medmost(systems, "audit", alone=True), Toll(), time.monotonic()
+    process, stats, started_at = _medmost(systems, "audit", alone=True), RunResult(), time.monotonic()
     await process.start()
-    await _lives(process, float("inf"), toll)
-    seconds = time.monotonic() - began
+    await _monitor(process, float("inf"), stats)
+    seconds = time.monotonic() - started_at
     return (
-        f"an audit after it: exit {process.code}, peak {toll.peak_mb:.0f} MB, {seconds:.0f} s, "
-        f"{toll.processor:.0f} of them processor seconds of medmost"
+        f"an audit after it: exit {process.code}, peak {stats.peak_mb:.0f} MB, {seconds:.0f} s, "
+        f"{stats.processor:.0f} of them processor seconds of medmost"
     )
 
 
@@ -114,18 +126,18 @@ def _medmost(systems: Systems, *arguments: str, alone: bool) -> Process:
     return Process(f"medmost {name}", ["medmost.cli.start", *arguments, "--json"], log, environ, alone=alone)
 
 
-async def _lives(process: Process, seconds: float, toll: Toll) -> bool:
+async def _monitor(process: Process, seconds: float, stats: RunResult) -> bool:
     """Monitor a process until it has used `seconds` of CPU time. Return False if it exited first."""
     used = 0.0
     while process.running and used < seconds:
-        used, peak = _used(process.pid) or (used, 0.0)
-        toll.peak_mb = max(toll.peak_mb, peak)
+        used, peak = _resource_usage(process.pid) or (used, 0.0)
+        stats.peak_mb = max(stats.peak_mb, peak)
         await asyncio.sleep(0.05)
-    toll.processor += used
+    stats.processor += used
     return process.running
 
 
-def _used(pid: int) -> tuple[float, float] | None:
+def _resource_usage(pid: int) -> tuple[float, float] | None:
     """Return the CPU seconds and the peak memory in MB of a process, or None if it has exited."""
     try:
         times = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
@@ -138,8 +150,8 @@ def _used(pid: int) -> tuple[float, float] | None:
 
 async def _step(systems: Systems) -> str:
     """Return the step that the migration had reached when it was killed."""
-    told = (await command(systems, "runs", "list", "migration", "--limit", "1", "--json")).out
-    run = orjson.loads(told)[0] if told.startswith("[\n") else {"state": "", "progress": {"steps": {}}}
+    output = (await command(systems, "runs", "list", "migration", "--limit", "1", "--json")).out
+    run = orjson.loads(output)[0] if output.startswith("[\n") else {"state": "", "progress": {"steps": {}}}
     steps = list(run["progress"]["steps"])
     if run["state"] == "done":
         return ENDED
@@ -161,16 +173,18 @@ async def main() -> int:
     parser.add_argument(
         "--limits", choices=("usual", "none"), default="none", help="of the stand's calls a minute"
     )
-    given = parser.parse_args()
-    sys.stdout.write(f"seed {given.seed}\n")
+    args = parser.parse_args()
+    sys.stdout.write(f"seed {args.seed}\n")
     sys.stdout.flush()
-    with tempfile.TemporaryDirectory(prefix="medmost-migration-") as folder:
-        more = [] if given.limits == "usual" else ["--limit", str(10**9)]
-        async with stand(Path(folder), people=given.people, seed=given.seed, arguments=more) as systems:
-            toll = await migrate(systems, given.kills, given.seed, given.longest, alone=True)
+    with tempfile.TemporaryDirectory(prefix="medmost-migration-") as directory:
+        extra_args = [] if args.limits == "usual" else ["--limit", str(10**9)]
+        async with simulator_process(
+            Path(directory), people=args.people, seed=args.seed, arguments=extra_args
+        ) as systems:
+            stats = await migrate(systems, args.kills, args.seed, args.longest, alone=True)
             audited = await audit(systems)
-    sys.stdout.write("\n".join([str(toll), audited, *toll.trouble[:50], ""]))
-    return 1 if toll.trouble else 0
+    sys.stdout.write("\n".join([str(stats), audited, *stats.errors[:50], ""]))
+    return 1 if stats.errors else 0
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import aiohttp
 
-from support.e2e.processes import SYSTEMS, Process, Systems, answers, command
+from support.e2e.processes import SYSTEMS, Process, Systems, command, wait_until_ready
 from support.ports import free_port
 
 ORGANIZATION = {"name": "ГБУЗ «Городская поликлиника № 5 ДЗМ»", "ogrn": "1027700132195", "inn": "7707083893"}
@@ -17,7 +17,7 @@ OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ»,
 
 
 @asynccontextmanager
-async def empty_stand(folder: Path, *, people: int = 40, seed: int = 1) -> AsyncIterator[Systems]:
+async def empty_simulator(folder: Path, *, people: int = 40, seed: int = 1) -> AsyncIterator[Systems]:
     """Start the simulator without registered clients, and run `medmost init` for `folder`/medmost."""
     config, ports, console = folder / "medmost", {name: free_port() for name in SYSTEMS}, free_port()
     process = Process(
@@ -38,9 +38,9 @@ async def empty_stand(folder: Path, *, people: int = 40, seed: int = 1) -> Async
         try:
             await process.start()
             for name in SYSTEMS:
-                await answers(f"{urls[name]}/health", process)
-            made = await command(systems, "init", str(config))
-            assert made.code == 0, str(made)
+                await wait_until_ready(f"{urls[name]}/health", process)
+            result = await command(systems, "init", str(config))
+            assert result.code == 0, str(result)
             yield systems
         finally:
             await process.stop()
@@ -49,21 +49,21 @@ async def empty_stand(folder: Path, *, people: int = 40, seed: int = 1) -> Async
 async def representative(systems: Systems) -> dict[str, str]:
     """Return the credentials of a verified adult citizen, who may represent an organization."""
     return next(
-        {"login": one["login"], "password": one["password"]}
-        for one in await systems.people()
-        if one["trusted"] and one["age"] >= 18
+        {"login": citizen["login"], "password": citizen["password"]}
+        for citizen in await systems.citizens()
+        if citizen["trusted"] and citizen["age"] >= 18
     )
 
 
 async def answers_file(systems: Systems, **more: str) -> Path:
     """Write the file that lets `medmost access` register without prompts, and return its path."""
-    own = await representative(systems)
+    account = await representative(systems)
     lines = [f'{key} = "{value}"' for key, value in {"environment": "stand", **more}.items()]
     lines += ["[organization]", *(f'{key} = "{value}"' for key, value in ORGANIZATION.items())]
     lines += ["[legal]", f'operator = "{OPERATOR}"']
     lines += ["[console]", f"port = {systems.console.rpartition(':')[2]}"]
     lines += ["[gosuslugi]", f'base_url = "{systems.urls["gosuslugi"]}"', 'client = "OUR_MIS"']
-    lines += [f'login = "{own["login"]}"', f'password = "{own["password"]}"']
+    lines += [f'login = "{account["login"]}"', f'password = "{account["password"]}"']
     lines += ["[emias]", f'base_url = "{systems.urls["emias"]}"', 'client_id = "our-mis"']
     lines += ['login = "integrator"', 'password = "Demo-1"']
     file = systems.folder.parent / "answers.toml"

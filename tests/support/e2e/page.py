@@ -15,13 +15,13 @@ from support.e2e.processes import Body, Systems
 
 
 @dataclass
-class Answer:
+class PageResponse:
     status: int
     url: str
     text: str
     headers: Any
 
-    def marks(self, name: str) -> list[str]:
+    def input_values(self, name: str) -> list[str]:
         return re.findall(rf'name="{name}" value="([^"]*)"', self.text)
 
 
@@ -31,42 +31,46 @@ class Browser:
 
     systems: Systems
     session: aiohttp.ClientSession
-    seen: list[str] = field(default_factory=list)
+    requests: list[str] = field(default_factory=list)
 
-    async def get(self, path: str, **query: str) -> Answer:
-        return await self._asked("GET", path, params=query)
+    async def get(self, path: str, **query: str) -> PageResponse:
+        return await self._request("GET", path, params=query)
 
-    async def post(self, path: str, **form: str) -> Answer:
-        return await self._asked("POST", path, data=form)
+    async def post(self, path: str, **form: str) -> PageResponse:
+        return await self._request("POST", path, data=form)
 
-    async def _asked(self, method: str, path: str, **more: Any) -> Answer:
+    async def _request(self, method: str, path: str, **more: Any) -> PageResponse:
         url = path if path.startswith("http") else self.systems.console + path
         while True:
-            async with self.session.request(method, url, allow_redirects=False, **more) as answer:
-                self.seen.append(f"{method} {answer.url}")
-                got = Answer(answer.status, str(answer.url), await answer.text(), answer.headers)
-            if got.status not in (302, 303):
-                return got
-            target = got.headers["Location"]
+            async with self.session.request(method, url, allow_redirects=False, **more) as response:
+                self.requests.append(f"{method} {response.url}")
+                result = PageResponse(
+                    response.status, str(response.url), await response.text(), response.headers
+                )
+            if result.status not in (302, 303):
+                return result
+            target = result.headers["Location"]
             origin = "{0.scheme}://{0.netloc}".format(urlsplit(url))
             method, url, more = "GET", target if target.startswith("http") else origin + target, {}
 
-    async def enters(self, citizen: Body, back: str = "") -> Answer:
+    async def sign_in(self, citizen: Body, return_url: str = "") -> PageResponse:
         """Sign in through ESIA as `citizen`, and grant all requested permissions."""
         await self.systems.call("gosuslugi", "PUT", "/stand/esia", {"auto_login": citizen["login"]})
         try:
-            return await self.get("/link/login" + (f"?return={quote(back, safe='')}" if back else ""))
+            return await self.get(
+                "/link/login" + (f"?return={quote(return_url, safe='')}" if return_url else "")
+            )
         finally:
             await self.systems.call("gosuslugi", "PUT", "/stand/esia", {"auto_login": None})
 
-    async def agrees(self, at: int = 0, **changed: str) -> Answer:
-        shown = await self.get("/link/consent", at=str(at))
-        form = {name: shown.marks(name)[-1] for name in ("mark", "at", "read", "sha256")}
+    async def give_consent(self, at: int = 0, **changed: str) -> PageResponse:
+        consent_page = await self.get("/link/consent", at=str(at))
+        form = {name: consent_page.input_values(name)[-1] for name in ("mark", "at", "read", "sha256")}
         return await self.post("/link/consent", **(form | {"agreed": "yes"} | changed))
 
-    async def withdraws(self, at: int = 0) -> Answer:
-        (mark, *_) = (await self.get("/link")).marks("mark")
-        return await self.post("/link/withdraw", mark=mark, at=str(at))
+    async def withdraw_consent(self, at: int = 0) -> PageResponse:
+        (link_token, *_) = (await self.get("/link")).input_values("mark")
+        return await self.post("/link/withdraw", mark=link_token, at=str(at))
 
 
 @asynccontextmanager

@@ -41,9 +41,9 @@ def _preload() -> None:
     """Import the modules and fill the caches that every process would otherwise fill for itself."""
     gc.disable()
     for name in PACKAGES:
-        for found in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
-            if not found.name.endswith("__main__") and ".migrations." not in found.name:
-                importlib.import_module(found.name)
+        for module_info in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
+            if not module_info.name.endswith("__main__") and ".migrations." not in module_info.name:
+                importlib.import_module(module_info.name)
     for name in LAZY_IMPORTS:
         importlib.import_module(name)
 

@@ -2,10 +2,10 @@
 
     from support.e2e.processes import command, medmost, stand, until
 
-    async with stand(tmp_path, people=60, seed=3) as systems:
+    async with simulator_process(tmp_path, people=60, seed=3) as systems:
         await command(systems, "migrate")                      # returns .code, .out, .err and .json()
         async with medmost(systems, poll=(3600, 3600)) as running:
-            visit = await systems.act("gosuslugi", "POST", "visits", body)
+            visit = await systems.as_user("gosuslugi", "POST", "visits", body)
             await until(lambda: there(systems, visit), "the visit at EMIAS", within=10)
 
 Each process is stopped at the end of its block. A test can stop or kill it earlier through these objects.
@@ -31,9 +31,9 @@ import aiohttp
 import orjson
 
 from medmost.terminal import control_client
-from support.decrypted_state import left_of_erased
+from support.decrypted_state import traces_after_erasure
 from support.e2e import prefork
-from support.leak_check import KnownPeople
+from support.leak_check import PersonalData
 from support.ports import free_port
 
 SYSTEMS = ("gosuslugi", "emias")
@@ -55,28 +55,30 @@ Body = dict[str, Any]
 Found = TypeVar("Found")
 
 
-async def until(look: Callable[[], Awaitable[Found | None]], what: str, within: float = 60.0) -> Found:
-    """Poll `look` and return its first true result, or raise an AssertionError on timeout."""
+async def until(
+    check: Callable[[], Awaitable[Found | None]], description: str, within: float = 60.0
+) -> Found:
+    """Poll `check` and return its first true result, or raise an AssertionError on timeout."""
     started = time.monotonic()
     deadline = started + within
     while True:
-        answer = await look()
-        if answer:
-            return answer
+        result = await check()
+        if result:
+            return result
         if time.monotonic() > deadline:
-            raise AssertionError(f"{what}: not within {within:g} s, last seen {answer!r}")
+            raise AssertionError(f"{description}: not within {within:g} s, last seen {result!r}")
         # Poll less often as time passes, because each call takes CPU time from the process under test.
         await asyncio.sleep(min(max((time.monotonic() - started) / 8, POLL_SECONDS), MAX_POLL_SECONDS))
 
 
-class Patience:
+class ProgressTimeout:
     """A timeout that restarts whenever there is progress, so that a busy machine does not cause a failure."""
 
     def __init__(self, seconds: float) -> None:
         self._seconds, self._since = seconds, time.monotonic()
         self._fewest: Any = None
 
-    def ends(self, left: Any) -> bool:
+    def expired(self, left: Any) -> bool:
         """Return whether the timeout has expired. `left` is any comparable measure of the remaining work."""
         if self._fewest is None or left < self._fewest:
             self._fewest, self._since = left, time.monotonic()
@@ -148,15 +150,15 @@ class Process:
         )
 
 
-async def answers(url: str, process: Process, within: float = START_SECONDS) -> None:
+async def wait_until_ready(url: str, process: Process, within: float = START_SECONDS) -> None:
     """Wait until `url` responds with 200. Raise an AssertionError on timeout or if the process exits."""
 
     async def ready() -> bool:
         if not process.running:
             raise AssertionError(f"{process.name} ended with {process.code}:\n{process.tail()}")
         try:
-            async with session.get(url) as answer:
-                return answer.status == 200
+            async with session.get(url) as response:
+                return response.status == 200
         except (aiohttp.ClientError, ConnectionError):
             return False
 
@@ -186,12 +188,12 @@ class Systems:
         headers = {} if body is None else {"Content-Type": "application/json"}
         async with self.session.request(
             method, self.urls[system] + path, data=data, headers=headers
-        ) as answer:
-            raw = await answer.read()
-            assert answer.status < 400, (
-                f"{method} {path} at {system}: {answer.status} {raw.decode(errors='replace')}"
+        ) as response:
+            raw = await response.read()
+            assert response.status < 400, (
+                f"{method} {path} at {system}: {response.status} {raw.decode(errors='replace')}"
             )
-            if answer.content_type == "application/x-ndjson":
+            if response.content_type == "application/x-ndjson":
                 return [orjson.loads(line) for line in raw.splitlines() if line]
             return orjson.loads(raw) if raw else None
 
@@ -206,29 +208,29 @@ class Systems:
     async def effects(self, system: str, after: int = 0, client: str | None = None) -> list[Body]:
         """Return the accepted writes after number `after`, optionally only by "medmost" or by "person"."""
         lines = await self.call(system, "GET", f"/stand/effects?after={after}")
-        wanted = {None: (True, False), "person": (True,), "medmost": (False,)}[client]
-        return [line for line in lines if (line["client"] == "person") in wanted]
+        accepted = {None: (True, False), "person": (True,), "medmost": (False,)}[client]
+        return [line for line in lines if (line["client"] == "person") in accepted]
 
     async def last_effect(self, system: str) -> int:
         lines = await self.effects(system)
         return int(lines[-1]["n"]) if lines else 0
 
-    async def people(self) -> list[Body]:
+    async def citizens(self) -> list[Body]:
         return list(await self.call("gosuslugi", "GET", "/stand/people"))
 
     async def planted(self, system: str) -> dict[str, Any]:
         return dict(await self.call(system, "GET", "/stand/planted"))
 
-    async def act(self, system: str, method: str, path: str, body: Body | None = None) -> Body:
-        """Change a record as a user of that system: `act("emias", "PUT", f"visits/{ref}", body)`."""
+    async def as_user(self, system: str, method: str, path: str, body: Body | None = None) -> Body:
+        """Change a record as a user of that system: `as_user("emias", "PUT", f"visits/{ref}", body)`."""
         return dict(await self.call(system, method, f"/stand/act/{path}", body))
 
     async def change(self, system: str, collection: str, ref: str, **fields: Any) -> Body:
         """Change the given fields of a record as a user, and preserve the other fields."""
         present = await self.record(system, collection, ref)
         assert present is not None, f"no {collection} {ref} at {system}"
-        kept = {name: value for name, value in present.items() if name not in STAMPS}
-        return await self.act(system, "PUT", f"{collection}/{ref}", kept | fields)
+        copied = {name: value for name, value in present.items() if name not in SERVER_FIELDS}
+        return await self.as_user(system, "PUT", f"{collection}/{ref}", copied | fields)
 
     async def faults(self, system: str, *rules: Body) -> None:
         """Replace the fault rules of a system. Without arguments, remove all of them."""
@@ -236,8 +238,8 @@ class Systems:
 
     async def fired(self, system: str) -> int:
         """Return how many times the current fault rules of a system have fired."""
-        shown = await self.call(system, "GET", "/stand/faults")
-        return sum(int(rule["fired"]) for rule in shown["rules"])
+        response = await self.call(system, "GET", "/stand/faults")
+        return sum(int(rule["fired"]) for rule in response["rules"])
 
     async def life(self, system: str, rate: float) -> None:
         await self.call(system, "PUT", "/stand/life", {"rate": rate})
@@ -249,17 +251,17 @@ class Systems:
     async def start(self, system: str) -> None:
         """Restart one system with its stored data. The simulator must have been started with `apart`."""
         await self.processes[system].start()
-        await answers(f"{self.urls[system]}/health", self.processes[system])
+        await wait_until_ready(f"{self.urls[system]}/health", self.processes[system])
 
 
-STAMPS = frozenset(
+SERVER_FIELDS = frozenset(
     "id version updatedAt originId deletedAt movedFrom movedTo редакция изменено внешнийИд удалено".split()
 )
 """The metadata fields that either system sets itself. Users never submit them."""
 
 
 @asynccontextmanager
-async def stand(
+async def simulator_process(
     folder: Path,
     *,
     people: int = 40,
@@ -292,11 +294,13 @@ async def stand(
     processes: dict[str, Process] = {}
     if apart:
         for system in SYSTEMS:
-            own = [*command_line, "--only", system, "--state", str(folder / "stand.db")]
-            processes[system] = Process(f"stand {system}", own, folder / f"stand-{system}.log", environ)
+            system_command = [*command_line, "--only", system, "--state", str(folder / "stand.db")]
+            processes[system] = Process(
+                f"stand {system}", system_command, folder / f"stand-{system}.log", environ
+            )
     else:
-        both = Process("stand", command_line, folder / "stand.log", environ, alone=bool(variables))
-        processes = dict.fromkeys(SYSTEMS, both)
+        combined = Process("stand", command_line, folder / "stand.log", environ, alone=bool(variables))
+        processes = dict.fromkeys(SYSTEMS, combined)
     unique = list({id(process): process for process in processes.values()}.values())
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_read=60)) as session:
         systems = Systems(config, urls, console, processes, session)
@@ -304,15 +308,17 @@ async def stand(
             for process in unique:
                 await process.start()
             for system in SYSTEMS:
-                await answers(f"{urls[system]}/health", processes[system], START_SECONDS + people / 50)
-            people = await systems.people()
-            known = KnownPeople(people)
+                await wait_until_ready(
+                    f"{urls[system]}/health", processes[system], START_SECONDS + people / 50
+                )
+            people = await systems.citizens()
+            known = PersonalData(people)
             yield systems
             logs = [log for log in folder.glob("*.log") if not log.name.startswith("stand")]
             leaks = await asyncio.to_thread(known.found_under, config, *logs)
             assert not leaks, f"medmost has stored personal data in plain text: {leaks}"
-            left = await asyncio.to_thread(left_of_erased, config, people)
-            assert not left, f"data of an erased person remains: {left}"
+            leftovers = await asyncio.to_thread(traces_after_erasure, config, people)
+            assert not leftovers, f"data of an erased person remains: {leftovers}"
         finally:
             for process in unique:
                 if process.running:
@@ -325,7 +331,7 @@ PROGRESS_LINE = re.compile(r"^\[\d+:\d\d\] .*\n", re.MULTILINE)
 
 
 @dataclass(frozen=True)
-class Ran:
+class CommandResult:
     """The result of a finished command."""
 
     code: int
@@ -339,13 +345,17 @@ class Ran:
         return f"exit {self.code}\n{self.out[-4000:]}\n{self.err[-4000:]}"
 
 
-async def command(where: Systems | Path, *arguments: str, within: float = 60.0, **environ: str) -> Ran:
+async def command(
+    target: Systems | Path, *arguments: str, within: float = 60.0, **environ: str
+) -> CommandResult:
     """Run `medmost ARGUMENTS` with the configuration of a simulator or in a directory, and wait for it."""
-    folder = where.folder if isinstance(where, Systems) else where
-    own = where.environ if isinstance(where, Systems) else {}
-    whole = {**os.environ, "MEDMOST_CONFIG": str(folder), **own, **environ}
+    directory = target.folder if isinstance(target, Systems) else target
+    base_environ = target.environ if isinstance(target, Systems) else {}
+    process_environ = {**os.environ, "MEDMOST_CONFIG": str(directory), **base_environ, **environ}
     with TemporaryFile() as out, TemporaryFile() as err:
-        process = await prefork.start("medmost.cli.start", arguments, whole, out.fileno(), err.fileno())
+        process = await prefork.start(
+            "medmost.cli.start", arguments, process_environ, out.fileno(), err.fileno()
+        )
         try:
             code = await asyncio.wait_for(process.wait(), within)
         except TimeoutError:
@@ -354,40 +364,46 @@ async def command(where: Systems | Path, *arguments: str, within: float = 60.0, 
             raise AssertionError(f"medmost {' '.join(arguments)} took more than {within:g} s") from None
         out.seek(0)
         err.seek(0)
-        return Ran(code, out.read().decode(), PROGRESS_LINE.sub("", err.read().decode()))
+        return CommandResult(code, out.read().decode(), PROGRESS_LINE.sub("", err.read().decode()))
 
 
-async def ask(where: Systems, do: str, /, **args: Any) -> Any:
+async def run_operation(target: Systems, operation: str, /, **args: Any) -> Any:
     """Run an operation through the control socket of the running medmost, and return its result.
 
     Raises:
         AssertionError: The exit code is not 0.
         MedmostError: The operation failed.
     """
-    code, result = await answered(where, do, **args)
-    assert code == 0, f"{do}: exit {code}, {result}"
+    code, result = await try_operation(target, operation, **args)
+    assert code == 0, f"{operation}: exit {code}, {result}"
     return result
 
 
-async def answered(where: Systems, do: str, /, **args: Any) -> tuple[int, Any]:
-    """Run an operation like `ask`, and return its exit code and result."""
-    found = await asyncio.to_thread(control_client.ask, where.folder, do, args, lambda *_: None)
-    assert found is not None, f"no response to {do}: is medmost running?"
-    return found
+async def try_operation(target: Systems, operation: str, /, **args: Any) -> tuple[int, Any]:
+    """Run an operation like `run_operation`, and return its exit code and result."""
+    result = await asyncio.to_thread(control_client.ask, target.folder, operation, args, lambda *_: None)
+    assert result is not None, f"no response to {operation}: is medmost running?"
+    return result
 
 
-async def link_everyone(systems: Systems, leave: Iterable[str] = ()) -> list[Body]:
+async def link_all_citizens(systems: Systems, leave: Iterable[str] = ()) -> list[Body]:
     """Link all verified citizens, except for the policy numbers in `leave`, and return them."""
-    left = set(leave)
-    chosen = [one for one in await systems.people() if one["trusted"] and one["policy_number"] not in left]
+    excluded = set(leave)
+    selected = [
+        citizen
+        for citizen in await systems.citizens()
+        if citizen["trusted"] and citizen["policy_number"] not in excluded
+    ]
     file = systems.folder.parent / "links.csv"
     with file.open("w", newline="") as lines:
         writer = csv.writer(lines)
         writer.writerow(["oid", "policy_number", "consent"])
-        writer.writerows([one["oid"], one["policy_number"], "согласие на бумаге"] for one in chosen)
-    ran = await command(systems, "link", "import", str(file), within=60 + len(chosen) / 50)
-    assert ran.code == 0, str(ran)
-    return chosen
+        writer.writerows(
+            [citizen["oid"], citizen["policy_number"], "согласие на бумаге"] for citizen in selected
+        )
+    result = await command(systems, "link", "import", str(file), within=60 + len(selected) / 50)
+    assert result.code == 0, str(result)
+    return selected
 
 
 @dataclass
@@ -399,8 +415,8 @@ class Running:
     session: aiohttp.ClientSession
 
     async def get(self, path: str) -> str:
-        async with self.session.get(self.url + path) as answer:
-            return await answer.text()
+        async with self.session.get(self.url + path) as response:
+            return await response.text()
 
     async def status(self) -> Body:
         """Return the same data as `status --json`."""
@@ -413,17 +429,17 @@ class Running:
         ]
         return {name: float(value) for name, _, value in (line.rpartition(" ") for line in lines)}
 
-    async def quiet(self, within: float = 30.0) -> Body:
+    async def wait_until_idle(self, within: float = 30.0) -> Body:
         """Wait until no deliveries are pending, and return the status."""
 
-        async def still() -> Body | None:
-            told = await self.status()
-            moving = {
-                state: number for state, number in told["deliveries"].items() if state != "dead" and number
+        async def idle_status() -> Body | None:
+            status = await self.status()
+            pending = {
+                state: number for state, number in status["deliveries"].items() if state != "dead" and number
             }
-            return None if moving else told
+            return None if pending else status
 
-        return await until(still, "all deliveries done", within)
+        return await until(idle_status, "all deliveries done", within)
 
     def logged(self) -> str:
         return self.process.log.read_text(errors="replace")
@@ -439,16 +455,18 @@ async def medmost(
         poll: The minimum and maximum polling interval in seconds.
         environ: Additional `MEDMOST_…` settings for this process.
     """
-    own = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **environ}
+    process_environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **environ}
     if poll is not None:
-        own |= {"MEDMOST_POLL__MIN": str(poll[0]), "MEDMOST_POLL__MAX": str(poll[1])}
-    process = Process(name, ["medmost.cli.main", "run"], systems.folder.parent / f"{name}.log", own)
+        process_environ |= {"MEDMOST_POLL__MIN": str(poll[0]), "MEDMOST_POLL__MAX": str(poll[1])}
+    process = Process(
+        name, ["medmost.cli.main", "run"], systems.folder.parent / f"{name}.log", process_environ
+    )
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=30)) as session:
-        running = Running(process, systems.console, session)
+        service = Running(process, systems.console, session)
         try:
             await process.start()
-            await answers(f"{systems.console}/health/live", process)
-            yield running
+            await wait_until_ready(f"{systems.console}/health/live", process)
+            yield service
         finally:
             if process.running:
                 await process.stop()

@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 
 from services.brokers import TOOL
-from support.e2e.assert_in_sync import doubled, unlevel
-from support.e2e.kills import Witness, bear_witness, forgotten
-from support.e2e.processes import Process, Systems, command, link_everyone, until
+from support.e2e.assert_in_sync import duplicate_writes, sync_differences
+from support.e2e.kills import TrackedChange, lost_changes, make_tracked_changes
+from support.e2e.processes import Process, Systems, command, link_all_citizens, until
 from support.ports import free_port
 
 FAST = {"MEDMOST_POLL__MIN": "2", "MEDMOST_POLL__MAX": "2", "MEDMOST_DELIVER__DEADLINE": "3"}
@@ -75,7 +75,7 @@ async def running(*workers: Process) -> AsyncIterator[None]:
 
 async def link_and_migrate(systems: Systems, **environ: str) -> list[str]:
     """Link all citizens and synchronize their records. Return their policy numbers."""
-    linked = [str(person["policy_number"]) for person in await link_everyone(systems)]
+    linked = [str(person["policy_number"]) for person in await link_all_citizens(systems)]
     migrated = await command(systems, "migrate", within=TIMEOUT_SECONDS, **environ)
     assert migrated.code == 0, str(migrated)
     return linked
@@ -87,11 +87,13 @@ class Load:
     def __init__(self, systems: Systems, linked: list[str]) -> None:
         self._systems, self._linked = systems, linked
         self._chance = random.Random(1)
-        self.changes: list[Witness] = []
+        self.changes: list[TrackedChange] = []
 
     @asynccontextmanager
     async def applied(self) -> AsyncIterator[None]:
-        task = asyncio.create_task(bear_witness(self._systems, self._linked, self._chance, self.changes))
+        task = asyncio.create_task(
+            make_tracked_changes(self._systems, self._linked, self._chance, self.changes)
+        )
         try:
             yield
             await self.continues(1)  # the load has survived the block
@@ -100,26 +102,26 @@ class Load:
             with suppress(asyncio.CancelledError):
                 await task
 
-    async def continues(self, count: int = 2) -> list[Witness]:
+    async def continues(self, count: int = 2) -> list[TrackedChange]:
         """Wait for `count` more changes, and return them."""
         before = len(self.changes)
 
-        async def made() -> bool:
+        async def has_more_changes() -> bool:
             return len(self.changes) >= before + count
 
-        await until(made, "more changes", TIMEOUT_SECONDS)
+        await until(has_more_changes, "more changes", TIMEOUT_SECONDS)
         return self.changes[before:]
 
     async def is_delivered(self) -> None:
         """Wait until new changes have reached the other system."""
         await self._arrive(await self.continues())
 
-    async def _arrive(self, changes: list[Witness]) -> None:
+    async def _arrive(self, changes: list[TrackedChange]) -> None:
         lost: list[str] = []
 
         async def arrived() -> bool:
             await asyncio.sleep(0.3)
-            followed, lost[:] = await forgotten(self._systems, changes)
+            followed, lost[:] = await lost_changes(self._systems, changes)
             return bool(followed) and not lost
 
         try:
@@ -131,8 +133,8 @@ class Load:
         """Assert that every change arrives, that the systems agree and that no write was applied twice."""
 
         async def in_sync() -> bool:
-            return not await unlevel(self._systems, self._linked)
+            return not await sync_differences(self._systems, self._linked)
 
         await self._arrive(self.changes)
         await until(in_sync, "both systems to agree", TIMEOUT_SECONDS)
-        assert await doubled(self._systems) == []
+        assert await duplicate_writes(self._systems) == []

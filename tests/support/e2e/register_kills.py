@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 from support.e2e.acting import cabinet_page
-from support.e2e.processes import Systems, link_everyone, medmost, stand, until
+from support.e2e.processes import Systems, link_all_citizens, medmost, simulator_process, until
 
 WRONG = "silent twice early forgotten file-twice elsewhere late refused".split()
 DOCUMENTS = "Медицинские документы"
@@ -27,17 +27,17 @@ SETTINGS = {
 async def analyses(systems: Systems) -> dict[str, str]:
     """Return the policy number of each final lab result in EMIAS, by record ID."""
     return {
-        ref: one["policyNumber"]
-        for ref, one in (await systems.export("emias", "results")).items()
-        if (one.get("status"), one.get("type")) == ("FINAL", "LAB")
+        ref: result["policyNumber"]
+        for ref, result in (await systems.export("emias", "results")).items()
+        if (result.get("status"), result.get("type")) == ("FINAL", "LAB")
     }
 
 
 def faults(share: float, seed: int) -> list[dict]:
     """Return a rule for every fault of the simulated REMD. Each rule affects `share` of the documents."""
     rules = [
-        {"effect": f"document-{name}", "share": share, "seed": seed + place}
-        for place, name in enumerate(WRONG)
+        {"effect": f"document-{name}", "share": share, "seed": seed + index}
+        for index, name in enumerate(WRONG)
     ]
     rules[-2]["ms"], rules[-1]["code"] = 2000, "CANT_REG_VERSION"
     return [*rules, {"effect": "answer-lost", "path": "/emdr", "share": share}]
@@ -48,50 +48,56 @@ async def play(folder: Path, *, patients: int, kills: int, share: float, seed: i
 
     Return a description of each error found at the end.
     """
-    chance = random.Random(seed)
-    async with stand(folder, people=4 * patients + 4, seed=seed, arguments=["--documents"]) as systems:
+    rng = random.Random(seed)
+    async with simulator_process(
+        folder, people=4 * patients + 4, seed=seed, arguments=["--documents"]
+    ) as systems:
         results = await analyses(systems)
-        logins = {one["policy_number"]: one["login"] for one in await systems.people() if one["trusted"]}
+        logins = {
+            citizen["policy_number"]: citizen["login"]
+            for citizen in await systems.citizens()
+            if citizen["trusted"]
+        }
         known = sorted(set(results.values()) & logins.keys())
-        linked, stranger = set(known[:patients]), known[patients]
-        results = {ref: patient for ref, patient in results.items() if patient in linked | {stranger}}
-        await link_everyone(systems, logins.keys() - linked)
+        linked, unlinked = set(known[:patients]), known[patients]
+        results = {ref: patient for ref, patient in results.items() if patient in linked | {unlinked}}
+        await link_all_citizens(systems, logins.keys() - linked)
         await systems.faults("gosuslugi", *faults(share, seed))
-        struck, words = 0, dict[str, str]()
+        kill_count, conclusions = 0, dict[str, str]()
 
         async def strikes() -> bool:
-            return await systems.fired("gosuslugi") > struck
+            return await systems.fired("gosuslugi") > kill_count
 
         for number in range(kills):
             always = next(ref for ref, patient in results.items() if patient in linked)
             for ref in results:
-                if ref == always or ref not in words or chance.random() < 0.5:
-                    words[ref] = f"Заключение {number} по анализу {ref[:8]}"
-                    await systems.change("emias", "results", ref, conclusion=words[ref])
-            async with medmost(systems, poll=(1, 1), **SETTINGS) as running:
+                if ref == always or ref not in conclusions or rng.random() < 0.5:
+                    conclusions[ref] = f"Заключение {number} по анализу {ref[:8]}"
+                    await systems.change("emias", "results", ref, conclusion=conclusions[ref])
+            async with medmost(systems, poll=(1, 1), **SETTINGS) as service:
                 await until(strikes, "the register to do something wrong", 60)
-                await asyncio.sleep(chance.uniform(0, 2))
-                await running.process.kill()
-                struck = await systems.fired("gosuslugi")
+                await asyncio.sleep(rng.uniform(0, 2))
+                await service.process.kill()
+                kill_count = await systems.fired("gosuslugi")
 
-        async def shown() -> bool:
+        async def is_visible() -> bool:
             for patient in linked:
                 page = await cabinet_page(systems, logins[patient])
-                if any(words[ref] not in page for ref, whose in results.items() if whose == patient):
+                if any(conclusions[ref] not in page for ref, owner in results.items() if owner == patient):
                     return False
             return True
 
         async with medmost(systems, poll=(1, 1), **SETTINGS):
             await systems.faults("gosuslugi")
-            wrong = []
+            errors = []
             try:
-                await until(shown, "the latest version of each document", 60 + 10 * patients)
+                await until(is_visible, "the latest version of each document", 60 + 10 * patients)
             except AssertionError as late:
-                wrong.append(str(late))
-            page = await cabinet_page(systems, logins[stranger])
+                errors.append(str(late))
+            page = await cabinet_page(systems, logins[unlinked])
             if "Протокол лабораторного исследования" in page.partition(DOCUMENTS)[2]:
-                wrong.append("a document of a patient who is not linked")
-            return wrong
+                errors.append("a document of a patient who is not linked")
+            return errors
 
 
 async def main() -> int:
@@ -100,15 +106,15 @@ async def main() -> int:
     parser.add_argument("--patients", type=int, default=10)
     parser.add_argument("--share", type=float, default=0.2, help="of the documents that each fault strikes")
     parser.add_argument("--seed", type=int, default=1)
-    given, began = parser.parse_args(), time.monotonic()
+    args, start = parser.parse_args(), time.monotonic()
     with tempfile.TemporaryDirectory(prefix="medmost-register-") as name:
-        wrong = await play(Path(name), **vars(given))
-    for line in wrong:
+        errors = await play(Path(name), **vars(args))
+    for line in errors:
         sys.stdout.write(f"  {line}\n")
     sys.stdout.write(
-        f"seed {given.seed}: {given.kills} kills, {time.monotonic() - began:.0f} s, {len(wrong)} troubles\n"
+        f"seed {args.seed}: {args.kills} kills, {time.monotonic() - start:.0f} s, {len(errors)} troubles\n"
     )
-    return 1 if wrong else 0
+    return 1 if errors else 0
 
 
 if __name__ == "__main__":

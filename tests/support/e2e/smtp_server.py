@@ -13,14 +13,14 @@ from aiosmtpd.controller import Controller
 from support.ports import free_port
 
 
-class Letters:
+class MailHandler:
     """An aiosmtpd handler that stores the received messages."""
 
     def __init__(self) -> None:
-        self.taken: list[email.message.EmailMessage] = []
+        self.messages: list[email.message.EmailMessage] = []
 
     async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:  # noqa: N802 (aiosmtpd's name)
-        self.taken.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
+        self.messages.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
         return "250 OK"
 
 

@@ -34,11 +34,11 @@ distinguished_name = name
 
 @dataclass
 class TimeStamps:
-    """The service. `certificate` verifies its timestamps. If `refuses` is true, every request fails."""
+    """The service. `certificate` verifies its timestamps. If `failing` is true, every request fails."""
 
     url: str
     certificate: Path
-    refuses: bool = False
+    failing: bool = False
 
 
 def openssl(*arguments: str | Path) -> None:
@@ -63,7 +63,7 @@ def time_stamps(folder: Path) -> Iterator[TimeStamps]:
             query.write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
             openssl("ts", "-reply", "-config", settings, "-queryfile", query, "-out", reply)
             body = reply.read_bytes()
-            self.send_response(503 if service.refuses else 200)
+            self.send_response(503 if service.failing else 200)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
             self.wfile.write(body)

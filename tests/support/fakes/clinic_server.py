@@ -21,7 +21,7 @@ from support.ports import free_port
 NAME, PASSWORD = "medmost", "clinic-password"
 
 
-class Refusal(Exception):
+class ClinicError(Exception):
     def __init__(self, code: str, text: str) -> None:
         super().__init__(text)
         self.code, self.text = code, text
@@ -36,7 +36,7 @@ class ClinicServer:
         self.calls: list[str] = []
         self._last = datetime(2026, 1, 1, tzinfo=ZoneInfo("Europe/Moscow"))
 
-    def _keep(
+    def _store(
         self, number: int, record: dict[str, Any], version: int, *, removed: bool = False
     ) -> dict[str, Any]:
         now = datetime.now(ZoneInfo("Europe/Moscow"))
@@ -53,14 +53,14 @@ class ClinicServer:
     def _at_version(self, body: dict[str, Any]) -> dict[str, Any]:
         existing = self.patients.get(int(body["id"]))
         if existing is None:
-            raise Refusal("NOT_FOUND", "no such patient")
+            raise ClinicError("NOT_FOUND", "no such patient")
         if existing["rev"] != body["rev"] or existing["removed"]:
-            raise Refusal("REV_CHANGED", "the record has changed")
+            raise ClinicError("REV_CHANGED", "the record has changed")
         return existing
 
     def login(self, body: dict[str, Any]) -> Any:
         if (body["name"], body["password"]) != (NAME, PASSWORD):
-            raise Refusal("BAD_LOGIN", "wrong name or password")
+            raise ClinicError("BAD_LOGIN", "wrong name or password")
         self.sessions.add(f"s-{len(self.sessions)}")
         return {"session": f"s-{len(self.sessions) - 1}", "lives": 1800}
 
@@ -79,16 +79,16 @@ class ClinicServer:
         existing = next(
             (row for row in self.patients.values() if origin and row.get("partner_id") == origin), None
         )
-        return {"patient": existing or self._keep(len(self.patients) + 1, body["patient"], 1)}
+        return {"patient": existing or self._store(len(self.patients) + 1, body["patient"], 1)}
 
     def update(self, body: dict[str, Any]) -> Any:
         existing = self._at_version(body)
         record = body["patient"] | {"partner_id": existing.get("partner_id")}
-        return {"patient": self._keep(existing["id"], record, existing["rev"] + 1)}
+        return {"patient": self._store(existing["id"], record, existing["rev"] + 1)}
 
     def remove(self, body: dict[str, Any]) -> Any:
         existing = self._at_version(body)
-        return {"patient": self._keep(existing["id"], existing, existing["rev"] + 1, removed=True)}
+        return {"patient": self._store(existing["id"], existing, existing["rev"] + 1, removed=True)}
 
     def find(self, body: dict[str, Any]) -> Any:
         rows = [
@@ -98,7 +98,7 @@ class ClinicServer:
         ]
         return {"rows": rows, "pages": 1, "time": _now()}
 
-    async def answer(self, request: web.Request) -> web.Response:
+    async def handle(self, request: web.Request) -> web.Response:
         """Validate the session, dispatch the request and wrap the result in the envelope."""
         self.calls.append(request.path)
         name, body = request.path.rsplit("/", 1)[-1], orjson.loads(await request.read())
@@ -108,7 +108,7 @@ class ClinicServer:
             )
         try:
             envelope = {"ok": True, "data": getattr(self, name)(body)}
-        except Refusal as error:
+        except ClinicError as error:
             envelope = {"ok": False, "error": {"code": error.code, "text": error.text}}
         return web.json_response(envelope)
 
@@ -121,7 +121,7 @@ def _now() -> str:
 async def clinic_server() -> AsyncIterator[tuple[ClinicServer, str]]:
     """Run the server and yield it with its URL."""
     clinic, app, port = ClinicServer(), web.Application(), free_port()
-    app.router.add_post("/{path:.*}", clinic.answer)
+    app.router.add_post("/{path:.*}", clinic.handle)
     runner = web.AppRunner(app)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", port).start()

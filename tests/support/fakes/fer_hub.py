@@ -2,8 +2,8 @@
 
 For example:
 
-    async with booking_town(tmp_path) as (env, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot, *_ = await hub.free_times()
         response = await hub.book(slot)  # `response.code` is "SUCCESS" or an error code
 """
@@ -33,7 +33,7 @@ from medmost.features.booking.protocol import ResponseRenderer
 from medmost.systems.channels import ChannelRouter
 from medmost.systems.settings import FerSettings
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse, Templates, build_envelope
-from support.memory.app import HandClock, Town, mappings, town
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.systems import both_systems
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -44,7 +44,7 @@ ANNA, BORIS = "7756410834100001", "7756410834100019"
 DOCTOR = "08765430300"
 
 
-def at(clock: HandClock | None, hours: float = 24.0) -> str:
+def at(clock: ManualClock | None, hours: float = 24.0) -> str:
     """Return the start of the current hour plus `hours`, in the format of EMIAS."""
     now = datetime.now(UTC) if clock is None else datetime.fromtimestamp(clock.at, UTC)
     return (
@@ -58,59 +58,59 @@ def record(kind: str, **fields: Any) -> dict[str, Any]:
     return mappings()[kind].write(E, example | fields, None)
 
 
-class HubLine:
+class FakeHubClient:
     """A stub of medmost's hub client that records the status notifications for visits."""
 
     def __init__(self) -> None:
-        self.told: list[tuple[str, str, str]] = []
+        self.notifications: list[tuple[str, str, str]] = []
         self.error: Exception | None = None
 
     async def tell(self, booking: str, status: str, comment: str = "") -> None:
         if self.error is not None:
             raise self.error
-        self.told.append((booking, status, comment))
+        self.notifications.append((booking, status, comment))
 
     async def close(self) -> None:
         """Do nothing, because the stub holds no resources."""
 
 
 @dataclass
-class Said:
+class HubResponse:
     """A parsed SOAP response."""
 
-    answer: SoapResponse
+    response: SoapResponse
     root: etree._Element = field(init=False)
 
     def __post_init__(self) -> None:
-        self.root = etree.fromstring(self.answer.body)
+        self.root = etree.fromstring(self.response.body)
 
     def all(self, name: str) -> list[str]:
         return [element.text or "" for element in self.root.iter(f"{{*}}{name}")]
 
-    def one(self, name: str) -> str:
+    def first(self, name: str) -> str:
         return (self.all(name) or [""])[0]
 
     @property
     def code(self) -> str:
-        return self.one("errorCode") or self.one("Status_Code")
+        return self.first("errorCode") or self.first("Status_Code")
 
     @property
     def booking(self) -> str:
-        return self.one("Book_Id_Mis")
+        return self.first("Book_Id_Mis")
 
 
 @dataclass
 class HubCalls:
     """A client that calls medmost's endpoint as the hub does."""
 
-    door: FerEndpoint
+    endpoint: FerEndpoint
     bookings: Bookings
-    line: HubLine
+    client: FakeHubClient
     sessions: dict[str, str] = field(default_factory=dict)
 
     async def close(self) -> None:
         """Wait for the background tasks that continue after a response is sent."""
-        await self.door.close()
+        await self.endpoint.close()
         await self.bookings.close()
 
     async def call(
@@ -122,15 +122,15 @@ class HubCalls:
         namespace: str = V2,
         address: str = "127.0.0.1",
         gone: asyncio.Event | None = None,
-    ) -> Said:
+    ) -> HubResponse:
         content = f"<Session_ID>{session}</Session_ID>{fields}"
         body = f'<{method}Request xmlns="{namespace}">{content}</{method}Request>'
         call = IncomingCall(
             {"content-type": "text/xml"}, build_envelope(body), address, gone or asyncio.Event()
         )
-        return Said(await self.door(call))
+        return HubResponse(await self.endpoint(call))
 
-    async def knows(self, number: str, *, session: str = "s-1", **overrides: str) -> Said:
+    async def identify(self, number: str, *, session: str = "s-1", **overrides: str) -> HubResponse:
         defaults = {
             "OMS_Number": number,
             "Last_Name": "воробьева",
@@ -144,20 +144,24 @@ class HubCalls:
         fields = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS><MO_OID>{clinic}</MO_OID>"
         return (await self.call("GetScheduleInfo", fields, **options)).all("Slot_Id")
 
-    async def book(self, slot: str, clinic: str = CLINIC, **options: Any) -> Said:
+    async def book(self, slot: str, clinic: str = CLINIC, **options: Any) -> HubResponse:
         return await self.call(
             "CreateAppointment", f"<Slot_Id>{slot}</Slot_Id><MO_OID>{clinic}</MO_OID>", **options
         )
 
-    async def cancel(self, booking: str, **options: Any) -> Said:
+    async def cancel(self, booking: str, **options: Any) -> HubResponse:
         reason = "<Canceled_Reason>CANCELED_BY_PATIENT</Canceled_Reason>"
         return await self.call(
             "CancelAppointment", f"<Book_Id_Mis>{booking}</Book_Id_Mis>{reason}", **options
         )
 
 
-def answering(
-    env: Town, line: HubLine, within: float = 5.0, forward: Any = None, settings: FerSettings | None = None
+def connect_hub(
+    env: MemoryEnv,
+    line: FakeHubClient,
+    within: float = 5.0,
+    forward: Any = None,
+    settings: FerSettings | None = None,
 ) -> HubCalls:
     """Create the booking endpoint for `env` and return a client for it."""
     directory = Directory(env.context, load_posts())
@@ -181,35 +185,37 @@ def _read_fields(kind: str, doc: Any) -> Any:
 
 
 @asynccontextmanager
-async def booking_town(
+async def booking_env(
     folder: Path,
-    clock: HandClock | None = None,
+    clock: ManualClock | None = None,
     systems: dict[Side, Any] | None = None,
     within: float = 5.0,
     hours: int = 6,
     **options: Any,
-) -> AsyncIterator[tuple[Town, HubCalls]]:
+) -> AsyncIterator[tuple[MemoryEnv, HubCalls]]:
     """Create a medmost that books through КУ ФЭР. EMIAS has a clinic, a doctor, free slots and two patients.
 
     To simulate a restart, pass the `systems` of a previous environment.
     """
-    line, channels = HubLine(), dict[str, FerChannel]()
+    line, channels = FakeHubClient(), dict[str, FerChannel]()
     memory = systems or both_systems()
     env_options = options | ({} if clock is None else {"clock": clock})
     routed_systems = {G: ChannelRouter(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
-    async with town(folder, systems=routed_systems, channels=CHANNELS, books=True, **env_options) as env:
+    async with memory_env(
+        folder, systems=routed_systems, channels=CHANNELS, books=True, **env_options
+    ) as env:
         local_records = LocalRecords(env.database, env.context.cipher)
         channel = FerChannel(local_records, line, _read_fields, env.context.clock.now)  # type: ignore[arg-type]  # tests are untyped
         channels.update(dict.fromkeys(CHANNELS, channel))
         if systems is None:
             open_clinic(env, clock, hours)
-            await env.settles()
-        hub = answering(env, line, within)
+            await env.synchronize()
+        hub = connect_hub(env, line, within)
         yield env, hub
         await hub.close()
 
 
-def open_clinic(env: Town, clock: HandClock | None, hours: int) -> None:
+def open_clinic(env: MemoryEnv, clock: ManualClock | None, hours: int) -> None:
     env.emias.put("organization", record("organization", oid=CLINIC, parent_oid=None))
     env.emias.put("schedule", record("schedule", organization_oid=CLINIC, from_date=None, to_date=None))
     for hour in range(hours):
@@ -218,11 +224,11 @@ def open_clinic(env: Town, clock: HandClock | None, hours: int) -> None:
         env.emias.put("policy", record("policy", policy_number=number, snils=None))
 
 
-def visits(env: Town) -> list[dict[str, Any]]:
+def visits(env: MemoryEnv) -> list[dict[str, Any]]:
     """Return the documents of all visits in EMIAS."""
     return [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
 
 
-async def at_gosuslugi(env: Town, booking: str) -> Observation | None:
+async def at_gosuslugi(env: MemoryEnv, booking: str) -> Observation | None:
     """Return the visit as Gosuslugi reports it to the citizen."""
     return await env.engine.systems[G].read("visit", booking)

@@ -27,8 +27,8 @@ import structlog
 
 from medmost.store.database import Database
 from support.e2e import hub_workers
-from support.fakes.fer_hub import E, G, HubCalls, Said, booking_town, record
-from support.memory.app import HandClock, Town
+from support.fakes.fer_hub import E, G, HubCalls, HubResponse, booking_env, record
+from support.memory.app import ManualClock, MemoryEnv
 
 PATIENTS = [f"775641083420{number:04d}" for number in range(6)]
 HOURS, WITHIN = 24, 2.0
@@ -43,30 +43,30 @@ class Day:
     """The events of a scenario and the invariant violations at its end."""
 
     # The last outcome that the hub received, by patient and slot.
-    told: dict[tuple[str, str], str] = field(default_factory=dict)
+    outcomes: dict[tuple[str, str], str] = field(default_factory=dict)
     bookings: dict[tuple[str, str], str] = field(default_factory=dict)
-    story: list[str] = field(default_factory=list)
+    history: list[str] = field(default_factory=list)
     killed: int = 0
-    wrong: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
 
 @asynccontextmanager
 async def medmosts(
-    clock: HandClock, open_databases: Callable[[], AsyncIterator[Database]] | None
+    clock: ManualClock, open_databases: Callable[[], AsyncIterator[Database]] | None
 ) -> AsyncIterator[Any]:
     """Yield one medmost on SQLite, or one for each database connection. All use the same systems."""
     async with AsyncExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         if open_databases is None:
-            yield [await stack.enter_async_context(booking_town(folder, clock, within=WITHIN, hours=HOURS))]
+            yield [await stack.enter_async_context(booking_env(folder, clock, within=WITHIN, hours=HOURS))]
             return
-        instances: list[tuple[Town, HubCalls]] = []
+        instances: list[tuple[MemoryEnv, HubCalls]] = []
         async for database in open_databases():
             systems = instances[0][0].systems if instances else None
             options = {"database": database, "writer": database.writer}
             instances.append(
                 await stack.enter_async_context(
-                    booking_town(folder, clock, systems, 4 * WITHIN, HOURS, **options)
+                    booking_env(folder, clock, systems, 4 * WITHIN, HOURS, **options)
                 )
             )
         yield instances
@@ -74,19 +74,19 @@ async def medmosts(
 
 async def play(seed: int, open_databases: OpenDatabases | None = None) -> Day:
     """Run one scenario. `open_databases` yields a connection to a shared database for each medmost."""
-    rng, clock, day = random.Random(seed), HandClock(), Day()
+    rng, clock, day = random.Random(seed), ManualClock(), Day()
     async with medmosts(clock, open_databases) as instances:
-        env: Town = instances[0][0]
+        env: MemoryEnv = instances[0][0]
         for number, person in enumerate(PATIENTS):
             name = "Ан" + "абвгде"[number]
             env.emias.put("policy", record("policy", policy_number=person, snils=None, last_name=name))
-        await env.settles()
+        await env.synchronize()
         emias = _Emias(env, rng)
         stop = asyncio.Event()
         background = [asyncio.create_task(_run_engine(instance, rng, stop)) for instance, _ in instances]
         for number, person in enumerate(PATIENTS):
             for _, hub in instances:
-                await hub.knows(person, session=person, Last_Name="Ан" + "абвгде"[number])
+                await hub.identify(person, session=person, Last_Name="Ан" + "абвгде"[number])
         slots = await instances[0][1].free_times(session=PATIENTS[0])
         busy: set[tuple[str, str]] = set()
         for calls in ROUNDS:
@@ -94,32 +94,34 @@ async def play(seed: int, open_databases: OpenDatabases | None = None) -> Day:
             if day.bookings:
                 break
             for _, hub in instances:  # every call timed out, which shows nothing about confirmed bookings
-                await hub.door.close()
-                hub.door._timeout_seconds *= 2
-            emias.system.comes_back()
+                await hub.endpoint.close()
+                hub.endpoint._timeout_seconds *= 2
+            emias.system.end_outage()
         for _, hub in instances:
             await hub.close()
         stop.set()
         await asyncio.gather(*background)
-        emias.works_again()
+        emias.remove_faults()
         clock.at += 60
         for _, hub in instances:
             await hub.bookings.sweep()
         await _run_idle(clock, [instance for instance, _ in instances])
         _check_invariants(day, [instance for instance, _ in instances], slots)
-        day.wrong += [f"states {states}" for states in [await env.states("visit")] if set(states) - {"level"}]
+        day.errors += [
+            f"states {states}" for states in [await env.states("visit")] if set(states) - {"level"}
+        ]
     return day
 
 
 class _Emias:
     """A fault injector for EMIAS, which adds delays, losses and outages and rejects occupied slots."""
 
-    def __init__(self, env: Town, rng: random.Random) -> None:
+    def __init__(self, env: MemoryEnv, rng: random.Random) -> None:
         self.system, self._rnd, self._write = env.emias, rng, env.emias.write
-        self.system.refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", self._taken)
+        self.system.reject_writes("visit", "SIM_SLOT_TAKEN", "Это время уже занято", self._is_occupied)
         self.system.write = self._slowly  # type: ignore[method-assign]
 
-    def _taken(self, doc: dict[str, Any]) -> bool:
+    def _is_occupied(self, doc: dict[str, Any]) -> bool:
         visits = [self.system.doc("visit", ref) for ref in self.system.refs("visit")]
         occupied = {visit["startTime"] for visit in visits if visit["status"] in LIVE}
         return "id" not in doc and doc["status"] == "BOOKED" and doc["startTime"] in occupied
@@ -130,16 +132,16 @@ class _Emias:
         await asyncio.sleep(self._rnd.choice([0, 0, 0.002, 0.03]))
         return response
 
-    def stumbles(self) -> None:
+    def inject_faults(self) -> None:
         if self._rnd.random() < 0.1:
-            lose = self.system.loses_answers if self._rnd.random() < 0.5 else self.system.loses_requests
+            lose = self.system.drop_responses if self._rnd.random() < 0.5 else self.system.drop_requests
             lose(1)
         if self._rnd.random() < 0.015:
-            self.system.goes_down(2)
+            self.system.start_outage(2)
 
-    def works_again(self) -> None:
-        self.system.comes_back()
-        self.system._lost_answers = self.system._lost_requests = 0
+    def remove_faults(self) -> None:
+        self.system.end_outage()
+        self.system._lost_responses = self.system._lost_requests = 0
         self.system.write = self._write  # type: ignore[method-assign]
 
 
@@ -153,26 +155,26 @@ async def _citizen(
         return
     busy.add((patient, slot))
     try:
-        emias.stumbles()
+        emias.inject_faults()
         calls = [
             _book(day, rng.choice(instances)[1], rng, patient, slot) for _ in range(rng.choice([1, 1, 1, 2]))
         ]
         outcomes = await asyncio.gather(*calls)
-        day.story.append(f"{patient[-1]} {slot[-6:]} books: {outcomes}")
+        day.history.append(f"{patient[-1]} {slot[-6:]} books: {outcomes}")
         if booked := [booking for outcome, booking in outcomes if outcome == "yes"]:
-            day.told[patient, slot], day.bookings[patient, slot] = "yes", booked[0]
+            day.outcomes[patient, slot], day.bookings[patient, slot] = "yes", booked[0]
         # Otherwise, a previous booking may remain.
-        elif day.told.get((patient, slot), "no") in ("no", "cancelled"):
-            day.told[patient, slot] = "nothing" if ("nothing", "") in outcomes else "no"
-        if day.told[patient, slot] == "yes" and rng.random() < 0.4:
-            emias.stumbles()
+        elif day.outcomes.get((patient, slot), "no") in ("no", "cancelled"):
+            day.outcomes[patient, slot] = "nothing" if ("nothing", "") in outcomes else "no"
+        if day.outcomes[patient, slot] == "yes" and rng.random() < 0.4:
+            emias.inject_faults()
             call = asyncio.create_task(
                 rng.choice(instances)[1].cancel(day.bookings[patient, slot], session=patient)
             )
             response = await _wait_for_response(call)
-            day.story.append(f"{patient[-1]} {slot[-6:]} cancels: {response and response.code}")
+            day.history.append(f"{patient[-1]} {slot[-6:]} cancels: {response and response.code}")
             outcome = "cancelled" if response and response.code == "SUCCESS" else "not cancelled"
-            day.told[patient, slot] = outcome if response else "nothing"
+            day.outcomes[patient, slot] = outcome if response else "nothing"
     finally:
         busy.discard((patient, slot))
 
@@ -199,19 +201,19 @@ async def _book(day: Day, hub: HubCalls, rng: random.Random, patient: str, slot:
     return ("yes", response.booking) if response.code == "SUCCESS" else ("no", response.code)
 
 
-async def _wait_for_response(call: asyncio.Task[Said]) -> Said | None:
+async def _wait_for_response(call: asyncio.Task[HubResponse]) -> HubResponse | None:
     """Wait for a request and return its response, or None if the process crashed."""
     await asyncio.wait({call})
     return None if call.cancelled() else call.result()
 
 
-def _kill(hub: HubCalls, call: asyncio.Task[Said]) -> None:
+def _kill(hub: HubCalls, call: asyncio.Task[HubResponse]) -> None:
     """Simulate a crash by canceling all request tasks. Committed transactions are preserved."""
-    for task in (call, *hub.door._tasks, *hub.bookings._tasks):
+    for task in (call, *hub.endpoint._tasks, *hub.bookings._tasks):
         task.cancel()
 
 
-async def _run_engine(env: Town, rng: random.Random, stop: asyncio.Event) -> None:
+async def _run_engine(env: MemoryEnv, rng: random.Random, stop: asyncio.Event) -> None:
     """Poll and deliver in the background until `stop` is set."""
     while not stop.is_set():
         for side in (E, G):
@@ -221,7 +223,7 @@ async def _run_engine(env: Town, rng: random.Random, stop: asyncio.Event) -> Non
         await asyncio.sleep(0.003)
 
 
-async def _run_idle(clock: HandClock, envs: list[Town]) -> None:
+async def _run_idle(clock: ManualClock, envs: list[MemoryEnv]) -> None:
     """Advance the clock by about half an hour without user activity, running all deliveries."""
     for _ in range(4):
         for env in envs:
@@ -234,7 +236,7 @@ async def _run_idle(clock: HandClock, envs: list[Town]) -> None:
                         continue
 
 
-def _check_invariants(day: Day, envs: list[Town], slots: list[str]) -> None:
+def _check_invariants(day: Day, envs: list[MemoryEnv], slots: list[str]) -> None:
     """Compare the reported outcomes with EMIAS. Any instance may have notified the hub of a cancellation."""
     env, notifications = envs[0], [entry for instance in envs for entry in _notifications(instance)]
     bookings = Counter[tuple[str, int]]()
@@ -242,25 +244,25 @@ def _check_invariants(day: Day, envs: list[Town], slots: list[str]) -> None:
         doc = env.emias.doc("visit", ref)
         if doc["status"] == "BOOKED":
             bookings[doc["policyNumber"], int(datetime.fromisoformat(doc["startTime"]).timestamp())] += 1
-    for (patient, slot), outcome in day.told.items():
+    for (patient, slot), outcome in day.outcomes.items():
         booked = bookings[patient, int(slot.rpartition(".")[2])]
         if outcome == "not cancelled":  # either the visit exists, or the hub was notified of its cancellation
             ended = any(
                 entry[0] == day.bookings[patient, slot] and entry[1] == "cancelled" for entry in notifications
             )
             if booked == ended:
-                day.wrong.append(f"{patient[-1]} {slot[-6:]} not cancelled: booked {booked}, ended {ended}")
+                day.errors.append(f"{patient[-1]} {slot[-6:]} not cancelled: booked {booked}, ended {ended}")
         elif booked > 1 or (outcome != "nothing" and booked != (outcome == "yes")):
-            day.wrong.append(f"{patient[-1]} {slot[-6:]} reported as {outcome}: booked {booked}")
+            day.errors.append(f"{patient[-1]} {slot[-6:]} reported as {outcome}: booked {booked}")
     for slot in slots:
         patients = sum(number for (_, at), number in bookings.items() if at == int(slot.rpartition(".")[2]))
         if patients > 1:
-            day.wrong.append(f"{slot[-6:]} has {patients} patients")
+            day.errors.append(f"{slot[-6:]} has {patients} patients")
 
 
-def _notifications(env: Town) -> list[tuple[str, str, str]]:
+def _notifications(env: MemoryEnv) -> list[tuple[str, str, str]]:
     channel: Any = env.engine.systems[G]
-    return list(channel._channels["visit"]._hub.told)
+    return list(channel._channels["visit"]._hub.notifications)
 
 
 def main() -> int:
@@ -273,17 +275,17 @@ def main() -> int:
     parser.add_argument("--workers", type=float, metavar="SECONDS", help="two processes over PostgreSQL")
     options = parser.parse_args()
     if options.workers:
-        return hub_workers.main(options.workers, options.seed, tell=options.story)
+        return hub_workers.main(options.workers, options.seed, verbose=options.story)
     structlog.configure(processors=[_drop_log_event])
     outcomes, failed, killed = Counter[str](), 0, 0
     for seed in range(options.seed, options.seed + options.days):
         day = asyncio.run(play(seed))
-        outcomes.update(day.told.values())
+        outcomes.update(day.outcomes.values())
         killed += day.killed
-        if day.wrong:
+        if day.errors:
             failed += 1
             sys.stdout.write(
-                "\n".join([f"seed {seed}:", *day.wrong, *(day.story if options.story else [])]) + "\n"
+                "\n".join([f"seed {seed}:", *day.errors, *(day.history if options.story else [])]) + "\n"
             )
     sys.stdout.write(f"{options.days} days, {failed} failed; {dict(outcomes)}, {killed} killed\n")
     return 1 if failed else 0

@@ -20,14 +20,14 @@ ASYNC = {
 """The types of the asynchronous messages. The schema defines the types, but not the elements."""
 
 
-def misfits(element: etree._Element) -> list[str]:
+def schema_errors(element: etree._Element) -> list[str]:
     """Validate a message against the official schema and return the errors."""
     schema = etree.XMLSchema(etree.parse(FOLDER / "mpiPersonInfoSchema.xsd"))
     schema.validate(element)
     return [str(error.message) for error in schema.error_log]
 
 
-def later_misfits(element: etree._Element) -> list[str]:
+def async_schema_errors(element: etree._Element) -> list[str]:
     """Validate an asynchronous message against its type in the schema and return the errors."""
     name = etree.QName(element)
     text = (
@@ -54,20 +54,20 @@ class Register:
     """A client with scripted responses: a person, an exception, or a list of them returned in order."""
 
     def __init__(self) -> None:
-        self.knows: dict[str, Any] = {}
-        self.asked: list[tuple[str, str]] = []  # policy number and request ID
-        self.kept: dict[str, Any] = {}
+        self.responses: dict[str, Any] = {}
+        self.requests: list[tuple[str, str]] = []  # policy number and request ID
+        self.deferred: dict[str, Any] = {}
         self.fetched: list[str] = []
 
     async def ask(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
-        self.asked.append((number, request))
-        return self._given(self.knows.get(number, RegisteredPerson()))
+        self.requests.append((number, request))
+        return self._next_response(self.responses.get(number, RegisteredPerson()))
 
     async def fetch(self, token: str, request: str) -> RegisteredPerson | DeferredResponse:
         self.fetched.append(token)
-        return self._given(self.kept[token])
+        return self._next_response(self.deferred[token])
 
-    def _given(self, response: Any) -> RegisteredPerson | DeferredResponse:
+    def _next_response(self, response: Any) -> RegisteredPerson | DeferredResponse:
         if isinstance(response, list):
             response = response.pop(0) if len(response) > 1 else response[0]
         if isinstance(response, Exception):

@@ -25,7 +25,7 @@ MOSCOW, URALS = ZoneInfo("Europe/Moscow"), ZoneInfo("Asia/Yekaterinburg")
 Doc = dict[str, Any]
 
 
-class Refusal(Exception):
+class ClinicError(Exception):
     """An error with the system's own code and, if the system uses one, an HTTP status."""
 
     def __init__(self, code: int | str, status: int = 400) -> None:
@@ -46,11 +46,11 @@ class Patients:
 
     def open_session(self, name: Any, password: Any) -> str:
         if (name, password) != (NAME, PASSWORD):
-            raise Refusal("bad login", 403)
+            raise ClinicError("bad login", 403)
         self.sessions.add(session := f"key/{len(self.sessions)}=")
         return session
 
-    def keep(self, number: int, row: Doc) -> int:
+    def store(self, number: int, row: Doc) -> int:
         """Store a new version of a patient.
 
         The delay makes timestamps unique to the millisecond without moving them into the future. A polling
@@ -67,12 +67,12 @@ class Patients:
             for number, stored in self.rows.items()
             if origin_of(row) and origin_of(stored) == origin_of(row)
         ]
-        return existing[0] if existing else self.keep(1000 + len(self.versions), row)
+        return existing[0] if existing else self.store(1000 + len(self.versions), row)
 
     def at_version(self, number: int, version: Any, stale: int | str, status: int = 400) -> Doc:
         """Return the patient to be written. Raise the error `stale` if the version does not match exactly."""
         if number not in self.rows or self.versions[number] != version:
-            raise Refusal(stale, status)
+            raise ClinicError(stale, status)
         return self.rows[number]
 
     def delete(self, number: int) -> None:
@@ -87,17 +87,17 @@ class Patients:
 class Register(Patients):
     """A JSON-RPC server. The session key is passed in `params`, and errors have status 200."""
 
-    async def answer(self, request: web.Request) -> web.Response:
+    async def handle(self, request: web.Request) -> web.Response:
         call = orjson.loads(await request.read())
         self.calls.append(call["method"])
         response: Doc = {"jsonrpc": "2.0", "id": call["id"]}
         try:
             response["result"] = self._result(call["method"], call["params"])
-        except Refusal as error:
+        except ClinicError as error:
             response["error"] = {"code": error.code, "message": f"refused: {error.code}"}
         return web.json_response(response)
 
-    def _shown(self, number: int) -> Doc:
+    def _serialize(self, number: int) -> Doc:
         if number in self.deleted:
             return {
                 "no": number,
@@ -117,28 +117,28 @@ class Register(Patients):
         if method == "auth.open":
             return {"key": self.open_session(params["user"], params["password"])}
         if params.get("key") not in self.sessions:
-            raise Refusal(-32001)
+            raise ClinicError(-32001)
         return getattr(self, "_" + method.removeprefix("patient."))(params)
 
     def _list(self, params: Doc) -> Doc:
         at = datetime.fromtimestamp(params["from"] / 1000, UTC) if "from" in params else None
         deleted = [n for n, when in self.deleted.items() if at is None or when >= at]
-        rows = sorted(map(self._shown, [*self.since(at), *deleted]), key=lambda row: row["ts"])
+        rows = sorted(map(self._serialize, [*self.since(at), *deleted]), key=lambda row: row["ts"])
         start, size = params["skip"], params["take"]
         more = "Y" if len(rows) > start + size else "N"
         return {"page": {"rows": rows[start : start + size], "more": more}, "now": _ms(datetime.now(UTC))}
 
     def _get(self, params: Doc) -> Doc:
         if params["no"] not in {*self.rows, *self.deleted}:  # the ID must be an integer, not a string
-            raise Refusal(4040)
-        return self._shown(params["no"])
+            raise ClinicError(4040)
+        return self._serialize(params["no"])
 
     def _add(self, params: Doc) -> Doc:
         return {"no": self.create(params["patient"], lambda row: row.get("mark"))}
 
     def _edit(self, params: Doc) -> Doc:
         self.at_version(params["no"], params["ver"], 4090)
-        return {"no": self.keep(params["no"], params["patient"])}
+        return {"no": self.store(params["no"], params["patient"])}
 
     def _drop(self, params: Doc) -> Doc:
         self.at_version(params["no"], params["ver"], 4090)
@@ -148,7 +148,7 @@ class Register(Patients):
     def _find(self, params: Doc) -> Doc:
         criteria = params["by"]
         matches = [
-            self._shown(n)
+            self._serialize(n)
             for n, row in self.rows.items()
             if criteria == {name: row.get(name) for name in criteria}
         ]
@@ -162,25 +162,25 @@ def _ms(at: datetime) -> int:
 class Cabinet(Patients):
     """A REST server with partial updates, totals in headers, and Urals time at minute precision."""
 
-    async def answer(self, request: web.Request) -> web.Response:
+    async def handle(self, request: web.Request) -> web.Response:
         self.calls.append(f"{request.method} {request.path}")
         try:
-            return await self._answered(request)
-        except Refusal as error:
+            return await self._route(request)
+        except ClinicError as error:
             return web.json_response({"errors": [{"id": error.code, "text": "refused"}]}, status=error.status)
 
-    async def _answered(self, request: web.Request) -> web.Response:
+    async def _route(self, request: web.Request) -> web.Response:
         raw, query, path = await request.read(), request.query, request.path
         if path == "/login":
             form = {name: values[0] for name, values in parse_qs(raw.decode()).items()}
             session = self.open_session(form.get("user"), form.get("pass"))
             return web.Response(status=204, headers={"Set-Cookie": f"SID={session}; Path=/; HttpOnly"})
         if request.headers.get("Cookie", "").removeprefix("SID=") not in self.sessions:
-            raise Refusal("no session", 401)
+            raise ClinicError("no session", 401)
         if path == "/people/search":
             policy_number = orjson.loads(raw)["number"]
             return web.json_response(
-                [self._shown(n) for n, row in self.rows.items() if _number(row) == policy_number]
+                [self._serialize(n) for n, row in self.rows.items() if _number(row) == policy_number]
             )
         if path == "/people/removed":
             page = int(query["page"])
@@ -193,28 +193,28 @@ class Cabinet(Patients):
         number = int(path.rsplit("/", 1)[-1])
         if request.method == "GET":
             if number not in self.rows:
-                raise Refusal("gone" if number in self.deleted else "unknown", 404)
-            return web.json_response(self._shown(number))
+                raise ClinicError("gone" if number in self.deleted else "unknown", 404)
+            return web.json_response(self._serialize(number))
         existing = self.at_version(number, int(query["rev"]), "rev", 409)
         if request.method == "DELETE":
             self.delete(number)
         else:
-            self.keep(number, {k: v for k, v in (existing | orjson.loads(raw)).items() if v is not None})
+            self.store(number, {k: v for k, v in (existing | orjson.loads(raw)).items() if v is not None})
         return web.Response(status=204)
 
-    def _shown(self, number: int) -> Doc:
+    def _serialize(self, number: int) -> Doc:
         changed = self.times[number].astimezone(URALS).strftime("%d.%m.%Y %H:%M")
         return self.rows[number] | {"id": number, "rev": self.versions[number], "edited": changed}
 
     def _page(self, query: Any) -> web.Response:
         if "ext" in query:
             return web.json_response(
-                [self._shown(n) for n, row in self.rows.items() if row.get("ext") == query["ext"]]
+                [self._serialize(n) for n, row in self.rows.items() if row.get("ext") == query["ext"]]
             )
         since = query.get("after")
         at = datetime.strptime(since, "%d.%m.%Y %H:%M").replace(tzinfo=URALS) if since else None
         numbers, page, size = self.since(at), int(query["page"]), int(query["per"])
-        rows = [self._shown(n) for n in numbers[(page - 1) * size : page * size]]
+        rows = [self._serialize(n) for n in numbers[(page - 1) * size : page * size]]
         return web.json_response(rows, headers={"X-Total-Count": str(len(numbers))})
 
 
@@ -225,17 +225,17 @@ def _number(row: Doc) -> Any:
 class Journal(Patients):
     """A server that lists only IDs, two per page. The modification time serves as the version."""
 
-    async def answer(self, request: web.Request) -> web.Response:
+    async def handle(self, request: web.Request) -> web.Response:
         self.calls.append(f"{request.method} {request.path}")
         try:
             response = {"success": "Y", "data": self._data(request, await request.read())}
-        except Refusal as error:
+        except ClinicError as error:
             response = {"success": "N", "code": error.code, "text": "refused"}
         return web.json_response(response)
 
     def _data(self, request: web.Request, raw: bytes) -> Any:
         if request.headers.get("X-Key") != PASSWORD:
-            raise Refusal(1)
+            raise ClinicError(1)
         path, query, body = request.path, request.query, orjson.loads(raw) if raw else {}
         if path == "/card/changed":
             since = (
@@ -245,19 +245,19 @@ class Journal(Patients):
             return {"cards": [{"card_id": n} for n in numbers[start : start + 2]], "all": len(numbers)}
         if path == "/card/by-policy":
             return next(
-                (self._shown(n) for n, row in self.rows.items() if row["policy"] == body["policy"]), None
+                (self._serialize(n) for n, row in self.rows.items() if row["policy"] == body["policy"]), None
             )
         if path == "/card/new":
-            return self.keep(1000 + len(self.versions), body)
+            return self.store(1000 + len(self.versions), body)
         number = int(query["card"])
         if number not in self.rows:
-            raise Refusal(1044)
+            raise ClinicError(1044)
         if path == "/card/delete":
             self.delete(number)
             return None
-        return self._shown(number) if path == "/card" else self._shown(self.keep(number, body))
+        return self._serialize(number) if path == "/card" else self._serialize(self.store(number, body))
 
-    def _shown(self, number: int) -> Doc:
+    def _serialize(self, number: int) -> Doc:
         changed = self.times[number].astimezone(MOSCOW).strftime("%Y-%m-%d %H:%M:%S.%f")
         return self.rows[number] | {"card_id": number, "saved": changed}
 
@@ -265,11 +265,11 @@ class Journal(Patients):
 class Archive(Patients):
     """A server that returns 204 for no match and 500 for a version conflict. Document types are numeric."""
 
-    async def answer(self, request: web.Request) -> web.Response:
+    async def handle(self, request: web.Request) -> web.Response:
         self.calls.append(request.path)
         try:
             body = self._data(request, orjson.loads(await request.read() or b"{}"))
-        except Refusal as error:
+        except ClinicError as error:
             return web.json_response({"exception": error.code, "message": "refused"}, status=error.status)
         headers = {"X-Time": str(_ms(datetime.now(UTC)))}
         return (
@@ -280,18 +280,18 @@ class Archive(Patients):
 
     def _data(self, request: web.Request, body: Doc) -> Doc | None:
         if request.headers.get("X-Auth-Token") != PASSWORD:
-            raise Refusal("AccessDeniedException", 401)
+            raise ClinicError("AccessDeniedException", 401)
         path, query = request.path.removeprefix("/rest/patient/"), request.query
         if path == "list":
             since, first, limit = int(query.get("from", 0)), int(query["first"]), int(query["most"])
-            rows = [self._shown(number) for number in (*self.rows, *self.deleted)]
+            rows = [self._serialize(number) for number in (*self.rows, *self.deleted)]
             rows = sorted(
                 (row for row in rows if row["ts"] >= since), key=lambda row: (row["ts"], row["uid"])
             )
             return self._by_key(rows[first : first + limit])
         if path == "by-mark":
             return self._by_key(
-                [self._shown(n) for n, row in self.rows.items() if row.get("mark") == query["mark"]]
+                [self._serialize(n) for n, row in self.rows.items() if row.get("mark") == query["mark"]]
             )
         if path == "by-policy":
             matches = [
@@ -299,9 +299,9 @@ class Archive(Patients):
                 for n, row in self.rows.items()
                 if {"type": 1, "number": body["enp"]} in row.get("papers", ())
             ]
-            return self._by_key([self._shown(number) for number in matches])
+            return self._by_key([self._serialize(number) for number in matches])
         if path == "create":
-            return self._shown(self.create(body, lambda row: row.get("mark")))
+            return self._serialize(self.create(body, lambda row: row.get("mark")))
         number = int(query["uid"]) if query["uid"].isdigit() else 0
         if number not in self.versions:
             return None
@@ -311,10 +311,10 @@ class Archive(Patients):
             if path == "delete":
                 self.delete(number)
             else:
-                self.keep(number, body | {"mark": existing.get("mark")})
-        return self._shown(number)
+                self.store(number, body | {"mark": existing.get("mark")})
+        return self._serialize(number)
 
-    def _shown(self, number: int) -> Doc:
+    def _serialize(self, number: int) -> Doc:
         is_deleted = number in self.deleted
         metadata = {
             "uid": str(number),
@@ -334,7 +334,7 @@ class Archive(Patients):
 async def serving(clinic: Register | Cabinet | Journal | Archive) -> AsyncIterator[str]:
     """Serve a clinic on a free port and yield its URL."""
     app, port = web.Application(), free_port()
-    app.router.add_route("*", "/{path:.*}", clinic.answer)
+    app.router.add_route("*", "/{path:.*}", clinic.handle)
     runner = web.AppRunner(app)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", port).start()

@@ -27,7 +27,7 @@ from medmost.systems.soap.envelope import (
     read_message,
     text_of,
 )
-from support.memory.app import Town
+from support.memory.app import MemoryEnv
 from support.signing_keys import ecdsa_files
 
 SERVICE = "http://egisz.rosminzdrav.ru/iehr/emdr/service/"
@@ -38,25 +38,25 @@ ADDRESS = "https://ips.example.org/emdr"
 class Register:
     """The registry. `registered` contains the registered files by localUid.
 
-    Boolean attributes enable individual faults. For random faults, set `chance` to a function that receives
-    the name of a fault and returns whether to inject it.
+    Boolean attributes enable individual faults. For random faults, set `has_fault` to a function that
+    receives the name of a fault and returns whether to inject it.
     """
 
     def __init__(self) -> None:
         # Accepted requests that have no result yet: localUid -> (MessageID, request).
         self.cards: dict[str, tuple[str, Message]] = {}
-        self.heard: list[str] = []
+        self.received: list[str] = []
         self.registered: dict[str, bytes] = {}
-        self.searched, self.searches, self.tells_numbers = 0, True, False
+        self.searched, self.searches, self.returns_numbers = 0, True, False
         self.one_patient_at_a_time = False
-        self.unreachable = self.loses_answers = self.hasty = self.silent = False
-        self.chance: Callable[[str], bool] = lambda _: False
+        self.unreachable = self.drops_responses = self.calls_back_early = self.silent = False
+        self.has_fault: Callable[[str], bool] = lambda _: False
         # Receives the localUid and the patient's SNILS.
-        self.hears: Callable[[str, str], None] = lambda *_: None
-        self.refusal: Callable[[], str] = lambda: ""
+        self.on_receive: Callable[[str, str], None] = lambda *_: None
+        self.rejection_code: Callable[[], str] = lambda: ""
         # Results that medmost has not received yet: (localUid, MessageID, error code, error message).
-        self.untold: list[tuple[str, str, str, str]] = []
-        self.door: RemdEndpoint | None = None
+        self.pending_results: list[tuple[str, str, str, str]] = []
+        self.endpoint: RemdEndpoint | None = None
 
     def at(self, folder: Path) -> RemdClient:
         """Return a medmost client that uses this registry as its transport."""
@@ -72,9 +72,9 @@ class Register:
             load_error_actions(),
         )
 
-    def calls(self, env: Town, trusted: Sequence[bytes] = ()) -> None:
+    def connect(self, env: MemoryEnv, trusted: Sequence[bytes] = ()) -> None:
         """Send callbacks to the endpoint of `env`. If `trusted` is set, the endpoint requires a signature."""
-        self.door = RemdEndpoint(
+        self.endpoint = RemdEndpoint(
             env.context, env.database, Templates(), load_error_actions(), lambda: None, trusted=trusted
         )
 
@@ -83,7 +83,7 @@ class Register:
 
     # Requests from medmost.
     async def __call__(self, request: HttpRequest) -> HttpResponse:
-        if self.unreachable or self.chance("unreachable"):
+        if self.unreachable or self.has_fault("unreachable"):
             raise NoResponse("connection refused", arrived=False)
         message = read_message(request.body or b"")
         assert message.version == "1.2"
@@ -91,17 +91,17 @@ class Register:
             return self._search(message)
         assert message.name == "registerDocumentRequest"
         uid = message.text("localUid")
-        self.heard.append(uid)
-        self.hears(uid, message.text("patient/snils"))
+        self.received.append(uid)
+        self.on_receive(uid, message.text("patient/snils"))
         response = "<e:status>success</e:status>"
         if uid in self.registered:
             error_message = f"Документ уже зарегистрирован: {self._number(uid)}"
             response = f"<e:status>error</e:status>{_errors('e', 'NOT_UNIQUE_PROVIDED_ID', error_message)}"
-        elif not self.chance("card forgotten"):
+        elif not self.has_fault("card forgotten"):
             self.cards[uid] = message.header("MessageID"), message
-        if self.hasty or self.chance("result before the answer"):
+        if self.calls_back_early or self.has_fault("result before the answer"):
             await self.work()
-        if self.loses_answers or self.chance("answer lost"):
+        if self.drops_responses or self.has_fault("answer lost"):
             raise NoResponse("connection reset", arrived=True)
         body = f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{response}</e:registerDocumentResponse>'
         return HttpResponse(200, {}, build_envelope(body, "1.2"))
@@ -117,7 +117,7 @@ class Register:
             return _search_response(error)
         matches = [uid for uid, file in self.registered.items() if criteria[1] in ("", whose(file)[1])]
         matches = [uid for uid in matches if whose(self.registered[uid])[0] == criteria[0]]
-        numbers = [f"<e:emdrId>{self._number(uid)}</e:emdrId>" * self.tells_numbers for uid in matches]
+        numbers = [f"<e:emdrId>{self._number(uid)}</e:emdrId>" * self.returns_numbers for uid in matches]
         items = "".join(
             f"<e:item><e:localUid>{uid}</e:localUid>{number}</e:item>"
             for uid, number in zip(matches, numbers, strict=True)
@@ -128,31 +128,31 @@ class Register:
         return f"186.77.26.12.{list(self.registered).index(uid):09}"
 
     # Background processing and callbacks.
-    async def work(self, refuses: str = "", error_message: str = "Не принято") -> None:
+    async def work(self, error_code: str = "", error_message: str = "Не принято") -> None:
         """Fetch and validate the file of each accepted request, then send the results to medmost."""
         for uid, (message_id, card) in list(self.cards.items()):
-            if self.chance("result late") or uid not in self.cards:
+            if self.has_fault("result late") or uid not in self.cards:
                 continue
             del self.cards[uid]
             file = await self.file(uid)
-            if self.chance("file asked twice"):
+            if self.has_fault("file asked twice"):
                 assert await self.file(uid) == file
-            code = refuses or self.refusal() or ("" if file else "FILE_WAS_NOT_SENT")
+            code = error_code or self.rejection_code() or ("" if file else "FILE_WAS_NOT_SENT")
             if not code and file:
                 assert _patient(card) == _patient_of(file)
                 self.registered[uid] = file
-            if not self.silent and not self.chance("result lost"):
-                self.untold += [(uid, message_id, code, error_message)] * (
-                    2 if self.chance("result twice") else 1
+            if not self.silent and not self.has_fault("result lost"):
+                self.pending_results += [(uid, message_id, code, error_message)] * (
+                    2 if self.has_fault("result twice") else 1
                 )
-        if self.chance("results out of order"):
-            self.untold.reverse()
-        while self.untold:
-            result = self.untold.pop(0)
+        if self.has_fault("results out of order"):
+            self.pending_results.reverse()
+        while self.pending_results:
+            result = self.pending_results.pop(0)
             try:
-                await self.tell(*result)
+                await self.send_result(*result)
             except BaseException:  # medmost did not receive the result, so retry it later
-                self.untold.append(result)
+                self.pending_results.append(result)
                 raise
 
     async def file(self, uid: str) -> bytes:
@@ -164,10 +164,10 @@ class Register:
         assert response.text("status") == ("success" if response.text("data") else "error")
         file = base64.b64decode(response.text("data"))
         if file:
-            self.hears(uid, whose(file)[1])
+            self.on_receive(uid, whose(file)[1])
         return file
 
-    async def tell(self, uid: str, message_id: str, code: str = "", error_message: str = "") -> None:
+    async def send_result(self, uid: str, message_id: str, code: str = "", error_message: str = "") -> None:
         reference = f"<c:relatesToMessage>{message_id}</c:relatesToMessage><c:localUid>{uid}</c:localUid>"
         item = f"<c:emdrId>{self._number(uid)}</c:emdrId>" if not code else ""
         result = f"<c:status>success</c:status><c:registryItem>{item}</c:registryItem>"
@@ -178,8 +178,8 @@ class Register:
         )
 
     async def _call(self, body: str) -> bytes:
-        assert self.door is not None
-        response = await self.door(
+        assert self.endpoint is not None
+        response = await self.endpoint(
             IncomingCall({}, build_envelope(body, "1.1"), "127.0.0.1", asyncio.Event())
         )
         assert response.status == 200

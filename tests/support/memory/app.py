@@ -2,9 +2,9 @@
 
 A test changes the systems or injects faults, and then synchronizes them:
 
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         ref = env.emias.put("policy", {...})
-        await env.settles()
+        await env.synchronize()
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ from medmost.sync.pairs.context import Context
 from medmost_stand.world import World, build_world
 from support.memory.systems import MemorySystem
 
-MASTER = bytes(range(32))
+MASTER_KEY = bytes(range(32))
 
 
-class HandClock(StoreClock):
+class ManualClock(StoreClock):
     """A clock that advances only when a test changes `at`."""
 
     def __init__(self) -> None:
@@ -53,7 +53,7 @@ class HandClock(StoreClock):
 
 
 @dataclass
-class Town:
+class MemoryEnv:
     """The engine, its database and both in-memory systems."""
 
     context: Context
@@ -69,7 +69,7 @@ class Town:
     def emias(self) -> MemorySystem:
         return self.systems[Side.EMIAS]
 
-    async def settles(self, rounds: int = 4) -> None:
+    async def synchronize(self, rounds: int = 4) -> None:
         """Poll and deliver until a polling cycle finds no changes, at most `rounds` times."""
         for _ in range(rounds):
             results = await self.engine.poll_once()
@@ -78,7 +78,7 @@ class Town:
             if not any(result.new for result in results.values()):
                 return
 
-    async def links(self, *policies: str) -> None:
+    async def link(self, *policies: str) -> None:
         """Link these policies, as if their holders had given consent, and read their records."""
         cipher, now = self.context.cipher, self.context.clock.now()
 
@@ -101,7 +101,7 @@ class Town:
         query = "SELECT state, COUNT(*) FROM pair WHERE kind = ? AND state != 'closed' GROUP BY state"
         return dict(await self.database.read(lambda tx: tx.execute(query, (kind,)).fetchall()))
 
-    def inhabit(self, people: int, seed: int, today: date) -> World:
+    def populate(self, people: int, seed: int, today: date) -> World:
         """Fill both systems with the simulator's synthetic data. EMIAS rejects bookings of occupied slots."""
         world = build_world(people, seed, today)
         kinds = {mapping.kind.collection: name for name, mapping in self.context.mappings.items()}
@@ -110,7 +110,7 @@ class Town:
                 for seed_record in seeds.get(collection, []):
                     self.systems[side].put(kind, seed_record.body, seed_record.id, seed_record.changed_at)
         occupied = {doc["startTime"] + doc["scheduleId"] for doc in self._booked() if doc.get("scheduleId")}
-        self.emias.refuses(
+        self.emias.reject_writes(
             "visit",
             "SIM_SLOT_TAKEN",
             "Это время уже занято",
@@ -143,7 +143,7 @@ def mappings() -> dict[str, KindMapping]:
 
 
 @cache
-def empty_state() -> bytes:
+def empty_database() -> bytes:
     """Return the contents of an empty, migrated database file. Each environment starts with a copy."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "state.db"
@@ -154,19 +154,19 @@ def empty_state() -> bytes:
 
 
 @asynccontextmanager
-async def town(
+async def memory_env(
     folder: Path,
     stage: str = "full",
-    pace: PollInterval | None = None,
+    poll_interval: PollInterval | None = None,
     overlay: Path | None = None,
     systems: dict[Side, MemorySystem] | None = None,
     in_flight: int = 64,
-    master: bytes = MASTER,
-    people: bool = False,
+    master: bytes = MASTER_KEY,
+    patient_keys: bool = False,
     channels: Mapping[str, Any] | None = None,
     database: Database | None = None,
     **context_options: Any,
-) -> AsyncIterator[Town]:
+) -> AsyncIterator[MemoryEnv]:
     """Create a medmost with an empty database, or reopen the one in `folder`.
 
     Args:
@@ -174,7 +174,7 @@ async def town(
         stage: The stage of every kind.
         overlay: A directory with mapping files that override the built-in ones.
         systems: The systems of a previous environment, to simulate a restart.
-        people: Whether each patient has a separate encryption key, stored in a key file.
+        patient_keys: Whether each patient has a separate encryption key, stored in a key file.
         channels: The Gosuslugi channel of each kind, as in `[gosuslugi.channels]`.
         database: An open database to use instead of a file. It is closed on exit.
         context_options: Keyword arguments for the engine's `Context`.
@@ -182,16 +182,16 @@ async def town(
     kind_mappings = load_mappings(overlay) if overlay is not None else dict(mappings())
     kind_mappings = with_channels(kind_mappings, channels or {})
     context = Context(kind_mappings, Cipher(master), **context_options)
-    context.cipher.people = PatientKeyFile.read(folder / "medmost.people") if people else None
+    context.cipher.people = PatientKeyFile.read(folder / "medmost.people") if patient_keys else None
     path = folder / "state.db"
     if database is None:
         if not path.exists():
-            path.write_bytes(empty_state())
+            path.write_bytes(empty_database())
         database = await SqliteDatabase(path).open()
 
     def initialize(tx: Any) -> None:
         fresh = settings.check_key(tx, context.cipher)
-        if people:
+        if patient_keys:
             erasure.verify_patient_keys(tx, context.cipher, folder / "medmost.people", make=True, fresh=fresh)
         for kind in context.mappings:
             stages.set_stage(tx, kind, stage)
@@ -199,8 +199,10 @@ async def town(
     await database.write(initialize)
     database.keys = key_ring.CipherKeys(context.cipher)
     systems = systems or {side: MemorySystem(side, _now) for side in BOTH}
-    engine = Engine(context, database, dict(systems), Wakeup(), pace or PollInterval(), in_flight=in_flight)
+    engine = Engine(
+        context, database, dict(systems), Wakeup(), poll_interval or PollInterval(), in_flight=in_flight
+    )
     try:
-        yield Town(context, database, systems, engine)
+        yield MemoryEnv(context, database, systems, engine)
     finally:
         await database.close()

@@ -16,7 +16,7 @@ from medmost.features.status.collect import status
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from medmost.systems.settings import FerzlSettings
-from support.memory.app import Town, mappings
+from support.memory.app import MemoryEnv, mappings
 
 
 def default_terms(operator: str = "Стенд", **changes: Any) -> Terms:
@@ -24,7 +24,7 @@ def default_terms(operator: str = "Стенд", **changes: Any) -> Terms:
     return Terms(**{"kinds": kinds, "legal": Legal(operator=operator)} | changes)
 
 
-def citizen_pages(env: Town, operator: str = "Стенд", **changes: Any) -> Linking:
+def citizen_pages(env: MemoryEnv, operator: str = "Стенд", **changes: Any) -> Linking:
     """Return the service. `changes` overrides attributes of its `Terms`."""
     kinds = tuple(mapping.kind for mapping in env.context.mappings.values())
     no_login: Any = None
@@ -38,8 +38,8 @@ def citizen_pages(env: Town, operator: str = "Стенд", **changes: Any) -> Li
     )
 
 
-def session_of(env: Town, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
-    """Return a session for the holder of an EMIAS policy. The default account is that of `Town.links`."""
+def session_of(env: MemoryEnv, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
+    """Return a session for the holder of an EMIAS policy. The default account is that of `MemoryEnv.link`."""
     policies = (
         mappings()["policy"].read(Side.EMIAS, env.emias.doc("policy", ref))
         for ref in env.emias.refs("policy")
@@ -56,7 +56,7 @@ def session_of(env: Town, number: str, oid: str = "", *, verified: bool = True, 
     return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
 
 
-def operator_app(env: Town, folder: Path) -> Any:
+def operator_app(env: MemoryEnv, folder: Path) -> Any:
     """Return the parts of an `App` that the operations on reports, pairs, links and erasure use."""
     config = SimpleNamespace(
         environment=SimpleNamespace(name="test"),

@@ -16,13 +16,13 @@ from medmost.features.stages.schemas import Gate as ShownGate
 from medmost.store.clock import StoreClock
 from medmost.store.controls import comparisons
 from medmost.store.controls.comparisons import Comparison
-from support.memory.app import Town, mappings, town
+from support.memory.app import MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 DEMO = Gate(profile="demo", people=1, patience=0)
 
 
-class HandClock(StoreClock):
+class OffsetClock(StoreClock):
     """The real clock plus an adjustable offset. In-memory systems use real time for their timestamps."""
 
     def __init__(self) -> None:
@@ -35,8 +35,8 @@ class HandClock(StoreClock):
 class Clerks:
     """Users who enter records in both systems and review the mismatches."""
 
-    def __init__(self, env: Town, settings: Gate) -> None:
-        self.here, self.settings = env, settings
+    def __init__(self, env: MemoryEnv, settings: Gate) -> None:
+        self.env, self.settings = env, settings
         self.trials = TrialMonitor(env.engine, settings)
 
     def doc(self, side: Side, kind: str, **fields: Any) -> dict[str, Any]:
@@ -46,62 +46,62 @@ class Clerks:
         return mappings()[kind].write(side, fields, sample.gosuslugi if side is G else sample.emias)
 
     def enter(self, side: Side, kind: str, **fields: Any) -> str:
-        return self.here.systems[side].put(kind, self.doc(side, kind, **fields))
+        return self.env.systems[side].put(kind, self.doc(side, kind, **fields))
 
     def change(self, side: Side, kind: str, ref: str, **fields: Any) -> None:
-        doc = mappings()[kind].write(side, fields, self.here.systems[side].doc(kind, ref))
+        doc = mappings()[kind].write(side, fields, self.env.systems[side].doc(kind, ref))
         metadata = {"id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд"}
-        self.here.systems[side].edit(
+        self.env.systems[side].edit(
             kind, ref, **{name: value for name, value in doc.items() if name not in metadata}
         )
 
-    async def both(self, kind: str, **fields: Any) -> None:
+    async def enter_in_both(self, kind: str, **fields: Any) -> None:
         for side in (G, E):
             self.enter(side, kind, **fields)
             await self.read()
 
     async def read(self) -> None:
-        await self.here.engine.poll_once()
+        await self.env.engine.poll_once()
 
-    async def over(self) -> None:
+    async def expire_grace_period(self) -> None:
         """Advance the clock past the deadline for second entries, and evaluate the pending comparisons."""
-        clock = self.here.context.clock
-        assert isinstance(clock, HandClock)
-        clock.ahead += self.here.context.grace + 1
+        clock = self.env.context.clock
+        assert isinstance(clock, OffsetClock)
+        clock.ahead += self.env.context.grace + 1
         await self.read()
         await self.trials.check()
 
-    async def found(self, *verdicts: str) -> list[Comparison]:
+    async def comparisons(self, *verdicts: str) -> list[Comparison]:
         wanted = verdicts or review.OPEN_VERDICTS
-        kinds = list(self.here.context.mappings)
-        return await self.here.database.read(lambda tx: comparisons.page(tx, wanted, kinds, limit=1000))
+        kinds = list(self.env.context.mappings)
+        return await self.env.database.read(lambda tx: comparisons.page(tx, wanted, kinds, limit=1000))
 
-    async def judge(self, comparison: Comparison, verdict: str) -> None:
-        await self.here.database.write(
-            lambda tx: review.record_verdict(tx, self.here.context, comparison.id, verdict, "clerk")
+    async def record_verdict(self, comparison: Comparison, verdict: str) -> None:
+        await self.env.database.write(
+            lambda tx: review.record_verdict(tx, self.env.context, comparison.id, verdict, "clerk")
         )
 
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
-        env = self.here
+        env = self.env
         return await env.database.write(
             lambda tx: transitions.ask(tx, env.context, self.settings, kind, stage, actor)
         )
 
     async def gate(self, kind: str) -> ShownGate:
-        return await self.here.database.read(
-            lambda tx: gate.evaluate(tx, self.here.context, self.settings, kind)
+        return await self.env.database.read(
+            lambda tx: gate.evaluate(tx, self.env.context, self.settings, kind)
         )
 
-    async def audited(self, kind: str, *differing: dict[str, str | None]) -> None:
+    async def record_audit(self, kind: str, *differing: dict[str, str | None]) -> None:
         """Record an audit that found exactly these differences."""
         findings = {kind: list(differing)}
-        await self.here.database.write(
-            lambda tx: gate.record_audit_result(tx, self.here.context, [kind], findings)
+        await self.env.database.write(
+            lambda tx: gate.record_audit_result(tx, self.env.context, [kind], findings)
         )
 
 
 @asynccontextmanager
 async def clerks(folder: Path, settings: Gate = DEMO, **options: Any) -> AsyncIterator[Clerks]:
     """Create an empty environment with every kind in the `observe` stage. `Clerks.stage` starts a trial."""
-    async with town(folder, stage="observe", clock=HandClock(), **options) as env:
+    async with memory_env(folder, stage="observe", clock=OffsetClock(), **options) as env:
         yield Clerks(env, settings)

@@ -43,7 +43,7 @@ class FhirServer:
         self.ignores: set[str] = set()
         self.foreign = self.silent = self.opaque = False
         self.hosts: set[str] = set()
-        self.asked: list[str] = []
+        self.requested_urls: list[str] = []
         self.written: list[Resource] = []
         self.referenced = False  # whether a delete fails because another resource refers to its target
         self.before: Callable[[HttpRequest], HttpResponse | None] = lambda _: None
@@ -80,7 +80,7 @@ class FhirServer:
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         url = urlsplit(request.url)
         self.hosts.add(url.netloc)
-        self.asked.append(request.url)
+        self.requested_urls.append(request.url)
         response = self.before(request) or self._handle(request)
         is_read = request.method == "GET" or "_search" in url.path
         if is_read and request.headers.get("Cache-Control") != "no-cache":

@@ -19,7 +19,7 @@ from medmost.systems.contract import Write
 from medmost.systems.fhir.identifiers import CLINICS, OMS, POLICY_TYPES, SNILS
 from medmost.systems.settings import EmiasSettings
 from medmost_demo.fhir_clinic import FHIR_KINDS
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.fhir import BASE, FhirServer, Resource
 from support.memory.systems import MemorySystem
 
@@ -164,10 +164,10 @@ class Clinic:
         return {name: value for name, value in self.server.written[-1].items() if name != "meta"}
 
     @asynccontextmanager
-    async def synchronized(self, folder: Path) -> AsyncIterator[Town]:
+    async def synchronized(self, folder: Path) -> AsyncIterator[MemoryEnv]:
         """Run a complete medmost between this server and an in-memory Gosuslugi."""
         systems: Any = {Side.GOSUSLUGI: MemorySystem(Side.GOSUSLUGI), Side.EMIAS: self.system}
-        async with town(folder, overlay=FOLDERS, systems=systems) as app:  # type: ignore[arg-type]  # also accepted
-            await app.links(POLICY)
-            await app.settles()
+        async with memory_env(folder, overlay=FOLDERS, systems=systems) as app:  # type: ignore[arg-type]  # also accepted
+            await app.link(POLICY)
+            await app.synchronize()
             yield app

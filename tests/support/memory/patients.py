@@ -7,7 +7,7 @@ from typing import Any
 from medmost.domain.record import Side
 from medmost.store.controls import brakes
 from medmost.sync.guards.brakes import release
-from support.memory.app import Town, mappings
+from support.memory.app import MemoryEnv, mappings
 
 ANNA, BORIS, VERA = PATIENTS = "7756410834123459", "7752410895000045", "7754240826000015"
 _PEOPLE = {
@@ -33,19 +33,19 @@ def result(patient: str, number: str, **fields: Any) -> dict[str, Any]:
     return document("result", Side.EMIAS, policy_number=patient, document_id=number, **fields)
 
 
-async def register_patients(env: Town) -> None:
+async def register_patients(env: MemoryEnv) -> None:
     for number, person in _PEOPLE.items():
         env.emias.put("policy", document("policy", Side.EMIAS, policy_number=number, **person))
-    await env.settles()
-    await env.links(*PATIENTS)
+    await env.synchronize()
+    await env.link(*PATIENTS)
 
 
-def records(env: Town, side: Side, kind: str) -> list[dict[str, Any]]:
+def records(env: MemoryEnv, side: Side, kind: str) -> list[dict[str, Any]]:
     system = env.systems[side]
     return [mappings()[kind].read(side, system.doc(kind, ref)).fields for ref in system.refs(kind)]
 
 
-def visits(env: Town, side: Side) -> list[tuple[str, int, str]]:
+def visits(env: MemoryEnv, side: Side) -> list[tuple[str, int, str]]:
     """Return the patient, hour and status of every visit in a system, ordered by hour."""
     entries = [
         (fields["policy_number"], int(fields["starts_at"][11:13]), fields["status"])
@@ -54,13 +54,13 @@ def visits(env: Town, side: Side) -> list[tuple[str, int, str]]:
     return sorted(entries, key=lambda entry: (entry[1], entry))
 
 
-def results(env: Town, side: Side) -> list[tuple[str, str]]:
+def results(env: MemoryEnv, side: Side) -> list[tuple[str, str]]:
     return sorted((fields["document_id"], fields["policy_number"]) for fields in records(env, side, "result"))
 
 
-async def stops(env: Town) -> list[tuple[str, str]]:
+async def stops(env: MemoryEnv) -> list[tuple[str, str]]:
     return [(stop.code, stop.detail) for stop in await env.database.read(brakes.standing)]
 
 
-async def release_stops(env: Town) -> None:
+async def release_stops(env: MemoryEnv) -> None:
     await env.database.write(lambda tx: release(tx, env.context, brakes.standing(tx), "operator"))

@@ -13,7 +13,7 @@ from medmost.domain.record import Doc, Observation, Side
 
 MOSCOW = ZoneInfo("Europe/Moscow")
 START = datetime(2026, 11, 23, 7, 0, tzinfo=UTC)
-OWN = {
+METADATA_FIELDS = {
     Side.GOSUSLUGI: {"ref": "id", "version": "редакция", "stamp": "изменено", "origin": "внешнийИд"},
     Side.EMIAS: {"ref": "id", "version": "version", "stamp": "updatedAt", "origin": "originId"},
 }
@@ -69,7 +69,7 @@ class Records:
     def put(self, kind: str, doc: Doc, ref: str | None = None, at: datetime | None = None) -> str:
         """Create a record as a user, or replace the one at `ref`. `at` overrides its timestamp."""
         existing = self._of(kind).get(ref) if ref else None
-        stored = self._keep(kind, ref or self._new_ref(kind), doc, existing.origin if existing else None)
+        stored = self._store(kind, ref or self._new_ref(kind), doc, existing.origin if existing else None)
         stored.stamp = at or stored.stamp
         self._log(kind, stored, "put" if existing else "create", "person")
         return stored.ref
@@ -81,19 +81,19 @@ class Records:
             doc.pop(name, None) if value is None else doc.__setitem__(name, value)
         self.put(kind, doc, ref)
 
-    def mixes_up(self, kind: str, ref: str, other: str, *, keep_id: bool = True) -> None:
+    def return_wrong_record(self, kind: str, ref: str, other: str, *, keep_id: bool = True) -> None:
         """Return the record `other` whenever `ref` is requested.
 
         If `keep_id` is set, the response has the ID and version of the requested record.
         """
         self._mixed_up[kind, ref] = (other, keep_id)
 
-    def sorts_itself_out(self) -> None:
+    def return_correct_records(self) -> None:
         self._mixed_up.clear()
 
     def remove(self, kind: str, ref: str) -> None:
         """Delete a record as a user, leaving a tombstone."""
-        stored = self._keep(kind, ref, None, self._of(kind)[ref].origin)
+        stored = self._store(kind, ref, None, self._of(kind)[ref].origin)
         self._log(kind, stored, "delete", "person")
 
     def back_up(self) -> Callable[[], None]:
@@ -115,9 +115,9 @@ class Records:
         """Return the refs of the existing records, oldest first."""
         return [stored.ref for stored in self._of(kind).values() if stored.doc is not None]
 
-    def seen(self, kind: str, ref: str) -> Observation:
+    def observation(self, kind: str, ref: str) -> Observation:
         """Return the result of reading a record, without counting a call or triggering faults."""
-        return self._shown(kind, self._of(kind)[ref])
+        return self._to_observation(kind, self._of(kind)[ref])
 
     def written(self, kind: str | None = None) -> list[Effect]:
         """Return the writes by medmost that the system has applied."""
@@ -131,17 +131,17 @@ class Records:
         self._ids += 1
         return f"{self.side.value[0]}-{kind}-{self._ids}"
 
-    def _keep(self, kind: str, ref: str, doc: Doc | None, origin: str | None) -> Stored:
+    def _store(self, kind: str, ref: str, doc: Doc | None, origin: str | None) -> Stored:
         self._seq += 1
         previous = self._of(kind).get(ref)
-        metadata = set(OWN[self.side].values())
+        metadata = set(METADATA_FIELDS[self.side].values())
         body = None if doc is None else {k: v for k, v in copy.deepcopy(doc).items() if k not in metadata}
         stored = Stored(ref, previous.version + 1 if previous else 1, body, origin, self.now(), self._seq)
         self._of(kind)[ref] = stored
         return stored
 
-    def _shown(self, kind: str, stored: Stored) -> Observation:
-        names, doc = OWN[self.side], None
+    def _to_observation(self, kind: str, stored: Stored) -> Observation:
+        names, doc = METADATA_FIELDS[self.side], None
         if (kind, stored.ref) in self._mixed_up:
             ref, keep_id = self._mixed_up[kind, stored.ref]
             other = self._of(kind)[ref]

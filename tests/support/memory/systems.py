@@ -15,18 +15,18 @@ import msgspec
 from medmost.domain.errors import Fatal, Stale, Transient
 from medmost.domain.record import BOTH, Doc, Observation, Side
 from medmost.systems.contract import Accepted, Cursor, Health, Page, Write
-from support.memory.faults import Troubles, refusal
-from support.memory.records import OWN, Effect, Records, Stored, TickingClock
+from support.memory.faults import Faults, rejection
+from support.memory.records import METADATA_FIELDS, Effect, Records, Stored, TickingClock
 
 __all__ = ["Effect", "MemorySystem", "TickingClock", "both_systems"]
 
 
-class MemorySystem(Records, Troubles):
+class MemorySystem(Records, Faults):
     """A `System` (medmost.systems.contract) backed by dicts, one per kind."""
 
     def __init__(self, side: Side, now: Callable[[], datetime] | None = None, page: int = 100) -> None:
         Records.__init__(self, side, now)
-        Troubles.__init__(self)
+        Faults.__init__(self)
         self.page = page
         self.subscriptions: dict[str, tuple[str, list[str]]] = {}
         self.closed = False
@@ -40,15 +40,15 @@ class MemorySystem(Records, Troubles):
             last_ok=None,
             skew_seconds=0.0,
         )
-        self._answers: dict[str, tuple[Any, ...]] = {}
+        self._responses: dict[str, tuple[Any, ...]] = {}
 
     # The `System` contract.
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         seq, first = int((cursor or {}).get("seq", 0)), True
         while True:
             self._enter("page")
-            if kind in self._refused_lists:
-                raise self._refused_lists[kind]
+            if kind in self._list_errors:
+                raise self._list_errors[kind]
             if self._broken_pages:
                 self._broken_pages -= 1
                 raise Transient("MM-SYS-PAGE", "страница повреждена", "the page is broken")
@@ -60,7 +60,7 @@ class MemorySystem(Records, Troubles):
             if not batch and not first:
                 return
             seq, first = (batch[-1].seq if batch else seq), False
-            observations = tuple(self._shown(kind, stored) for stored in batch)
+            observations = tuple(self._to_observation(kind, stored) for stored in batch)
             yield Page(observations, {"seq": seq}, len(self._of(kind)))
             if len(changed) <= self.page:
                 return
@@ -71,20 +71,20 @@ class MemorySystem(Records, Troubles):
     async def read(self, kind: str, ref: str) -> Observation | None:
         self._enter("read")
         stored = self._of(kind).get(ref)
-        return None if stored is None else self._shown(kind, stored)
+        return None if stored is None else self._to_observation(kind, stored)
 
     async def write(self, write: Write) -> Observation | Accepted:
         self._enter("write")
         self._maybe_lose_request()
         response = self._replayed(write.key, "write", write.kind, write.ref)
         if response is None:
-            self._judge(write.kind, write.doc)
+            self._validate(write.kind, write.doc)
             stored = self._create(write) if write.ref is None else self._replace(write, write.ref)
-            response = self._shown(write.kind, stored)
-            self._answers[write.key] = ("write", write.kind, write.ref, response)
-        self._maybe_lose_answer()
-        if self._later:
-            self._later -= 1
+            response = self._to_observation(write.kind, stored)
+            self._responses[write.key] = ("write", write.kind, write.ref, response)
+        self._maybe_lose_response()
+        if self._deferred_responses:
+            self._deferred_responses -= 1
             return Accepted()
         return response
 
@@ -94,11 +94,11 @@ class MemorySystem(Records, Troubles):
         response = self._replayed(key, "delete", kind, ref)
         if response is None:
             self._expect(kind, ref, expected)
-            stored = self._keep(kind, ref, None, self._of(kind)[ref].origin)
+            stored = self._store(kind, ref, None, self._of(kind)[ref].origin)
             self._log(kind, stored, "delete", "medmost", key)
-            response = self._shown(kind, stored)
-            self._answers[key] = ("delete", kind, ref, response)
-        self._maybe_lose_answer()
+            response = self._to_observation(kind, stored)
+            self._responses[key] = ("delete", kind, ref, response)
+        self._maybe_lose_response()
         return response
 
     async def find(
@@ -107,10 +107,10 @@ class MemorySystem(Records, Troubles):
         self._enter("find")
         records = self._of(kind).values()
         if origin is not None:
-            return [self._shown(kind, stored) for stored in records if stored.origin == origin]
+            return [self._to_observation(kind, stored) for stored in records if stored.origin == origin]
         assert natural is not None
         return [
-            self._shown(kind, stored)
+            self._to_observation(kind, stored)
             for stored in records
             if stored.doc is not None and _contains(stored.doc, natural)
         ]
@@ -120,7 +120,7 @@ class MemorySystem(Records, Troubles):
         return {}
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
-        names = OWN[self.side]
+        names = METADATA_FIELDS[self.side]
         if not isinstance(record, dict) or not isinstance(record.get(names["version"]), int):
             return None
         if not isinstance(record.get(names["ref"]), str):
@@ -157,24 +157,24 @@ class MemorySystem(Records, Troubles):
     # Request handling.
     def _replayed(self, key: str, *call: Any) -> Observation | None:
         """Return the stored response for an idempotency key. Reject the key if it belongs to another call."""
-        if key not in self._answers:
+        if key not in self._responses:
             return None
-        *original_call, response = self._answers[key]
+        *original_call, response = self._responses[key]
         if tuple(original_call) != call:
-            raise refusal("SIM_KEY_REUSED", "Ключ уже использован для другого запроса")
+            raise rejection("SIM_KEY_REUSED", "Ключ уже использован для другого запроса")
         return response  # type: ignore[no-any-return]  # the last item is always the observation
 
     def _expect(self, kind: str, ref: str, expected: int) -> None:
         stored = self._of(kind).get(ref)
         if stored is None:
-            raise refusal("not_found", "Записи нет в системе")
+            raise rejection("not_found", "Записи нет в системе")
         if stored.doc is None or stored.version != expected:
             raise Stale("MM-SYS-STALE", "запись уже изменилась", "the record has changed")
 
     def _create(self, write: Write) -> Stored:
         if self._orders_only(write.kind):
-            raise refusal("not_ours", "Заявку подаёт только гражданин")
-        stored = self._keep(write.kind, self._new_ref(write.kind), write.doc, write.origin)
+            raise rejection("not_ours", "Заявку подаёт только гражданин")
+        stored = self._store(write.kind, self._new_ref(write.kind), write.doc, write.origin)
         self._log(write.kind, stored, "create", "medmost", write.key)
         return stored
 
@@ -184,7 +184,7 @@ class MemorySystem(Records, Troubles):
         doc = write.doc
         if self._orders_only(write.kind):
             doc = self._with_new_rows(self.doc(write.kind, ref), write.doc)
-        stored = self._keep(write.kind, ref, doc, stored.origin)
+        stored = self._store(write.kind, ref, doc, stored.origin)
         self._log(write.kind, stored, "put", "medmost", write.key)
         return stored
 

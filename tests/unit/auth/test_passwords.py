@@ -23,7 +23,7 @@ async def test_weak_password_is_rejected(weak: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "good",
+    "password",
     [
         "kotiki na okne",
         "семь слонов варят кашу",
@@ -33,8 +33,8 @@ async def test_weak_password_is_rejected(weak: str) -> None:
         "a sentence of more than sixty-four signs that nobody has said before today",
     ],
 )
-async def test_any_characters_are_allowed(good: str) -> None:
-    assert await passwords.check_strength(good, "anna") == good
+async def test_any_characters_are_allowed(password: str) -> None:
+    assert await passwords.check_strength(password, "anna") == password
 
 
 async def test_password_is_compared_exactly() -> None:

@@ -15,7 +15,7 @@ from medmost.terminal import execute as performing
 
 
 @pytest.fixture
-def asked(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+def captured_request(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     """Capture the fields of the request that `user add` sends."""
     fields: dict[str, Any] = {}
 
@@ -27,18 +27,24 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     return fields
 
 
-def test_role_defaults_to_viewer_without_a_terminal(asked: dict[str, Any]) -> None:
+def test_role_defaults_to_viewer_without_a_terminal(captured_request: dict[str, Any]) -> None:
     result = CliRunner().invoke(users.app, ["add", "anna"], input="a long password\n")
-    assert (result.exit_code, asked["role"], asked["password"]) == (0, "viewer", "a long password")
+    assert (result.exit_code, captured_request["role"], captured_request["password"]) == (
+        0,
+        "viewer",
+        "a long password",
+    )
     assert "medmost user role anna" in result.stderr
 
 
-def test_explicit_role_is_used(asked: dict[str, Any]) -> None:
+def test_explicit_role_is_used(captured_request: dict[str, Any]) -> None:
     result = CliRunner().invoke(users.app, ["add", "anna", "--role", "admin"], input="a long password\n")
-    assert (result.exit_code, asked["role"], result.stderr) == (0, "admin", "")
+    assert (result.exit_code, captured_request["role"], result.stderr) == (0, "admin", "")
 
 
-def test_role_is_prompted_for_in_a_terminal(asked: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_role_is_prompted_for_in_a_terminal(
+    captured_request: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
     class Terminal(io.StringIO):
         def isatty(self) -> bool:
             return True
@@ -48,4 +54,4 @@ def test_role_is_prompted_for_in_a_terminal(asked: dict[str, Any], monkeypatch: 
     monkeypatch.setattr(users.typer, "prompt", lambda *_, **__: next(inputs))
     with pytest.raises(users.typer.Exit):
         users.add("anna")
-    assert (asked["role"], asked["password"]) == ("clerk", "a long password")
+    assert (captured_request["role"], captured_request["password"]) == ("clerk", "a long password")

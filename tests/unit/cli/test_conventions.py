@@ -30,9 +30,9 @@ def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> 
 
     def run_command(*args: str) -> tuple[int, str]:
         monkeypatch.setattr(sys, "argv", ["medmost", *args])
-        with mock.patch.dict(os.environ), pytest.raises(SystemExit) as ended:
+        with mock.patch.dict(os.environ), pytest.raises(SystemExit) as exc_info:
             main()
-        return ended.value.code, "".join(capsys.readouterr())
+        return exc_info.value.code, "".join(capsys.readouterr())
 
     return run_command
 
@@ -40,8 +40,8 @@ def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> 
 def leaves(command: Any = ROOT_COMMAND, name: str = "") -> Iterator[tuple[str, Any]]:
     if not hasattr(command, "commands"):
         yield name.strip(), command
-    for word, subcommand in getattr(command, "commands", {}).items():
-        yield from leaves(subcommand, f"{name} {word}")
+    for subcommand_name, subcommand in getattr(command, "commands", {}).items():
+        yield from leaves(subcommand, f"{name} {subcommand_name}")
 
 
 def test_version_option(run: Run) -> None:
@@ -51,17 +51,17 @@ def test_version_option(run: Run) -> None:
 
 @pytest.mark.parametrize("position", range(3))
 def test_global_options_work_in_any_position(run: Run, tmp_path: Path, position: int) -> None:
-    words = ["config", "show"]
-    words[position:position] = ["--config", str(tmp_path / "absent"), "--lang=en"]
-    code, output = run(*words)
+    arguments = ["config", "show"]
+    arguments[position:position] = ["--config", str(tmp_path / "absent"), "--lang=en"]
+    code, output = run(*arguments)
     assert code == 2
     assert str(tmp_path / "absent") in output
     assert output.isascii()
 
 
 def test_option_value_is_not_taken_for_a_global_option_or_an_alias() -> None:
-    words = ["pause", "--reason", "--lang", "records", "--", "--config"]
-    assert scan(ROOT_COMMAND, words).args == words
+    arguments = ["pause", "--reason", "--lang", "records", "--", "--config"]
+    assert scan(ROOT_COMMAND, arguments).args == arguments
 
 
 @pytest.mark.parametrize(("name", "alias"), ALIASES.items())
@@ -76,20 +76,20 @@ def test_alias_loads_a_lazy_group(run: Run, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "suggestion"),
+    ("arguments", "suggestion"),
     [(["stauts"], "status?"), (["stage", "aprove"], "approve?"), (["sync", "--jsn"], "--json?")],
 )
 @pytest.mark.parametrize("language", ["ru", "en"])
-def test_typo_gets_one_suggestion(run: Run, words: list[str], suggestion: str, language: str) -> None:
-    code, output = run(*words, "--lang", language)
+def test_typo_gets_one_suggestion(run: Run, arguments: list[str], suggestion: str, language: str) -> None:
+    code, output = run(*arguments, "--lang", language)
     assert code == 2
     assert suggestion in output
     assert "dictionaries" not in output
 
 
 def test_every_command_that_reports_something_accepts_json() -> None:
-    without = {name for name, command in leaves() if all("--json" not in p.opts for p in command.params)}
-    assert without == {"run", "worker", "demo", "completion"}
+    without_json = {name for name, command in leaves() if all("--json" not in p.opts for p in command.params)}
+    assert without_json == {"run", "worker", "demo", "completion"}
 
 
 def test_offline_commands_print_json(run: Run, tmp_path: Path) -> None:

@@ -18,8 +18,8 @@ LIST_OF_VALUES = re.compile(r"[a-z-]+(, [a-z-]+)+( …)?")
 
 def help_texts(command: object) -> list[str]:
     """Return the help texts of a command, its parameters and all its subcommands."""
-    own = [getattr(item, "help", None) or "" for item in (command, *command.params)]
-    return own + [
+    texts = [getattr(item, "help", None) or "" for item in (command, *command.params)]
+    return texts + [
         text for subcommand in getattr(command, "commands", {}).values() for text in help_texts(subcommand)
     ]
 
@@ -42,10 +42,10 @@ def test_every_command_has_russian_help() -> None:
 
 
 @pytest.mark.parametrize(
-    "words", [["--lang", "en", "status", "--help"], ["--lang=en", "--help"], ["--help", "--lang", "en"]]
+    "arguments", [["--lang", "en", "status", "--help"], ["--lang=en", "--help"], ["--help", "--lang", "en"]]
 )
-def test_lang_option_applies_to_help(words: list[str]) -> None:
+def test_lang_option_applies_to_help(arguments: list[str]) -> None:
     result = subprocess.run(
-        [sys.executable, "-m", "medmost.cli.main", *words], capture_output=True, text=True, check=True
+        [sys.executable, "-m", "medmost.cli.main", *arguments], capture_output=True, text=True, check=True
     )
     assert not CYRILLIC.search(result.stdout)

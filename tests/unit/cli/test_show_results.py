@@ -47,15 +47,15 @@ def test_action_result_is_printed_as_a_message(capsys: pytest.CaptureFixture[str
 
 
 @pytest.mark.parametrize(
-    ("terminal", "json", "begins"), [(True, False, "Прио"), (True, True, "{"), (False, False, "{")]
+    ("terminal", "json", "prefix"), [(True, False, "Прио"), (True, True, "{"), (False, False, "{")]
 )
 def test_piped_output_is_json(
-    terminal: bool, json: bool, begins: str, capsys: pytest.CaptureFixture[str], monkeypatch: Any
+    terminal: bool, json: bool, prefix: str, capsys: pytest.CaptureFixture[str], monkeypatch: Any
 ) -> None:
     monkeypatch.setattr(sys.stdout, "isatty", lambda: terminal)
     with pytest.raises(typer.Exit):
         finish((0, {"paused": ["visit"]}), json, at_terminal=results.print_confirmation)
-    assert capsys.readouterr().out.startswith(begins)
+    assert capsys.readouterr().out.startswith(prefix)
 
 
 def test_narrow_terminal_does_not_truncate_numbers(
@@ -84,14 +84,14 @@ def test_status_lists_pauses_and_safety_stops(capsys: pytest.CaptureFixture[str]
     assert "MM-BRAKE-DELETE: Полисы → ЕМИАС." in printed
 
 
-@pytest.mark.parametrize(("limit", "told"), [(2, True), (3, False), (None, False)])
+@pytest.mark.parametrize(("limit", "warns"), [(2, True), (3, False), (None, False)])
 def test_possibly_truncated_list_prints_a_warning(
-    capsys: pytest.CaptureFixture[str], limit: int | None, told: bool
+    capsys: pytest.CaptureFixture[str], limit: int | None, warns: bool
 ) -> None:
     with pytest.raises(typer.Exit):
         finish((0, [1, 2]), json=True, limit=limit)
     printed = capsys.readouterr()
-    assert ("Показаны первые 2" in printed.err) is told
+    assert ("Показаны первые 2" in printed.err) is warns
     assert "Показаны" not in printed.out
 
 

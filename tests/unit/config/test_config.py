@@ -71,7 +71,7 @@ ENVIRON = {"HOOK": "whsec_Z29zdXNsdWdp"}
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     (tmp_path / "secrets").mkdir()
     files = {f"secrets/{name}": text + "\n" for name, text in SECRETS.items()}
     files["medmost.key"] = base64.b64encode(bytes(range(32))).decode()
@@ -83,27 +83,27 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def replace_in_config(folder: Path, old: str, new: str) -> None:
+def replace_in_config(directory: Path, old: str, new: str) -> None:
     for name in ("medmost.toml", "systems.toml"):
-        text = (folder / name).read_text()
+        text = (directory / name).read_text()
         if old in text:
-            (folder / name).write_text(text.replace(old, new, 1))
+            (directory / name).write_text(text.replace(old, new, 1))
             return
     raise AssertionError(f"nothing to change: {old}")
 
 
-def load_error(folder: Path, **environ: str) -> Fatal:
+def load_error(directory: Path, **environ: str) -> Fatal:
     with pytest.raises(Fatal) as caught:
-        load_config(folder, {**ENVIRON, **environ})
+        load_config(directory, {**ENVIRON, **environ})
     return caught.value
 
 
-def test_simulator_configuration_is_loaded(folder: Path) -> None:
-    config = load_config(folder, ENVIRON)
-    assert config.state.path == folder / "state.db"
+def test_simulator_configuration_is_loaded(directory: Path) -> None:
+    config = load_config(directory, ENVIRON)
+    assert config.state.path == directory / "state.db"
     assert config.state.key == bytes(range(32))
     assert config.systems.gosuslugi.base_url == "http://127.0.0.1:8801"
-    assert config.systems.gosuslugi.key == str(folder / "secrets/gosuslugi.key.pem")
+    assert config.systems.gosuslugi.key == str(directory / "secrets/gosuslugi.key.pem")
     assert config.systems.gosuslugi.webhook_secret == "whsec_Z29zdXNsdWdp"
     assert config.systems.emias.client_secret == "emias-secret-value"
     assert (config.poll.min, config.poll.max) == (300, 900)
@@ -111,7 +111,7 @@ def test_simulator_configuration_is_loaded(folder: Path) -> None:
     assert config.console.url == "http://127.0.0.1:8800"
 
 
-def test_environment_overrides_files(folder: Path) -> None:
+def test_environment_overrides_files(directory: Path) -> None:
     overrides = {
         "MEDMOST_POLL__MIN": "5",
         "MEDMOST_POLL__MAX": "5",
@@ -121,69 +121,73 @@ def test_environment_overrides_files(folder: Path) -> None:
         "MEDMOST_CONFIG": "/elsewhere",
         "MEDMOST_REQUIRE_SERVICES": "1",
     }
-    config = load_config(folder, {**ENVIRON, **overrides})
+    config = load_config(directory, {**ENVIRON, **overrides})
     assert (config.poll.min, config.poll.max) == (5, 5)
     assert config.state.path == Path("/var/lib/medmost.db")
     assert config.systems.emias.base_url == "http://[::1]:9902"
     assert config.stage("result") == "shadow"
 
 
-def test_environment_can_add_a_section(folder: Path) -> None:
-    assert load_config(folder, {**ENVIRON, "MEDMOST_NOTICES__QUIET": "2.5"}).notices.quiet == 2.5
+def test_environment_can_add_a_section(directory: Path) -> None:
+    assert load_config(directory, {**ENVIRON, "MEDMOST_NOTICES__QUIET": "2.5"}).notices.quiet == 2.5
 
 
-def test_checkpoints_require_a_valid_signing_key(folder: Path) -> None:
+def test_checkpoints_require_a_valid_signing_key(directory: Path) -> None:
     overrides = {"MEDMOST_JOURNAL__KEY": "env:SIGNS", "MEDMOST_JOURNAL__STAMPS": "http://127.0.0.1:9/"}
-    assert "journal.key" in str(load_error(folder, MEDMOST_JOURNAL__FILE="/mnt/audit/medmost.txt"))
+    assert "journal.key" in str(load_error(directory, MEDMOST_JOURNAL__FILE="/mnt/audit/medmost.txt"))
     rsa = generate_private_key(65537, 2048).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     for text in ("c2VjcmV0", rsa.decode()):
-        error = load_error(folder, SIGNS=text, **overrides)
+        error = load_error(directory, SIGNS=text, **overrides)
         assert ("openssl genpkey" in str(error), text in str(error)) == (True, False)
     ed25519 = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     environ = {**ENVIRON, **overrides, "SIGNS": ed25519.decode()}
-    config = load_config(folder, environ)
+    config = load_config(directory, environ)
     assert config.references["journal.key"] == "env:SIGNS"
     assert "PRIVATE" not in str(describe(config))
     environ["MEDMOST_JOURNAL__STAMPS"] = "http://10.0.0.7/"
-    assert load_error(folder, **environ).code == "MM-CFG-STAND"
+    assert load_error(directory, **environ).code == "MM-CFG-STAND"
 
 
-def test_environment_accepts_lists_as_json(folder: Path) -> None:
-    people = '[{"name": "Дежурный", "urls": ["env:DUTY", "mailto://localhost"], "events": ["outage"]}]'
-    environ = {**ENVIRON, "MEDMOST_CONTACTS__PEOPLE": people, "DUTY": "mailto://robot:pass@mail.example.org"}
-    person = load_config(folder, environ).contacts.people[0]
+def test_environment_accepts_lists_as_json(directory: Path) -> None:
+    contacts = '[{"name": "Дежурный", "urls": ["env:DUTY", "mailto://localhost"], "events": ["outage"]}]'
+    environ = {
+        **ENVIRON,
+        "MEDMOST_CONTACTS__PEOPLE": contacts,
+        "DUTY": "mailto://robot:pass@mail.example.org",
+    }
+    person = load_config(directory, environ).contacts.people[0]
     assert person.urls == ("mailto://robot:pass@mail.example.org", "mailto://localhost")
 
 
-def test_contact_email_requires_a_mail_url_template(folder: Path) -> None:
-    people = '[{"name": "Дежурный", "mail": "duty@example.org"}]'
+def test_contact_email_requires_a_mail_url_template(directory: Path) -> None:
+    contacts = '[{"name": "Дежурный", "mail": "duty@example.org"}]'
     template = "mailtos://robot:hush@mail.example.org?to={to}"
-    environ = {**ENVIRON, "MEDMOST_CONTACTS__PEOPLE": people}
-    config = load_config(folder, environ | {"MEDMOST_NOTICES__MAIL": "env:WAY", "WAY": template})
+    environ = {**ENVIRON, "MEDMOST_CONTACTS__PEOPLE": contacts}
+    config = load_config(directory, environ | {"MEDMOST_NOTICES__MAIL": "env:WAY", "WAY": template})
     assert config.notices.ways == {"mail": template}
     assert describe(config)["notices"]["mail"] == "env:WAY"
-    assert "hush" not in str(describe(load_config(folder, environ | {"MEDMOST_NOTICES__MAIL": template})))
-    assert "notices.mail" in str(load_error(folder, MEDMOST_CONTACTS__PEOPLE=people))
-    assert "{to}" in str(load_error(folder, MEDMOST_NOTICES__MAIL="mailtos://mail.example.org"))
-    invalid_people = people.replace("@", " at ")
+    assert "hush" not in str(describe(load_config(directory, environ | {"MEDMOST_NOTICES__MAIL": template})))
+    assert "notices.mail" in str(load_error(directory, MEDMOST_CONTACTS__PEOPLE=contacts))
+    assert "{to}" in str(load_error(directory, MEDMOST_NOTICES__MAIL="mailtos://mail.example.org"))
+    invalid_contacts = contacts.replace("@", " at ")
     assert "anna@example.ru" in str(
-        load_error(folder, MEDMOST_CONTACTS__PEOPLE=invalid_people, MEDMOST_NOTICES__MAIL=template)
+        load_error(directory, MEDMOST_CONTACTS__PEOPLE=invalid_contacts, MEDMOST_NOTICES__MAIL=template)
     )
 
 
-@pytest.mark.parametrize("people", ["[{", "anna, boris", '[{"name": "Дежурный", "urls": "one"}]'])
-def test_invalid_list_error_names_the_variable(folder: Path, people: str) -> None:
-    assert "MEDMOST_CONTACTS__PEOPLE" in str(load_error(folder, MEDMOST_CONTACTS__PEOPLE=people))
+@pytest.mark.parametrize("contacts", ["[{", "anna, boris", '[{"name": "Дежурный", "urls": "one"}]'])
+def test_invalid_list_error_names_the_variable(directory: Path, contacts: str) -> None:
+    assert "MEDMOST_CONTACTS__PEOPLE" in str(load_error(directory, MEDMOST_CONTACTS__PEOPLE=contacts))
 
 
-def test_contact_urls_can_be_stored_in_files(folder: Path) -> None:
-    (folder / "secrets/duty.url").write_text("mailtos://robot:pass@mail.example.org?to=duty@example.org\n")
-    (folder / "secrets/duty.url").chmod(0o600)
-    people = (
+def test_contact_urls_can_be_stored_in_files(directory: Path) -> None:
+    (directory / "secrets/duty.url").write_text("mailtos://robot:pass@mail.example.org?to=duty@example.org\n")
+    (directory / "secrets/duty.url").chmod(0o600)
+    contacts = (
         '[[contacts.people]]\nname = "Дежурный"\nurls = ["file:secrets/duty.url", "mailto://localhost"]\n'
     )
-    replace_in_config(folder, "[stages]", people + 'events = ["outage"]\n[stages]')
-    person = load_config(folder, ENVIRON).contacts.people[0]
+    replace_in_config(directory, "[stages]", contacts + 'events = ["outage"]\n[stages]')
+    person = load_config(directory, ENVIRON).contacts.people[0]
     assert person.urls == ("mailtos://robot:pass@mail.example.org?to=duty@example.org", "mailto://localhost")
     assert (person.wants("outage"), person.wants("brake")) == (True, False)
 
@@ -294,19 +298,19 @@ MISTAKES = [
 
 
 @pytest.mark.parametrize("mistake", MISTAKES, ids=lambda mistake: mistake[3].split(": ")[-1])
-def test_error_names_file_line_and_fix(folder: Path, mistake: tuple[str, str, str, str, str]) -> None:
+def test_error_names_file_line_and_fix(directory: Path, mistake: tuple[str, str, str, str, str]) -> None:
     old, new, code, location, hint = mistake
-    replace_in_config(folder, old, new)
-    error = load_error(folder)
+    replace_in_config(directory, old, new)
+    error = load_error(directory)
     assert error.code == code
     assert location in error.ru
     assert location.split(": ", maxsplit=1)[0] in error.en
     assert hint in error.ru
 
 
-def test_inline_secret_is_rejected_without_being_printed(folder: Path) -> None:
-    replace_in_config(folder, "file:secrets/emias.api-key", "s3cr3t-in-the-open")
-    error = load_error(folder)
+def test_inline_secret_is_rejected_without_being_printed(directory: Path) -> None:
+    replace_in_config(directory, "file:secrets/emias.api-key", "s3cr3t-in-the-open")
+    error = load_error(directory)
     assert error.code == "MM-CFG-SECRET"
     assert "systems.toml:14" in error.ru
     assert "s3cr3t" not in error.ru + error.en
@@ -316,84 +320,88 @@ UNESCAPED_PASSWORDS = ["100%sure", "two words", "pa/ss", "12/34", "p@ss", "p/[@"
 
 
 @pytest.mark.parametrize("password", UNESCAPED_PASSWORDS)
-def test_unescaped_password_in_a_url_is_not_printed(folder: Path, password: str) -> None:
-    error = load_error(folder, MEDMOST_STATE__URL=f"postgresql://medmost:{password}@db.example.org/medmost")
+def test_unescaped_password_in_a_url_is_not_printed(directory: Path, password: str) -> None:
+    error = load_error(
+        directory, MEDMOST_STATE__URL=f"postgresql://medmost:{password}@db.example.org/medmost"
+    )
     assert error.code == "MM-CFG-VALUE"
     assert "state.password" in error.ru
     assert password not in error.ru + error.en
 
 
 @pytest.mark.parametrize("setting", ["OPENID__ISSUER", "SYSTEMS__EMIAS__BASE_URL"])
-def test_url_with_an_unmatched_bracket_is_rejected(folder: Path, setting: str) -> None:
-    error = load_error(folder, **{f"MEDMOST_{setting}": "https://[db.example.org"})
+def test_url_with_an_unmatched_bracket_is_rejected(directory: Path, setting: str) -> None:
+    error = load_error(directory, **{f"MEDMOST_{setting}": "https://[db.example.org"})
     assert f"MEDMOST_{setting}" in error.ru
 
 
 @pytest.mark.parametrize("password", ["pa/ss", "12/34", "a?b", "a#b"])
 @pytest.mark.parametrize("scheme", ["amqp", "kafka"])
 def test_broker_url_with_a_delimiter_in_the_password_is_rejected(
-    folder: Path, scheme: str, password: str
+    directory: Path, scheme: str, password: str
 ) -> None:
-    error = load_error(folder, MEDMOST_QUEUE__URL=f"{scheme}://medmost:{password}@broker.example.org:9092")
+    error = load_error(directory, MEDMOST_QUEUE__URL=f"{scheme}://medmost:{password}@broker.example.org:9092")
     assert "queue.password" in error.ru
     assert password not in error.ru + error.en
 
 
 @pytest.mark.parametrize("password", [*UNESCAPED_PASSWORDS, "ключ", "a#b?c:d"])
-def test_password_settings_accept_any_characters(folder: Path, password: str) -> None:
+def test_password_settings_accept_any_characters(directory: Path, password: str) -> None:
     overrides = {
         "MEDMOST_STATE__URL": "postgresql://medmost@db.example.org/medmost",
         "MEDMOST_STATE__PASSWORD": "env:SECRET",
         "MEDMOST_QUEUE__URL": "amqp://medmost@broker.example.org/",
         "MEDMOST_QUEUE__PASSWORD": "env:SECRET",
     }
-    config = load_config(folder, {**ENVIRON, **overrides, "SECRET": password})
+    config = load_config(directory, {**ENVIRON, **overrides, "SECRET": password})
     assert config.state.password == password
     parts = urlsplit(config.queue.address)
     assert (unquote(parts.password or ""), parts.hostname) == (password, "broker.example.org")
     assert password not in repr(describe(config))
 
 
-def test_world_readable_secret_is_rejected(folder: Path) -> None:
-    (folder / "secrets/emias.api-key").chmod(0o644)
-    error = load_error(folder)
+def test_world_readable_secret_is_rejected(directory: Path) -> None:
+    (directory / "secrets/emias.api-key").chmod(0o644)
+    error = load_error(directory)
     assert "chmod 600" in error.ru
 
 
-def test_byte_order_mark_is_ignored(folder: Path) -> None:
+def test_byte_order_mark_is_ignored(directory: Path) -> None:
     """Accept the byte order mark that Windows editors may write at the start of a file."""
-    plain = load_config(folder, ENVIRON)
-    for file in (path for path in folder.rglob("*") if path.is_file()):
+    plain = load_config(directory, ENVIRON)
+    for file in (path for path in directory.rglob("*") if path.is_file()):
         file.write_bytes(codecs.BOM_UTF8 + file.read_bytes())
-    assert load_config(folder, {"HOOK": "\ufeff" + ENVIRON["HOOK"]}) == plain
+    assert load_config(directory, {"HOOK": "\ufeff" + ENVIRON["HOOK"]}) == plain
 
 
 @pytest.mark.parametrize(
     ("form", "encoding"),
     [('"{}"\r\n', "utf-8"), ("'{}'", "utf-8"), ("\u200b{}\u200e", "utf-8"), ("{}\r\n", "utf-16")],
 )
-def test_copy_and_paste_artifacts_are_stripped_from_secrets(folder: Path, form: str, encoding: str) -> None:
-    plain = load_config(folder, ENVIRON)
+def test_copy_and_paste_artifacts_are_stripped_from_secrets(
+    directory: Path, form: str, encoding: str
+) -> None:
+    plain = load_config(directory, ENVIRON)
     for name in ("emias.api-key", "emias.client-secret", "emias.webhook"):
-        file = folder / "secrets" / name
+        file = directory / "secrets" / name
         file.write_bytes(form.format(file.read_text().strip()).encode(encoding))
-    assert load_config(folder, ENVIRON) == plain
+    assert load_config(directory, ENVIRON) == plain
 
 
 @pytest.mark.parametrize("form", ["ключ{}", "api_key = {}", "# the key\n{}", "{}\n{}"])
-def test_secret_with_extra_text_is_rejected_without_being_printed(folder: Path, form: str) -> None:
-    file = folder / "secrets/emias.api-key"
+def test_secret_with_extra_text_is_rejected_without_being_printed(directory: Path, form: str) -> None:
+    file = directory / "secrets/emias.api-key"
     secret = file.read_text().strip()
     file.write_text(form.format(secret, secret))
-    error = load_error(folder)
+    error = load_error(directory)
     assert (error.code, "systems.emias.api_key" in error.ru) == ("MM-CFG-SECRET", True)
     assert secret not in error.ru + error.en
 
 
 @pytest.mark.parametrize("secret", ["whsec_", "whsec_тайна", "whsec_a", "пароль"])
-def test_invalid_webhook_secret_is_rejected(folder: Path, secret: str) -> None:
-    (folder / "secrets/emias.webhook").write_text(secret)
-    error = load_error(folder)
+def test_invalid_webhook_secret_is_rejected(directory: Path, secret: str) -> None:
+    (directory / "secrets/emias.webhook").write_text(secret)
+    error = load_error(directory)
     assert error.code == "MM-CFG-SECRET"
     assert "systems.emias.webhook_secret" in error.ru
     assert secret == "whsec_" or secret not in error.ru + error.en
@@ -405,41 +413,43 @@ def test_invalid_webhook_secret_is_rejected(folder: Path, secret: str) -> None:
 @pytest.mark.parametrize(
     "secret", ["mysecret", "bXlzZWNyZXQ=", "whsec_abc", "whsec_bXlz ZWNyZXQ=", "a pass phrase"]
 )
-def test_existing_installation_accepts_a_nonstandard_webhook_secret(folder: Path, secret: str) -> None:
-    (folder / "state.db").touch()
-    assert unusual_webhook_secrets(load_config(folder, ENVIRON)) == []
-    (folder / "secrets/emias.webhook").write_text(secret)
-    config = load_config(folder, ENVIRON)
+def test_existing_installation_accepts_a_nonstandard_webhook_secret(directory: Path, secret: str) -> None:
+    (directory / "state.db").touch()
+    assert unusual_webhook_secrets(load_config(directory, ENVIRON)) == []
+    (directory / "secrets/emias.webhook").write_text(secret)
+    config = load_config(directory, ENVIRON)
     assert Webhook(config.systems.emias.webhook_secret)
     assert unusual_webhook_secrets(config) == ["systems.emias.webhook_secret"]
 
 
 @pytest.mark.parametrize("secret", ["mysecret", "bXlzZWNyZXQ=", "a pass phrase"])
-def test_new_installation_requires_a_standard_webhook_secret(folder: Path, secret: str) -> None:
-    (folder / "secrets/emias.webhook").write_text(secret)
-    assert load_error(folder).code == "MM-CFG-SECRET"
+def test_new_installation_requires_a_standard_webhook_secret(directory: Path, secret: str) -> None:
+    (directory / "secrets/emias.webhook").write_text(secret)
+    assert load_error(directory).code == "MM-CFG-SECRET"
 
 
-def test_file_mode_is_not_checked_on_a_read_only_mount(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_file_mode_is_not_checked_on_a_read_only_mount(
+    directory: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Accept mode 0444, which containers use for secrets and which cannot be changed on such a mount."""
-    (folder / "secrets/emias.api-key").chmod(0o444)
-    assert "chmod 600" in load_error(folder).ru
+    (directory / "secrets/emias.api-key").chmod(0o444)
+    assert "chmod 600" in load_error(directory).ru
     monkeypatch.setattr(os, "statvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY | os.ST_NOSUID))
-    assert load_config(folder, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
+    assert load_config(directory, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
 
 
 def test_file_mode_is_not_checked_for_container_secrets(
-    folder: Path, monkeypatch: pytest.MonkeyPatch
+    directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Accept mode 0644 on a writable mount, which is how Podman and Vault Agent provide secrets."""
-    (folder / "secrets/emias.api-key").chmod(0o644)
+    (directory / "secrets/emias.api-key").chmod(0o644)
     kubernetes = {**ENVIRON, "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
-    assert load_config(folder, kubernetes).systems.emias.api_key == SECRETS["emias.api-key"]
-    monkeypatch.setattr(secrets, "CONTAINER_SECRETS", str(folder / "secrets"))
-    assert load_config(folder, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
+    assert load_config(directory, kubernetes).systems.emias.api_key == SECRETS["emias.api-key"]
+    monkeypatch.setattr(secrets, "CONTAINER_SECRETS", str(directory / "secrets"))
+    assert load_config(directory, ENVIRON).systems.emias.api_key == SECRETS["emias.api-key"]
 
 
-def test_misspelled_variables_are_reported(folder: Path) -> None:
+def test_misspelled_variables_are_reported(directory: Path) -> None:
     misspelled = {
         "MEDMOST_POLL_MIN": "MEDMOST_POLL__MIN",
         "MEDMOST_POLLMAX": "MEDMOST_POLL__MAX",
@@ -454,13 +464,13 @@ def test_misspelled_variables_are_reported(folder: Path) -> None:
         "PATH": "/bin",
         "POLL_MIN": "1",
     }
-    replace_in_config(folder, '"env:HOOK"', '"env:MEDMOST_QUEUE_URL"')  # a user-defined variable name
+    replace_in_config(directory, '"env:HOOK"', '"env:MEDMOST_QUEUE_URL"')  # a user-defined variable name
     environ = {**misspelled, **valid, "MEDMOST_QUEUE_URL": ENVIRON["HOOK"]}
-    assert misspelled_variables(load_config(folder, environ), environ) == misspelled
+    assert misspelled_variables(load_config(directory, environ), environ) == misspelled
 
 
-def test_proxy_and_ca_can_be_configured(folder: Path) -> None:
-    (folder / "ca.pem").write_text("PEM")
+def test_proxy_and_ca_can_be_configured(directory: Path) -> None:
+    (directory / "ca.pem").write_text("PEM")
     network = {
         "PROXY": "http://clinic@proxy.example.org:3128",
         "PROXY_PASSWORD": "env:SECRET",
@@ -471,56 +481,59 @@ def test_proxy_and_ca_can_be_configured(folder: Path) -> None:
         "SECRET": "p@ss",
         **{f"MEDMOST_SYSTEMS__EMIAS__{name}": value for name, value in network.items()},
     }
-    config = load_config(folder, environ)
-    assert (config.systems.emias.proxy_password, config.systems.emias.ca) == ("p@ss", str(folder / "ca.pem"))
+    config = load_config(directory, environ)
+    assert (config.systems.emias.proxy_password, config.systems.emias.ca) == (
+        "p@ss",
+        str(directory / "ca.pem"),
+    )
     assert "p@ss" not in repr(describe(config))
     for proxy in (
         "http://clinic:p@ss@proxy.example.org",
         "proxy.example.org:3128",
         "http://clinic:p/ss@proxy:1",
     ):
-        error = load_error(folder, MEDMOST_SYSTEMS__EMIAS__PROXY=proxy)
+        error = load_error(directory, MEDMOST_SYSTEMS__EMIAS__PROXY=proxy)
         assert "proxy_password" in error.ru
         assert "ss@" not in error.ru + error.en
         openid = {"ISSUER": "https://id.example.org", "PROXY": proxy}
-        error = load_error(folder, **{f"MEDMOST_OPENID__{name}": value for name, value in openid.items()})
+        error = load_error(directory, **{f"MEDMOST_OPENID__{name}": value for name, value in openid.items()})
         assert "proxy_password" in error.ru
-    assert "USER_AGENT" in load_error(folder, MEDMOST_SYSTEMS__EMIAS__USER_AGENT="a\nb").ru
+    assert "USER_AGENT" in load_error(directory, MEDMOST_SYSTEMS__EMIAS__USER_AGENT="a\nb").ru
 
 
-def test_all_errors_are_reported_together(folder: Path) -> None:
-    replace_in_config(folder, "port = 8800", "prot = 8800")
-    replace_in_config(folder, "min = 300", 'min = "soon"')
-    replace_in_config(folder, "env:HOOK", "plain")
-    error = load_error(folder, MEDMOST_POLL__MAXIMUM="7", MEDMOST_CONSOLE__HOST="localhost")
+def test_all_errors_are_reported_together(directory: Path) -> None:
+    replace_in_config(directory, "port = 8800", "prot = 8800")
+    replace_in_config(directory, "min = 300", 'min = "soon"')
+    replace_in_config(directory, "env:HOOK", "plain")
+    error = load_error(directory, MEDMOST_POLL__MAXIMUM="7", MEDMOST_CONSOLE__HOST="localhost")
     assert len(error.ru.splitlines()) == len(error.en.splitlines()) == 4
     assert "переменная MEDMOST_POLL__MAXIMUM" in error.ru
 
 
-def test_error_names_the_invalid_variable(folder: Path) -> None:
-    error = load_error(folder, MEDMOST_CONSOLE__PORT="high")
+def test_error_names_the_invalid_variable(directory: Path) -> None:
+    error = load_error(directory, MEDMOST_CONSOLE__PORT="high")
     assert "переменная MEDMOST_CONSOLE__PORT" in error.ru
 
 
 @pytest.mark.parametrize("value", ["1", "[]", "{ min = { deep = 1 } }"])
-def test_section_of_the_wrong_type_is_rejected(folder: Path, value: str) -> None:
-    replace_in_config(folder, "[poll]\nmin = 300\nmax = 900\n", "")
-    replace_in_config(folder, "[state]", f"poll = {value}\n[state]")
-    assert "medmost.toml:1: poll" in load_error(folder).ru
+def test_section_of_the_wrong_type_is_rejected(directory: Path, value: str) -> None:
+    replace_in_config(directory, "[poll]\nmin = 300\nmax = 900\n", "")
+    replace_in_config(directory, "[state]", f"poll = {value}\n[state]")
+    assert "medmost.toml:1: poll" in load_error(directory).ru
 
 
-def test_production_requires_remote_https_urls(folder: Path) -> None:
-    text = (folder / "systems.toml").read_text().replace('"stand"', '"production"')
-    (folder / "systems.toml").write_text(text)
-    replace_in_config(folder, 'name = "stand"', 'name = "production"')
-    assert load_error(folder).ru.count("на эту машину ведут только настройки стенда") == 2
+def test_production_requires_remote_https_urls(directory: Path) -> None:
+    text = (directory / "systems.toml").read_text().replace('"stand"', '"production"')
+    (directory / "systems.toml").write_text(text)
+    replace_in_config(directory, 'name = "stand"', 'name = "production"')
+    assert load_error(directory).ru.count("на эту машину ведут только настройки стенда") == 2
     remote = {
         "MEDMOST_SYSTEMS__EMIAS__BASE_URL": "http://emias.example.org",
         "MEDMOST_SYSTEMS__GOSUSLUGI__BASE_URL": "https://gosuslugi.example.org",
     }
-    assert "только https://" in load_error(folder, **remote).ru
+    assert "только https://" in load_error(directory, **remote).ru
     remote["MEDMOST_SYSTEMS__EMIAS__BASE_URL"] = "https://emias.example.org"
-    assert load_config(folder, {**ENVIRON, **remote}).environment.name == "production"
+    assert load_config(directory, {**ENVIRON, **remote}).environment.name == "production"
 
 
 def test_missing_directory_error_names_the_expected_files(tmp_path: Path) -> None:
@@ -530,10 +543,10 @@ def test_missing_directory_error_names_the_expected_files(tmp_path: Path) -> Non
     assert "systems.toml" in error.ru
 
 
-def test_configuration_description_contains_no_secrets(folder: Path) -> None:
-    people = '[[contacts.people]]\nname = "Дежурный"\nurls = ["mailto://robot:hidden@mail.example.org"]\n'
-    replace_in_config(folder, "[stages]", people + "[stages]")
-    config: Config = load_config(folder, ENVIRON)
+def test_configuration_description_contains_no_secrets(directory: Path) -> None:
+    contacts = '[[contacts.people]]\nname = "Дежурный"\nurls = ["mailto://robot:hidden@mail.example.org"]\n'
+    replace_in_config(directory, "[stages]", contacts + "[stages]")
+    config: Config = load_config(directory, ENVIRON)
     description = describe(config)
     text = repr(description)
     assert description["systems"]["emias"]["client_secret"] == "file:secrets/emias.client-secret"
@@ -544,22 +557,22 @@ def test_configuration_description_contains_no_secrets(folder: Path) -> None:
 
 
 def test_default_configuration_only_observes(tmp_path: Path) -> None:
-    folder = tmp_path / "new"
-    written = write_defaults(folder)
+    directory = tmp_path / "new"
+    written = write_defaults(directory)
     assert {path.name for path in written} == {"medmost.toml", "systems.toml", "medmost.key"}
-    assert (folder / "medmost.key").stat().st_mode & 0o777 == 0o600
-    assert len(base64.b64decode((folder / "medmost.key").read_text())) == 32
-    assert (folder / "kinds").is_dir()
-    error = load_error(folder)
+    assert (directory / "medmost.key").stat().st_mode & 0o777 == 0o600
+    assert len(base64.b64decode((directory / "medmost.key").read_text())) == 32
+    assert (directory / "kinds").is_dir()
+    error = load_error(directory)
     assert {line.split(":")[0] for line in error.ru.splitlines()} == {"systems.toml"}
     assert "medmost access" in error.ru
     assert "medmost access" in error.en
     for name, text in SECRETS.items():
-        (folder / "secrets" / name).write_text(text)
-        (folder / "secrets" / name).chmod(0o600)
-    (folder / "secrets/gosuslugi.webhook").write_text("whsec_eA==")
-    (folder / "secrets/gosuslugi.webhook").chmod(0o600)
-    config = load_config(folder, {})
+        (directory / "secrets" / name).write_text(text)
+        (directory / "secrets" / name).chmod(0o600)
+    (directory / "secrets/gosuslugi.webhook").write_text("whsec_eA==")
+    (directory / "secrets/gosuslugi.webhook").chmod(0o600)
+    config = load_config(directory, {})
     assert {config.stage(kind) for kind in config.stages} == {"observe"}
     assert len(config.stages) == 8
 
@@ -574,27 +587,27 @@ def test_defaults_never_overwrite_a_file(tmp_path: Path) -> None:
     assert (tmp_path / "medmost.key").read_text() == key
 
 
-def test_fhir_server_needs_no_emias_credentials(folder: Path) -> None:
+def test_fhir_server_needs_no_emias_credentials(directory: Path) -> None:
     """Load the output of `medmost init --emias fhir-r4` with only Gosuslugi registered."""
-    write_defaults(folder / "new", "fhir-r4")
-    emias = (folder / "new" / "systems.toml").read_text().partition("[emias]\n")[2]
+    write_defaults(directory / "new", "fhir-r4")
+    emias = (directory / "new" / "systems.toml").read_text().partition("[emias]\n")[2]
     local_emias = emias.replace("https://fhir-r4.example.invalid", "http://127.0.0.1:8802/fhir").replace(
         '"test"', '"stand"'
     )
-    (folder / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + "[emias]\n" + local_emias)
-    config = load_config(folder, ENVIRON)
+    (directory / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + "[emias]\n" + local_emias)
+    config = load_config(directory, ENVIRON)
     assert config.systems.emias.system == "fhir-r4"
-    assert load_config(folder, ENVIRON).systems.emias.webhook_secret != config.systems.emias.webhook_secret
+    assert load_config(directory, ENVIRON).systems.emias.webhook_secret != config.systems.emias.webhook_secret
 
 
-def test_custom_system_reports_its_missing_settings(folder: Path) -> None:
-    (folder / "systems").mkdir()
+def test_custom_system_reports_its_missing_settings(directory: Path) -> None:
+    (directory / "systems").mkdir()
     shipped = (SHIPPED / "fhir-r4.yaml").read_text()
-    (folder / "systems" / "clinic.yaml").write_text(shipped.replace("{by: none}", "{by: basic}"))
+    (directory / "systems" / "clinic.yaml").write_text(shipped.replace("{by: none}", "{by: basic}"))
     emias = '[emias]\nsystem = "clinic"\nbase_url = "http://127.0.0.1:8802"\nenvironment = "stand"\n'
-    (folder / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + emias)
+    (directory / "systems.toml").write_text(SYSTEMS.partition("[emias]\n")[0] + emias)
     with pytest.raises(Fatal) as caught:
-        load_config(folder, ENVIRON)
+        load_config(directory, ENVIRON)
     assert caught.value.code == "MM-CFG-MISSING"
     assert "systems.emias.client_id" in caught.value.en
     assert "systems.emias.client_secret" in caught.value.en
@@ -622,18 +635,18 @@ def test_init_rejects_an_unknown_system(tmp_path: Path) -> None:
         "https://a.ru/medmost/",
     ],
 )
-def test_invalid_public_url_is_rejected_at_startup(folder: Path, address: str) -> None:
-    error = load_error(folder, MEDMOST_CONSOLE__PUBLIC_URL=address)
+def test_invalid_public_url_is_rejected_at_startup(directory: Path, address: str) -> None:
+    error = load_error(directory, MEDMOST_CONSOLE__PUBLIC_URL=address)
     assert "public_url" in error.ru.lower()
     assert "https://имя" in error.ru
     assert "https://name" in error.en
 
 
 @pytest.mark.parametrize("address", ["https://medmost.example.ru", "http://10.1.2.3:8800/", ""])
-def test_valid_public_url_is_accepted(folder: Path, address: str) -> None:
-    load_config(folder, {**ENVIRON, "MEDMOST_CONSOLE__PUBLIC_URL": address})
+def test_valid_public_url_is_accepted(directory: Path, address: str) -> None:
+    load_config(directory, {**ENVIRON, "MEDMOST_CONSOLE__PUBLIC_URL": address})
 
 
-def test_overlap_is_derived_from_the_polling_interval_unless_it_is_set(folder: Path) -> None:
-    systems = load_config(folder, {**ENVIRON, "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "120"}).systems
+def test_overlap_is_derived_from_the_polling_interval_unless_it_is_set(directory: Path) -> None:
+    systems = load_config(directory, {**ENVIRON, "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "120"}).systems
     assert (systems.emias.overlap, systems.gosuslugi.overlap) == (120.0, 1800.0)

@@ -8,7 +8,7 @@ from medmost.domain.values.contacts import ADDRESS_PARSERS, ContactMethod, Inval
 
 
 @pytest.mark.parametrize(
-    ("way", "text", "read"),
+    ("method", "text", "read"),
     [
         ("mail", "anna.b+night@example.ru", "anna.b+night@example.ru"),
         ("telegram", "123456789", "123456789"),
@@ -21,12 +21,12 @@ from medmost.domain.values.contacts import ADDRESS_PARSERS, ContactMethod, Inval
         ("phone", "+375 29 123-45-67", "+375291234567"),
     ],
 )
-def test_common_address_formats_are_parsed(way: ContactMethod, text: str, read: str) -> None:
-    assert ADDRESS_PARSERS[way](text) == read
+def test_common_address_formats_are_parsed(method: ContactMethod, text: str, read: str) -> None:
+    assert ADDRESS_PARSERS[method](text) == read
 
 
 @pytest.mark.parametrize(
-    ("way", "text", "ru", "en"),
+    ("method", "text", "ru", "en"),
     [
         ("mail", "anna.example.ru", "нет знака @", "no @"),
         ("mail", "@example.ru", "нет знака @", "no @"),
@@ -43,7 +43,9 @@ def test_common_address_formats_are_parsed(way: ContactMethod, text: str, read: 
         ("phone", "звоните Анне", "только цифры", "digits only"),
     ],
 )
-def test_invalid_address_error_explains_the_problem(way: ContactMethod, text: str, ru: str, en: str) -> None:
+def test_invalid_address_error_explains_the_problem(
+    method: ContactMethod, text: str, ru: str, en: str
+) -> None:
     with pytest.raises(InvalidAddress) as caught:
-        ADDRESS_PARSERS[way](text)
+        ADDRESS_PARSERS[method](text)
     assert (ru in caught.value.ru, en in caught.value.en) == (True, True), (caught.value.ru, caught.value.en)

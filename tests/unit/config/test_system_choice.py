@@ -33,33 +33,35 @@ def test_each_side_defaults_to_its_built_in_system(tmp_path: Path) -> None:
 
 
 def test_system_kinds_override_built_in_kinds_and_deployment_kinds_override_both(tmp_path: Path) -> None:
-    folder = folder_with(tmp_path, "fhir-r4")
-    (folder / "kinds").mkdir()
+    directory = folder_with(tmp_path, "fhir-r4")
+    (directory / "kinds").mkdir()
     override = "extends: policy\ncollection: insured\n"
-    (folder / "kinds" / "policy.yaml").write_text(override, encoding="utf-8")
-    mappings = load_mappings(kind_folders(folder, systems_in(folder)))
+    (directory / "kinds" / "policy.yaml").write_text(override, encoding="utf-8")
+    mappings = load_mappings(kind_folders(directory, systems_in(directory)))
     assert mappings["policy"].kind.collection == "insured"
     assert mappings["policy"].write(E, {"last_name": "Иванова"}, None)["resourceType"] == "Patient"
 
 
 def test_kinds_that_the_system_does_not_support_are_omitted(tmp_path: Path) -> None:
-    folder = folder_with(tmp_path, "fhir-r4")
-    (folder / "systems").mkdir()
+    directory = folder_with(tmp_path, "fhir-r4")
+    (directory / "systems").mkdir()
     text = (SHIPPED / "fhir-r4.yaml").read_text(encoding="utf-8").replace("  schedule: Schedule\n", "")
-    (folder / "systems" / "fhir-r4.yaml").write_text(text, encoding="utf-8")
-    mappings = load_mappings(kind_folders(folder, systems_in(folder)))
+    (directory / "systems" / "fhir-r4.yaml").write_text(text, encoding="utf-8")
+    mappings = load_mappings(kind_folders(directory, systems_in(directory)))
     assert set(mappings) == {"organization", "policy", "slot", "visit", "result", "vaccination"}
     assert "schedule" not in mappings["visit"].rule.parents.values()
 
 
 def test_custom_system_provides_its_own_kinds(tmp_path: Path) -> None:
-    folder = folder_with(tmp_path, "clinic")
-    kinds = folder / "systems" / "clinic" / "kinds"
+    directory = folder_with(tmp_path, "clinic")
+    kinds = directory / "systems" / "clinic" / "kinds"
     kinds.mkdir(parents=True)
     text = (SHIPPED / "emias.yaml").read_text(encoding="utf-8").replace("system: emias", "system: clinic")
-    (folder / "systems" / "clinic.yaml").write_text(text, encoding="utf-8")
+    (directory / "systems" / "clinic.yaml").write_text(text, encoding="utf-8")
     (kinds / "policy.yaml").write_text("extends: policy\ncollection: insured\n", encoding="utf-8")
-    assert load_mappings(kind_folders(folder, systems_in(folder)))["policy"].kind.collection == "insured"
+    assert (
+        load_mappings(kind_folders(directory, systems_in(directory)))["policy"].kind.collection == "insured"
+    )
 
 
 def test_unknown_system_is_rejected(tmp_path: Path) -> None:
@@ -87,12 +89,12 @@ def test_fingerprint_changes_only_with_the_record_layout(tmp_path: Path) -> None
 
 
 def test_field_mapped_to_system_metadata_is_rejected(tmp_path: Path) -> None:
-    folder = folder_with(tmp_path, "fhir-r4")
-    (folder / "kinds").mkdir()
+    directory = folder_with(tmp_path, "fhir-r4")
+    (directory / "kinds").mkdir()
     text = "extends: policy\nfields:\n  - {name: email, emias: {at: meta.versionId}}\n"
-    (folder / "kinds" / "policy.yaml").write_text(text, encoding="utf-8")
+    (directory / "kinds" / "policy.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(Fatal, match=r"line 3.*meta\.versionId"):
-        load_mappings(kind_folders(folder, systems_in(folder)))
+        load_mappings(kind_folders(directory, systems_in(directory)))
 
 
 def test_check_reports_missing_guarantees(tmp_path: Path) -> None:
@@ -106,20 +108,20 @@ def test_check_reports_missing_guarantees(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("right", "wrong", "told"),
+    ("original", "replacement", "message"),
     [("slot: Slot", "slto: Slot", "slto"), ("      visit:\n", "      visits:\n", "visit")],
 )
 def test_kind_that_does_not_match_the_system_file_is_rejected(
-    tmp_path: Path, right: str, wrong: str, told: str
+    tmp_path: Path, original: str, replacement: str, message: str
 ) -> None:
-    folder = folder_with(tmp_path, "fhir-r4")
-    (folder / "systems").mkdir()
+    directory = folder_with(tmp_path, "fhir-r4")
+    (directory / "systems").mkdir()
     text = (SHIPPED / "fhir-r4.yaml").read_text(encoding="utf-8")
-    assert right in text
-    (folder / "systems" / "fhir-r4.yaml").write_text(text.replace(right, wrong), encoding="utf-8")
-    systems = systems_in(folder)
-    with pytest.raises(Fatal, match=f'MM-SYSTEM-RULE.*"{told}"'):
-        validate_definitions(systems, load_mappings(kind_folders(folder, systems)))
+    assert original in text
+    (directory / "systems" / "fhir-r4.yaml").write_text(text.replace(original, replacement), encoding="utf-8")
+    systems = systems_in(directory)
+    with pytest.raises(Fatal, match=f'MM-SYSTEM-RULE.*"{message}"'):
+        validate_definitions(systems, load_mappings(kind_folders(directory, systems)))
 
 
 CALENDAR = """\
@@ -130,18 +132,20 @@ fields:
 
 
 @pytest.mark.parametrize(
-    ("ids", "search", "told"),
+    ("ids", "search", "message"),
     [
         ("patient", "{patient_id}", ""),
         ("patient", "{medmost.patient}", "Policy number is personal"),
         ("doctor", "{patient_id}", "only medmost.doctor"),
     ],
 )
-def test_get_search_must_not_contain_personal_data(tmp_path: Path, ids: str, search: str, told: str) -> None:
+def test_get_search_must_not_contain_personal_data(
+    tmp_path: Path, ids: str, search: str, message: str
+) -> None:
     """Also check that a kind cannot read a value that medmost does not add to the record."""
-    folder = folder_with(tmp_path, "calendar")
-    (folder / "systems" / "calendar" / "kinds").mkdir(parents=True)
-    (folder / "systems" / "calendar" / "kinds" / "visit.yaml").write_text(CALENDAR, encoding="utf-8")
+    directory = folder_with(tmp_path, "calendar")
+    (directory / "systems" / "calendar" / "kinds").mkdir(parents=True)
+    (directory / "systems" / "calendar" / "kinds" / "visit.yaml").write_text(CALENDAR, encoding="utf-8")
     emias = (SHIPPED / "emias.yaml").read_text(encoding="utf-8").replace("system: emias", "system: calendar")
     key = '  key: {method: POST, at: "{records}:search", body: key}\n'
     assert key in emias
@@ -149,13 +153,13 @@ def test_get_search_must_not_contain_personal_data(tmp_path: Path, ids: str, sea
     emias += (
         f"ids: {{{ids}: {{id: patient_id, of: patients, shows: number}}}}\ncollections: {{visit: visits}}\n"
     )
-    (folder / "systems" / "calendar.yaml").write_text(emias, encoding="utf-8")
-    systems = systems_in(folder)
-    mappings = load_mappings(kind_folders(folder, systems))
-    if not told:
+    (directory / "systems" / "calendar.yaml").write_text(emias, encoding="utf-8")
+    systems = systems_in(directory)
+    mappings = load_mappings(kind_folders(directory, systems))
+    if not message:
         validate_definitions(systems, mappings)
         return
-    with pytest.raises(Fatal, match=told):
+    with pytest.raises(Fatal, match=message):
         validate_definitions(systems, mappings)
 
 

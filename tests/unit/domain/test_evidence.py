@@ -53,13 +53,13 @@ def test_error_bound_is_accurate_for_many_errors(stats: ModuleType) -> None:
 
 
 @pytest.mark.parametrize(
-    ("rate", "alpha", "wrong", "of"),
+    ("rate", "alpha", "errors", "total"),
     [(1e-3, 0.05, 0, 2995), (1e-3, 0.05, 1, 4742), (0.01, 0.05, 0, 299), (1e-4, 0.01, 0, 46_050)],
 )
-def test_sample_size_matches_reference_values(rate: float, alpha: float, wrong: int, of: int) -> None:
+def test_sample_size_matches_reference_values(rate: float, alpha: float, errors: int, total: int) -> None:
     """The expected values are the exact minimum sample sizes."""
-    assert rollout.sample_size(rate, alpha, wrong) == of
-    assert rollout.error_bound(of, wrong, alpha) <= rate < rollout.error_bound(of - 1, wrong, alpha)
+    assert rollout.sample_size(rate, alpha, errors) == total
+    assert rollout.error_bound(total, errors, alpha) <= rate < rollout.error_bound(total - 1, errors, alpha)
 
 
 def test_evidence_of_100_requires_5115_clean_cases() -> None:
@@ -77,10 +77,10 @@ def test_daily_checks_stay_within_false_positive_rate() -> None:
     rate.
     """
     rng = np.random.default_rng(20261123)
-    wrong = rng.binomial(500, rollout.BAD, size=(20_000, 90)).cumsum(axis=1)
-    needed = np.array([rollout.clean_needed(100, number) for number in range(int(wrong.max()) + 1)])
-    clean = 500 * np.arange(1, 91) - wrong
-    opened = (clean >= needed[wrong]).any(axis=1).mean()
+    errors = rng.binomial(500, rollout.BAD, size=(20_000, 90)).cumsum(axis=1)
+    needed = np.array([rollout.clean_needed(100, number) for number in range(int(errors.max()) + 1)])
+    clean = 500 * np.arange(1, 91) - errors
+    opened = (clean >= needed[errors]).any(axis=1).mean()
     assert 0 < opened <= 0.01
 
 

@@ -11,12 +11,12 @@ DAY = 24 * 3600.0
 
 
 @pytest.mark.parametrize(
-    ("seen", "known", "stops"),
+    ("observed", "known", "stops"),
     [(20, 0, False), (21, 0, True), (20, 400, False), (21, 400, True), (21, 420, False), (50, 1000, False),
      (51, 1000, True), (500, 10_000, False), (500, 2_000_000, False), (501, 2_000_000, True), (0, 0, False)],
 )  # fmt: skip
-def test_mass_delete_triggers_stop(seen: int, known: int, stops: bool) -> None:
-    verdict = brakes.deletes(seen, known)
+def test_mass_delete_triggers_stop(observed: int, known: int, stops: bool) -> None:
+    verdict = brakes.deletes(observed, known)
     assert verdict.stops is stops
     assert verdict.code == ("MM-BRAKE-DELETES" if stops else "")
 
@@ -58,10 +58,10 @@ def test_missing_or_changed_canary_triggers_stop() -> None:
 
 
 # ---------------------------------------------------------------- alternating values
-def flip_history(values: str, every: float = 60.0) -> tuple[FieldFlip, ...]:
+def flip_history(values: str, interval: float = 60.0) -> tuple[FieldFlip, ...]:
     flips: tuple[FieldFlip, ...] = ()
     for number, value in enumerate(values):
-        flips = brakes.add_flip(flips, value.encode(), number * every)
+        flips = brakes.add_flip(flips, value.encode(), number * interval)
     return flips
 
 
@@ -89,7 +89,7 @@ def test_flip_history_is_bounded() -> None:
 
 # ---------------------------------------------------------------- environment and rule changes
 @pytest.mark.parametrize(
-    ("configured", "remembered", "gosuslugi", "emias", "why"),
+    ("configured", "stored", "gosuslugi", "emias", "reason"),
     [
         ("stand", None, "stand", "stand", ""),
         ("stand", "stand", "stand", "stand", ""),
@@ -103,10 +103,10 @@ def test_flip_history_is_bounded() -> None:
     ],
 )
 def test_environment_mismatch_triggers_stop(
-    configured: str, remembered: str | None, gosuslugi: str | None, emias: str | None, why: str
+    configured: str, stored: str | None, gosuslugi: str | None, emias: str | None, reason: str
 ) -> None:
-    verdict = brakes.environment(configured, remembered, {"gosuslugi": gosuslugi, "emias": emias})
-    assert verdict == (BrakeVerdict("MM-BRAKE-ENVIRONMENT", why) if why else PASSED)
+    verdict = brakes.environment(configured, stored, {"gosuslugi": gosuslugi, "emias": emias})
+    assert verdict == (BrakeVerdict("MM-BRAKE-ENVIRONMENT", reason) if reason else PASSED)
 
 
 def test_unapproved_rule_changes_are_listed() -> None:

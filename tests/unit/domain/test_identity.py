@@ -26,8 +26,8 @@ ALENA = Person(policy_number=ENP, birth_date="1985-03-15", snils=SNILS, last_nam
                patronymic="Игоревна", sex="female")  # fmt: skip
 
 
-def variant(**more: Any) -> Person:
-    return msgspec.structs.replace(ALENA, **more)
+def variant(**overrides: Any) -> Person:
+    return msgspec.structs.replace(ALENA, **overrides)
 
 
 def describe_verdict(a: Person, b: Person) -> str:
@@ -117,9 +117,9 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("one", "other", "expected"), CASES.values(), ids=CASES)
-def test_same_person_verdicts(one: dict[str, Any], other: dict[str, Any], expected: str) -> None:
-    assert describe_verdict(variant(**one), variant(**other)) == expected
+@pytest.mark.parametrize(("first", "other", "expected"), CASES.values(), ids=CASES)
+def test_same_person_verdicts(first: dict[str, Any], other: dict[str, Any], expected: str) -> None:
+    assert describe_verdict(variant(**first), variant(**other)) == expected
 
 
 # ---------------------------------------------------------------- properties
@@ -132,10 +132,10 @@ ATTRIBUTES = {
     "sex": st.sampled_from([None, "male", "female"]),
     "former": st.sampled_from([frozenset(), frozenset({ENP}), frozenset({THIRD_ENP})]),
 }
-PEOPLE = st.builds(Person, **ATTRIBUTES)
+PERSONS = st.builds(Person, **ATTRIBUTES)
 
 
-@given(PEOPLE, PEOPLE)
+@given(PERSONS, PERSONS)
 def test_match_requires_three_equal_attributes(a: Person, b: Person) -> None:
     verdict = same_person(a, b)
     assert verdict == same_person(b, a)
@@ -149,7 +149,7 @@ def test_match_requires_three_equal_attributes(a: Person, b: Person) -> None:
         assert a.snils == b.snils is not None or (a.last_name, a.first_name) == (b.last_name, b.first_name)
 
 
-@given(PEOPLE, PEOPLE, st.sampled_from(["birth_date", "snils", "first_name", "last_name", "policy_number"]))
+@given(PERSONS, PERSONS, st.sampled_from(["birth_date", "snils", "first_name", "last_name", "policy_number"]))
 def test_removing_an_attribute_never_matches_different_people(a: Person, b: Person, name: str) -> None:
     """Removing an attribute may make `same` ambiguous, but never turns `different` into `same`."""
     reduced = same_person(msgspec.structs.replace(a, **{name: None}), b)
@@ -157,17 +157,17 @@ def test_removing_an_attribute_never_matches_different_people(a: Person, b: Pers
         assert reduced.answer != "same"
 
 
-@given(PEOPLE, PEOPLE)
+@given(PERSONS, PERSONS)
 def test_name_alone_is_ambiguous(a: Person, b: Person) -> None:
-    only = dict.fromkeys(("policy_number", "snils", "birth_date", "sex"))
-    a, b = (msgspec.structs.replace(one, **only) for one in (a, b))
+    cleared = dict.fromkeys(("policy_number", "snils", "birth_date", "sex"))
+    a, b = (msgspec.structs.replace(person, **cleared) for person in (a, b))
     assert same_person(a, b).answer == "ambiguous"
 
 
 def test_reasons_contain_no_values() -> None:
     field_names = {"policy_number", "birth_date", "snils", "last_name", "first_name", "patronymic", "sex"}
-    for one, other, _ in CASES.values():
-        assert set(same_person(variant(**one), variant(**other)).reasons) <= field_names
+    for first, other, _ in CASES.values():
+        assert set(same_person(variant(**first), variant(**other)).reasons) <= field_names
 
 
 # ---------------------------------------------------------------- placeholders and name spelling
@@ -191,7 +191,7 @@ def test_placeholder_birth_date_is_ignored(date: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("one", "other", "alike"),
+    ("first", "other", "similar"),
     [
         ("Анна~Мария", "Анна-Мария", False),
         ("Анна~Мария", "Анна'Мария", False),
@@ -214,8 +214,8 @@ def test_placeholder_birth_date_is_ignored(date: str) -> None:
         ("Новиков", "Новикова", False),
     ],
 )
-def test_spelling_variants_have_same_name_key(one: str, other: str, alike: bool) -> None:
-    assert (name_key(one) == name_key(other)) is alike
+def test_spelling_variants_have_same_name_key(first: str, other: str, similar: bool) -> None:
+    assert (name_key(first) == name_key(other)) is similar
 
 
 @pytest.mark.parametrize(("name", "key"), [("Roman", "ROMAN"), ("Римский - Корсаков", "РИМСКИЙ-КОРСАКОВ")])
@@ -258,8 +258,8 @@ def test_new_policy_matches_by_snils_birth_date_and_name(case: str) -> None:
 
 
 def test_person_with_single_name_matches_new_policy() -> None:
-    one = variant(last_name=None, patronymic=None)
-    assert same_holder(one, msgspec.structs.replace(one, policy_number=OTHER_ENP)).answer == "same"
+    unnamed = variant(last_name=None, patronymic=None)
+    assert same_holder(unnamed, msgspec.structs.replace(unnamed, policy_number=OTHER_ENP)).answer == "same"
 
 
 def test_policies_without_names_are_ambiguous() -> None:
@@ -280,7 +280,7 @@ def test_lookup_key_without_snils_is_birth_date_and_name() -> None:
 
 
 @pytest.mark.parametrize(
-    ("other", "doubt"),
+    ("other", "suspect"),
     [
         ({}, False),
         ({"sex": "male"}, False),  # all else matches, so only this field is in conflict
@@ -295,9 +295,9 @@ def test_lookup_key_without_snils_is_birth_date_and_name() -> None:
         ({"snils": OTHER_SNILS, "first_name": "Арина"}, True),
     ],
 )
-def test_matched_records_may_be_different_patients(other: dict[str, Any], doubt: bool) -> None:
+def test_matched_records_may_be_different_patients(other: dict[str, Any], suspect: bool) -> None:
     stored, remote = msgspec.structs.asdict(ALENA), msgspec.structs.asdict(variant(**other))
-    assert may_be_different_patients(True, stored, remote) is doubt
+    assert may_be_different_patients(True, stored, remote) is suspect
     assert not may_be_different_patients(False, stored, remote)
     assert not may_be_different_patients(True, stored, None)
     assert not may_be_different_patients(True, None, remote)

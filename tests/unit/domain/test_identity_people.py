@@ -38,34 +38,38 @@ class Truth(NamedTuple):
 
 
 class Case(NamedTuple):
-    one: Person
-    other: Person
-    alike: bool  # whether both records describe the same person
+    first: Person
+    second: Person
+    similar: bool  # whether both records describe the same person
     clean: bool = False  # only the spelling differs; no value is wrong or missing
 
 
-class Town:
+class Population:
     """A generator of people and of the records that systems store about them."""
 
     def __init__(self, seed: int) -> None:
         self.draw = random.Random(seed)
-        self.made = 0
+        self.count = 0
 
     def enp(self, born: str, sex: str, serial: int) -> str:
         year, month, day = int(born[:4]), int(born[5:7]), int(born[8:])
         month += 0 if year > 2000 else 40 if year > 1950 else 20
         digits = f"{month:02d}", f"{year:04d}"[::-1], f"{day + 50 * (sex == 'male'):02d}"
-        body = "77" + "".join(str(9 - int(one)) for one in "".join(digits)) + f"{serial:05d}"
+        body = "77" + "".join(str(9 - int(digit)) for digit in "".join(digits)) + f"{serial:05d}"
         return body + luhn.calc_check_digit(body)
 
     def snils(self, number: int) -> str:
         digits = f"{number:09d}"
-        rest = sum(int(one) * weight for one, weight in zip(digits, range(9, 0, -1), strict=True)) % 101 % 100
-        return f"{digits}{rest:02d}"
+        checksum = (
+            sum(int(digit) * weight for digit, weight in zip(digits, range(9, 0, -1), strict=True))
+            % 101
+            % 100
+        )
+        return f"{digits}{checksum:02d}"
 
-    def person(self, like: Truth | None = None, **more: Any) -> Truth:
-        """Generate a person, copying the shared fields from `like`."""
-        draw, self.made = self.draw, self.made + 1
+    def person(self, relative: Truth | None = None, **overrides: Any) -> Truth:
+        """Generate a person, copying the shared fields from `relative`."""
+        draw, self.count = self.draw, self.count + 1
         sex = draw.choice(("male", "female"))
         values = {
             "birth_date": f"{draw.randint(1935, 2025)}-{draw.randint(1, 12):02d}-{draw.randint(1, 28):02d}",
@@ -73,26 +77,26 @@ class Town:
             "last_name": draw.choice(SURNAMES),
             "first_name": draw.choice(FIRST_NAMES[sex]),
             "patronymic": draw.choice(PATRONYMICS),
-            **(like.fields if like else {}),
-            **more,
+            **(relative.fields if relative else {}),
+            **overrides,
         }
         female = values["sex"] == "female"
         values["last_name"] = values["last_name"].removesuffix("а") + "а" * female
         values["patronymic"] = values["patronymic"].removesuffix("ич").removesuffix("на") + (
             "на" if female else "ич"
         )
-        values["policy_number"] = self.enp(values["birth_date"], values["sex"], self.made % 100_000)
-        values["snils"] = self.snils(100_000_000 + self.made)
-        return Truth(self.made, values)
+        values["policy_number"] = self.enp(values["birth_date"], values["sex"], self.count % 100_000)
+        values["snils"] = self.snils(100_000_000 + self.count)
+        return Truth(self.count, values)
 
-    def written(self, truth: Truth, former: Any = (), **wrong: Any) -> Person:
+    def written(self, truth: Truth, previous: Any = (), **errors: Any) -> Person:
         """Return a system's record of the person, with random formatting, after normalization."""
-        fields = {**truth.fields, **wrong}
-        spell = self.draw.choice(
-            (str, str.upper, str.lower, lambda word: word.replace("ё", "е"), lambda word: f" {word} ")
+        fields = {**truth.fields, **errors}
+        respell = self.draw.choice(
+            (str, str.upper, str.lower, lambda text: text.replace("ё", "е"), lambda text: f" {text} ")
         )
         for name in ("last_name", "first_name", "patronymic"):
-            fields[name] = normalize.name(spell(fields[name])) if fields[name] else None
+            fields[name] = normalize.name(respell(fields[name])) if fields[name] else None
         number, snils = fields["policy_number"], fields["snils"]
         if number and self.draw.random() < 0.5:
             number = " ".join(number[at : at + 4] for at in range(0, len(number), 4))
@@ -100,121 +104,140 @@ class Town:
             snils = f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"
         fields["policy_number"] = normalize.policy_number(number) if number else None
         fields["snils"] = normalize.snils(snils) if snils else None
-        return person_of(fields, former)
+        return person_of(fields, previous)
 
 
 # ---------------------------------------------------------------- scenarios
-def ordinary_people(town: Town) -> Iterator[Case]:
-    a = town.person()
-    yield Case(town.written(a), town.written(a), alike=True, clean=True)
-    yield Case(town.written(a), town.written(town.person()), alike=False)
+def ordinary_people(population: Population) -> Iterator[Case]:
+    a = population.person()
+    yield Case(population.written(a), population.written(a), similar=True, clean=True)
+    yield Case(population.written(a), population.written(population.person()), similar=False)
 
 
-def newborn(town: Town) -> Iterator[Case]:
+def newborn(population: Population) -> Iterator[Case]:
     """Yield cases without a SNILS in one or both records, and with the mother's identifiers."""
-    mother = town.person(sex="female")
-    child = town.person(birth_date="2025-11-01", last_name=mother.fields["last_name"])
-    yield Case(town.written(child, snils=None), town.written(child, snils=None), alike=True, clean=True)
-    yield Case(town.written(child, snils=None), town.written(child), alike=True, clean=True)
-    on_mothers = town.written(child, snils=None, policy_number=mother.fields["policy_number"])
-    yield Case(on_mothers, town.written(mother), alike=False)
-    yield Case(town.written(child, snils=mother.fields["snils"]), town.written(mother), alike=False)
+    mother = population.person(sex="female")
+    child = population.person(birth_date="2025-11-01", last_name=mother.fields["last_name"])
+    yield Case(
+        population.written(child, snils=None), population.written(child, snils=None), similar=True, clean=True
+    )
+    yield Case(population.written(child, snils=None), population.written(child), similar=True, clean=True)
+    on_mothers = population.written(child, snils=None, policy_number=mother.fields["policy_number"])
+    yield Case(on_mothers, population.written(mother), similar=False)
+    yield Case(
+        population.written(child, snils=mother.fields["snils"]), population.written(mother), similar=False
+    )
 
 
-def twins(town: Town) -> Iterator[Case]:
-    a = town.person()
+def twins(population: Population) -> Iterator[Case]:
+    a = population.person()
     common = ("birth_date", "last_name", "patronymic", "sex")
-    others = [one for one in FIRST_NAMES[a.fields["sex"]] if one != a.fields["first_name"]]
-    b = town.person(**{name: a.fields[name] for name in common}, first_name=town.draw.choice(others))
-    yield Case(town.written(a), town.written(b), alike=False)
-    yield Case(town.written(a, snils=None), town.written(b, snils=None), alike=False)
+    others = [candidate for candidate in FIRST_NAMES[a.fields["sex"]] if candidate != a.fields["first_name"]]
+    b = population.person(
+        **{name: a.fields[name] for name in common}, first_name=population.draw.choice(others)
+    )
+    yield Case(population.written(a), population.written(b), similar=False)
+    yield Case(population.written(a, snils=None), population.written(b, snils=None), similar=False)
     for borrowed in (("policy_number",), ("snils",), ("policy_number", "snils")):
         copied = {name: a.fields[name] for name in borrowed}
-        yield Case(town.written(a), town.written(b, **copied), alike=False)
-        yield Case(town.written(a, snils=None), town.written(b, **copied), alike=False)
+        yield Case(population.written(a), population.written(b, **copied), similar=False)
+        yield Case(population.written(a, snils=None), population.written(b, **copied), similar=False)
     unnamed = dict.fromkeys(("first_name", "snils"))
     yield Case(
-        town.written(a, **unnamed),
-        town.written(b, **unnamed, policy_number=a.fields["policy_number"]),
-        alike=False,
+        population.written(a, **unnamed),
+        population.written(b, **unnamed, policy_number=a.fields["policy_number"]),
+        similar=False,
     )
 
 
-def namesakes(town: Town) -> Iterator[Case]:
+def namesakes(population: Population) -> Iterator[Case]:
     """Yield two people with the same name and birth date (rule: never-by-name)."""
-    a = town.person()
+    a = population.person()
     names = ("birth_date", "last_name", "first_name", "patronymic", "sex")
-    b = town.person(**{name: a.fields[name] for name in names})
-    yield Case(town.written(a), town.written(b), alike=False)
-    yield Case(town.written(a, snils=None), town.written(b, snils=None), alike=False)
-    yield Case(town.written(a), town.written(b, policy_number=None, snils=None), alike=False)
+    b = population.person(**{name: a.fields[name] for name in names})
+    yield Case(population.written(a), population.written(b), similar=False)
+    yield Case(population.written(a, snils=None), population.written(b, snils=None), similar=False)
+    yield Case(population.written(a), population.written(b, policy_number=None, snils=None), similar=False)
     # a valid SNILS of another person
-    yield Case(town.written(a), town.written(b, snils=a.fields["snils"]), alike=False)
-    yield Case(town.written(a), town.written(b, policy_number=a.fields["policy_number"]), alike=False)
-
-
-def changed_number(town: Town) -> Iterator[Case]:
-    """Yield cases with a new ENP: a known change, an unknown change and a prior temporary certificate."""
-    a = town.person()
-    new = town.enp(a.fields["birth_date"], a.fields["sex"], (town.made + 50_000) % 100_000)
-    old, renewed = town.written(a), town.written(a, former=[a.fields["policy_number"]], policy_number=new)
-    yield Case(old, renewed, alike=True, clean=True)
-    yield Case(msgspec.structs.replace(old, snils=None), renewed, alike=True, clean=True)
-    yield Case(old, msgspec.structs.replace(renewed, former=frozenset()), alike=True)
-    yield Case(town.written(a, policy_number="123456789"), town.written(a), alike=True)
-    unrelated = town.person()
-    yield Case(town.written(unrelated), renewed, alike=False)
-    yield Case(town.written(unrelated, policy_number=a.fields["policy_number"]), renewed, alike=False)
-
-
-def changed_name(town: Town) -> Iterator[Case]:
-    a = town.person(sex="female")
-    yield Case(town.written(a), town.written(a, last_name="Королёва-Мельникова"), alike=True)
-    yield Case(town.written(a, snils=None), town.written(a, last_name="Королёва-Мельникова"), alike=True)
-
-
-def one_mistake(town: Town) -> Iterator[Case]:
-    a, b = town.person(), town.person()
-    for name in ("birth_date", "snils", "first_name", "last_name", "patronymic"):
-        yield Case(town.written(a), town.written(a, **{name: b.fields[name]}), alike=True)
-        yield Case(town.written(a), town.written(b, **{name: a.fields[name]}), alike=False)
-
-
-def under_a_parent(town: Town) -> Iterator[Case]:
-    """Yield cases where a child's policy is selected in a parent's account."""
-    parent = town.person(birth_date="1985-03-15")
-    child = town.person(birth_date="2015-03-15", last_name=parent.fields["last_name"])
-    yield Case(town.written(parent), town.written(child), alike=False)
+    yield Case(population.written(a), population.written(b, snils=a.fields["snils"]), similar=False)
     yield Case(
-        town.written(parent, policy_number=child.fields["policy_number"]), town.written(child), alike=False
+        population.written(a), population.written(b, policy_number=a.fields["policy_number"]), similar=False
+    )
+
+
+def changed_number(population: Population) -> Iterator[Case]:
+    """Yield cases with a new ENP: a known change, an unknown change and a prior temporary certificate."""
+    a = population.person()
+    new = population.enp(a.fields["birth_date"], a.fields["sex"], (population.count + 50_000) % 100_000)
+    old, renewed = (
+        population.written(a),
+        population.written(a, previous=[a.fields["policy_number"]], policy_number=new),
+    )
+    yield Case(old, renewed, similar=True, clean=True)
+    yield Case(msgspec.structs.replace(old, snils=None), renewed, similar=True, clean=True)
+    yield Case(old, msgspec.structs.replace(renewed, former=frozenset()), similar=True)
+    yield Case(population.written(a, policy_number="123456789"), population.written(a), similar=True)
+    unrelated = population.person()
+    yield Case(population.written(unrelated), renewed, similar=False)
+    yield Case(population.written(unrelated, policy_number=a.fields["policy_number"]), renewed, similar=False)
+
+
+def changed_name(population: Population) -> Iterator[Case]:
+    a = population.person(sex="female")
+    yield Case(population.written(a), population.written(a, last_name="Королёва-Мельникова"), similar=True)
+    yield Case(
+        population.written(a, snils=None),
+        population.written(a, last_name="Королёва-Мельникова"),
+        similar=True,
+    )
+
+
+def one_mistake(population: Population) -> Iterator[Case]:
+    a, b = population.person(), population.person()
+    for name in ("birth_date", "snils", "first_name", "last_name", "patronymic"):
+        yield Case(population.written(a), population.written(a, **{name: b.fields[name]}), similar=True)
+        yield Case(population.written(a), population.written(b, **{name: a.fields[name]}), similar=False)
+
+
+def under_a_parent(population: Population) -> Iterator[Case]:
+    """Yield cases where a child's policy is selected in a parent's account."""
+    parent = population.person(birth_date="1985-03-15")
+    child = population.person(birth_date="2015-03-15", last_name=parent.fields["last_name"])
+    yield Case(population.written(parent), population.written(child), similar=False)
+    yield Case(
+        population.written(parent, policy_number=child.fields["policy_number"]),
+        population.written(child),
+        similar=False,
     )
     namesake = {name: parent.fields[name] for name in ("first_name", "patronymic", "sex")}
-    junior = town.person(birth_date="2015-03-15", last_name=parent.fields["last_name"], **namesake)
+    junior = population.person(birth_date="2015-03-15", last_name=parent.fields["last_name"], **namesake)
     yield Case(
-        town.written(parent, policy_number=junior.fields["policy_number"]), town.written(junior), alike=False
+        population.written(parent, policy_number=junior.fields["policy_number"]),
+        population.written(junior),
+        similar=False,
     )
 
 
-SCENARIOS: tuple[Callable[[Town], Iterator[Case]], ...] = (
+SCENARIOS: tuple[Callable[[Population], Iterator[Case]], ...] = (
     ordinary_people, newborn, twins, namesakes, changed_number, changed_name, one_mistake, under_a_parent,
 )  # fmt: skip
 
 
 def test_no_false_match_in_100_000_comparisons(capsys: pytest.CaptureFixture[str]) -> None:
-    town, values = Town(2026), Counter[str]()
+    population, values = Population(2026), Counter[str]()
     while values["cases"] < CASES:
         for scenario in SCENARIOS:
-            for case in scenario(town):
-                verdict = same_person(case.one, case.other).answer
+            for case in scenario(population):
+                verdict = same_person(case.first, case.second).answer
                 values.update(
                     [
                         "cases",
-                        f"{'one' if case.alike else 'two'} {verdict}",
+                        f"{'one' if case.similar else 'two'} {verdict}",
                         *(["clean"] if case.clean else []),
                     ]
                 )
                 values["clean to a person"] += case.clean and verdict == "ambiguous"
-                assert case.alike or verdict != "same", case
+                assert case.similar or verdict != "same", case
                 assert not (case.clean and verdict == "different"), case
     assert values["clean to a person"] <= 0.02 * values["clean"]
     assert values["one same"] > 0.9 * values["clean"]

@@ -24,20 +24,20 @@ NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
 ORDER = {"booked": ("arrived", "fulfilled", "noshow", "cancelled"), "arrived": ("fulfilled", "noshow")}
 
 
-def kind(*fields: Field, **more: Any) -> Kind:
+def kind(*fields: Field, **overrides: Any) -> Kind:
     describe = {"name": "thing", "collection": "things", "title_ru": "", "title_en": "", "key": ("key",)}
-    return Kind(fields=fields, **{**describe, **more})
+    return Kind(fields=fields, **{**describe, **overrides})
 
 
-def here(now: dict[str, Any], settled: dict[str, Any] | None = None, **more: Any) -> SideState:
+def live(now: dict[str, Any], settled: dict[str, Any] | None = None, **overrides: Any) -> SideState:
     before = None if settled is None else dict(settled)
     return SideState(
-        ref="r", version=1, presence="here", now=now, packed_doc=packed({}), settled=before, **more
+        ref="r", version=1, presence="here", now=now, packed_doc=packed({}), settled=before, **overrides
     )
 
 
-def gone(settled: dict[str, Any] | None = None, **more: Any) -> SideState:
-    return SideState(ref="r", version=2, presence="gone", settled=settled, **more)
+def deleted(settled: dict[str, Any] | None = None, **overrides: Any) -> SideState:
+    return SideState(ref="r", version=2, presence="gone", settled=settled, **overrides)
 
 
 def sent(op: Any, **fields: Any) -> Sent:
@@ -52,7 +52,7 @@ def describe(merged: MergeResult, name: str = "f") -> str:
         return "level"
     written = [f"{side.value[0].upper()}:={plan.fields[name] or '-'}" for side, plan in merged.writes.items()
                if name in plan.fields]  # fmt: skip
-    decided = "!" if any(one.field == name for one in merged.decided) else ""
+    decided = "!" if any(decision.field == name for decision in merged.decided) else ""
     return " ".join(written) + decided if written else "nothing"
 
 
@@ -60,9 +60,9 @@ def value(letter: str) -> str | None:
     return None if letter == "-" else letter
 
 
-def settled(letters: str) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
+def baselines(letters: str) -> tuple[dict[str, Any] | None, dict[str, Any] | None]:
     g, _, e = letters.partition("/")
-    return tuple(None if one == "." else {"f": value(one)} for one in (g, e or g))  # type: ignore[return-value]  # two items
+    return tuple(None if baseline == "." else {"f": value(baseline)} for baseline in (g, e or g))  # type: ignore[return-value]  # two items
 
 
 def rows(table: str) -> list[tuple[str, ...]]:
@@ -109,10 +109,15 @@ a/.     a         b     emias     G:=b
 
 @pytest.mark.parametrize(("before", "g", "e", "owner", "expected"), rows(FIELDS))
 def test_field_is_written_to_outdated_side(before: str, g: str, e: str, owner: str, expected: str) -> None:
-    one = kind(Field(name="f", owner=Owner(owner)))
-    at_g, at_e = settled(before)
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": value(g)}, at_g), emias=here({"f": value(e)}, at_e))
-    assert describe(merge(pair, one)) == expected
+    record_kind = kind(Field(name="f", owner=Owner(owner)))
+    g_baseline, e_baseline = baselines(before)
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": value(g)}, g_baseline),
+        emias=live({"f": value(e)}, e_baseline),
+    )
+    assert describe(merge(pair, record_kind)) == expected
 
 
 @pytest.mark.parametrize("owner", list(Owner))
@@ -122,17 +127,19 @@ def test_field_is_written_to_outdated_side(before: str, g: str, e: str, owner: s
     ("done/done", "open", "done", "E:=open"),  # no competing change, so a user may reopen the record
 ])  # fmt: skip
 def test_final_value_wins(before: str, g: str, e: str, expected: str, owner: Owner) -> None:
-    one = kind(Field(name="f", owner=owner), final={"f": ("done",)})
-    at_g, at_e = settled(before)
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": g}, at_g), emias=here({"f": e}, at_e))
-    assert describe(merge(pair, one)) == expected
+    record_kind = kind(Field(name="f", owner=owner), final={"f": ("done",)})
+    g_baseline, e_baseline = baselines(before)
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": g}, g_baseline), emias=live({"f": e}, e_baseline))
+    assert describe(merge(pair, record_kind)) == expected
 
 
 def test_owner_chooses_between_two_final_values() -> None:
-    one = kind(Field(name="f", owner=Owner.EMIAS), final={"f": ("done", "void")})
-    at_g, at_e = settled("open/open")
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "done"}, at_g), emias=here({"f": "void"}, at_e))
-    assert describe(merge(pair, one)) == "G:=void!"
+    record_kind = kind(Field(name="f", owner=Owner.EMIAS), final={"f": ("done", "void")})
+    g_baseline, e_baseline = baselines("open/open")
+    pair = Pair(
+        id=1, kind="thing", gosuslugi=live({"f": "done"}, g_baseline), emias=live({"f": "void"}, e_baseline)
+    )
+    assert describe(merge(pair, record_kind)) == "G:=void!"
 
 
 STATES = """
@@ -156,10 +163,15 @@ arrived booked    arrived   - G:=arrived!
 
 @pytest.mark.parametrize(("before", "g", "e", "_", "expected"), rows(STATES))
 def test_status_only_moves_forward(before: str, g: str, e: str, _: str, expected: str) -> None:
-    one = kind(Field(name="f", style=Style.FORWARD, order=ORDER))
-    at_g, at_e = settled(before)
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": value(g)}, at_g), emias=here({"f": value(e)}, at_e))
-    assert describe(merge(pair, one)) == expected
+    record_kind = kind(Field(name="f", style=Style.FORWARD, order=ORDER))
+    g_baseline, e_baseline = baselines(before)
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": value(g)}, g_baseline),
+        emias=live({"f": value(e)}, e_baseline),
+    )
+    assert describe(merge(pair, record_kind)) == expected
 
 
 @pytest.mark.parametrize(
@@ -173,18 +185,18 @@ def test_status_only_moves_forward(before: str, g: str, e: str, _: str, expected
     ],
 )
 def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | None, winner: Side) -> None:
-    one = kind(Field(name="f", owner=Owner.LATEST))
+    record_kind = kind(Field(name="f", owner=Owner.LATEST))
     stamp = NOON + g_after_e if g_after_e is not None else None
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "x"}, {"f": "a"}, stamp=stamp),
-                emias=here({"f": "y"}, {"f": "a"}, stamp=NOON))  # fmt: skip
-    merged = merge(pair, one)
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "x"}, {"f": "a"}, stamp=stamp),
+                emias=live({"f": "y"}, {"f": "a"}, stamp=NOON))  # fmt: skip
+    merged = merge(pair, record_kind)
     assert merged.writes[winner.other].fields == {"f": "x" if winner is G else "y"}
     assert [(d.winner, d.lost) for d in merged.decided] == [(winner, "y" if winner is G else "x")]
 
 
 def test_copy_is_deleted_after_reassignment() -> None:
     """The copy is deleted regardless of its content, even if it is unreadable (rule: patient-stays)."""
-    pair = Pair(id=1, kind="thing", emias=gone(), gosuslugi=SideState(ref="r", presence="here"))
+    pair = Pair(id=1, kind="thing", emias=deleted(), gosuslugi=SideState(ref="r", presence="here"))
     pair.hold = Hold.REASSIGNED
     assert merge(pair, kind(Field(name="f"), source=E)).writes == {G: PlannedWrite("delete", {})}
 
@@ -202,15 +214,15 @@ def visit(
     def state(now: tuple[str, str | None]) -> dict[str, Any]:
         return {"state": now[0], "reason": now[1]}
 
-    return merge(Pair(id=1, kind="thing", gosuslugi=here(state(g), state(before)), emias=here(state(e),
+    return merge(Pair(id=1, kind="thing", gosuslugi=live(state(g), state(before)), emias=live(state(e),
                  state(before))),
                  VISIT)  # fmt: skip
 
 
 def test_operator_chosen_reason_survives_status_change() -> None:
     """rule: decision-for-seen-versions"""
-    g = here({"state": "cancelled", "reason": "ill"}, {"state": "booked", "reason": "ill"})
-    e = here({"state": "booked", "reason": "late"}, {"state": "booked", "reason": "late"})
+    g = live({"state": "cancelled", "reason": "ill"}, {"state": "booked", "reason": "ill"})
+    e = live({"state": "booked", "reason": "late"}, {"state": "booked", "reason": "late"})
     pair = Pair(id=1, kind="thing", gosuslugi=g, emias=e, wanted={"reason": Wanted("moved", [G, E])})
     assert merge(pair, VISIT).writes[E].fields == {"state": "cancelled", "reason": "moved"}
 
@@ -239,8 +251,8 @@ def test_reason_is_not_sent_during_status_conflict() -> None:
 
 def test_reason_in_unconfirmed_write_is_not_merged() -> None:
     pending = sent("put", reason="ill")
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"state": "booked", "reason": "ill"}, {"state": "booked"}),
-                emias=here({"state": "cancelled", "reason": "late"}, {"state": "booked"},
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"state": "booked", "reason": "ill"}, {"state": "booked"}),
+                emias=live({"state": "cancelled", "reason": "late"}, {"state": "booked"},
                 sent=pending))  # fmt: skip
     merged = merge(pair, VISIT)
     assert merged.writes[G].fields == {"state": "cancelled"}
@@ -249,7 +261,9 @@ def test_reason_in_unconfirmed_write_is_not_merged() -> None:
 
 def test_losing_reason_is_recorded() -> None:
     merged = visit(("booked", "late"), ("cancelled", "ill"), ("booked", None))
-    assert [(one.field, one.winner, one.lost) for one in merged.decided] == [("reason", E, "late")]
+    assert [(decision.field, decision.winner, decision.lost) for decision in merged.decided] == [
+        ("reason", E, "late")
+    ]
 
 
 # ---------------------------------------------------------------- append-only histories
@@ -267,8 +281,8 @@ def row(number: int, origin: str | None = None) -> dict[str, Any]:
 
 def test_new_rows_are_sent_in_both_directions() -> None:
     old, g_row, e_row = row(1), row(2), row(3)
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": [old, g_row]}, {"f": [old]}),
-                emias=here({"f": [old, e_row]}, {"f": [old]}))  # fmt: skip
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": [old, g_row]}, {"f": [old]}),
+                emias=live({"f": [old, e_row]}, {"f": [old]}))  # fmt: skip
     merged = merge(pair, GROWING)
     assert [r["id"] for r in merged.writes[G].fields["f"]] == ["1", "2", "3"]
     assert [r["id"] for r in merged.writes[E].fields["f"]] == ["1", "2", "3"]
@@ -276,9 +290,9 @@ def test_new_rows_are_sent_in_both_directions() -> None:
 
 def test_row_is_sent_even_if_baseline_contains_it() -> None:
     """Storing the union as the baseline must not hide the rows that the source is missing."""
-    both = [row(1), row(2), row(3, origin="3")]
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": both}, {"f": both}),
-                emias=here({"f": [row(1), row(3)]}, {"f": [row(1), row(3)]}))  # fmt: skip
+    all_rows = [row(1), row(2), row(3, origin="3")]
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": all_rows}, {"f": all_rows}),
+                emias=live({"f": [row(1), row(3)]}, {"f": [row(1), row(3)]}))  # fmt: skip
     merged = merge(pair, GROWING)
     assert set(merged.writes) == {E}
 
@@ -287,8 +301,8 @@ def test_equivalent_rows_are_in_sync() -> None:
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here({"f": [row(1, origin="7")]}),
-        emias=here({"f": [row(1) | {"id": "7"}]}),
+        gosuslugi=live({"f": [row(1, origin="7")]}),
+        emias=live({"f": [row(1) | {"id": "7"}]}),
     )
     assert describe(merge(pair, GROWING)) == "level"
 
@@ -298,65 +312,67 @@ PLAIN = kind(Field(name="f", owner=Owner.EMIAS))
 TO_G = kind(Field(name="f"), source=E, creates=(G,))
 
 
-def presence(g: SideState, e: SideState, one: Kind = PLAIN, **more: Any) -> str:
-    merged = merge(Pair(id=1, kind="thing", gosuslugi=g, emias=e, **more), one)
+def presence(g: SideState, e: SideState, record_kind: Kind = PLAIN, **overrides: Any) -> str:
+    merged = merge(Pair(id=1, kind="thing", gosuslugi=g, emias=e, **overrides), record_kind)
     plans = [f"{plan.op} {side.value}" for side, plan in merged.writes.items()]
     labels = ["edit/delete"] if WHOLE_RECORD in merged.conflicts else []
-    labels += [label for label, true in (("foreign", merged.foreign), ("over", merged.over)) if true]
+    labels += [label for label, is_set in (("foreign", merged.foreign), ("over", merged.over)) if is_set]
     return " ".join([*plans, *labels]) or "nothing"
 
 
 BASE = {"f": "a"}
 PRESENCE: dict[str, tuple[SideState, SideState, Kind, str]] = {
-    "new at Gosuslugi": (here(BASE), SideState(), PLAIN, "create emias"),
-    "new at EMIAS": (SideState(), here(BASE), PLAIN, "create gosuslugi"),
-    "gone at Gosuslugi, untouched at EMIAS": (gone(BASE), here(BASE, BASE), PLAIN, "delete emias"),
-    "gone at EMIAS, untouched at Gosuslugi": (here(BASE, BASE), gone(BASE), PLAIN, "delete gosuslugi"),
-    "gone at EMIAS, changed at Gosuslugi": (here({"f": "b"}, BASE), gone(BASE), PLAIN, "edit/delete"),
-    "gone at EMIAS, never level": (here(BASE), gone(), PLAIN, "edit/delete"),
+    "new at Gosuslugi": (live(BASE), SideState(), PLAIN, "create emias"),
+    "new at EMIAS": (SideState(), live(BASE), PLAIN, "create gosuslugi"),
+    "gone at Gosuslugi, untouched at EMIAS": (deleted(BASE), live(BASE, BASE), PLAIN, "delete emias"),
+    "gone at EMIAS, untouched at Gosuslugi": (live(BASE, BASE), deleted(BASE), PLAIN, "delete gosuslugi"),
+    "gone at EMIAS, changed at Gosuslugi": (live({"f": "b"}, BASE), deleted(BASE), PLAIN, "edit/delete"),
+    "gone at EMIAS, never level": (live(BASE), deleted(), PLAIN, "edit/delete"),
     "gone at EMIAS with a write unanswered": (
-        here(BASE, BASE), gone(BASE, sent=sent("put", f="b")), PLAIN, "edit/delete",
+        live(BASE, BASE), deleted(BASE, sent=sent("put", f="b")), PLAIN, "edit/delete",
     ),
-    "gone at both": (gone(BASE), gone(BASE), PLAIN, "over"),
-    "gone at both, an answer missing": (gone(BASE), gone(BASE, sent=sent("create", f="a")), PLAIN,
+    "gone at both": (deleted(BASE), deleted(BASE), PLAIN, "over"),
+    "gone at both, an answer missing": (deleted(BASE), deleted(BASE, sent=sent("create", f="a")), PLAIN,
     "nothing"),
-    "one way: new at the ruling side": (SideState(), here(BASE), TO_G, "create gosuslugi"),
-    "one way: only at the other side": (here(BASE), SideState(), TO_G, "foreign"),
-    "one way: gone at the ruling side": (here({"f": "b"}, BASE), gone(BASE), TO_G, "delete gosuslugi"),
-    "one way: gone at the other side": (gone(BASE), here(BASE, BASE), TO_G, "nothing"),
+    "one way: new at the ruling side": (SideState(), live(BASE), TO_G, "create gosuslugi"),
+    "one way: only at the other side": (live(BASE), SideState(), TO_G, "foreign"),
+    "one way: gone at the ruling side": (live({"f": "b"}, BASE), deleted(BASE), TO_G, "delete gosuslugi"),
+    "one way: gone at the other side": (deleted(BASE), live(BASE, BASE), TO_G, "nothing"),
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("g", "e", "one", "expected"), PRESENCE.values(), ids=PRESENCE)
+@pytest.mark.parametrize(("g", "e", "record_kind", "expected"), PRESENCE.values(), ids=PRESENCE)
 def test_create_or_delete_is_propagated_or_conflicts(
-    g: SideState, e: SideState, one: Kind, expected: str
+    g: SideState, e: SideState, record_kind: Kind, expected: str
 ) -> None:
-    assert presence(g, e, one) == expected
+    assert presence(g, e, record_kind) == expected
 
 
-@pytest.mark.parametrize("take", [G, E])
-def test_undelivered_decision_causes_only_one_conflict(take: Side) -> None:
+@pytest.mark.parametrize("winner", [G, E])
+def test_undelivered_decision_causes_only_one_conflict(winner: Side) -> None:
     """An operator chose the EMIAS value, but the Gosuslugi record was deleted before the update."""
-    chosen = {"f": Wanted("b", [G])}
-    pair = Pair(id=1, kind="thing", gosuslugi=gone(BASE), emias=here({"f": "b"}, {"f": "b"}), wanted=chosen)
-    assert presence(pair.gosuslugi, pair.emias, wanted=chosen) == "edit/delete"
-    _decide_presence(PairRow(pair), take)
+    decisions = {"f": Wanted("b", [G])}
+    pair = Pair(
+        id=1, kind="thing", gosuslugi=deleted(BASE), emias=live({"f": "b"}, {"f": "b"}), wanted=decisions
+    )
+    assert presence(pair.gosuslugi, pair.emias, wanted=decisions) == "edit/delete"
+    _decide_presence(PairRow(pair), winner)
     decided = presence(pair.gosuslugi, pair.emias, wanted=pair.wanted)
-    assert decided == ("delete emias" if take is G else "create gosuslugi")
+    assert decided == ("delete emias" if winner is G else "create gosuslugi")
 
 
 def test_pending_decision_for_remaining_side_does_not_block_delete() -> None:
-    assert presence(gone(BASE), here(BASE, BASE), wanted={"f": Wanted("b", [E])}) == "delete emias"
+    assert presence(deleted(BASE), live(BASE, BASE), wanted={"f": Wanted("b", [E])}) == "delete emias"
 
 
 def test_rejected_visit_is_not_created() -> None:
-    one = kind(Field(name="f"), refusal={"SIM_SLOT_TAKEN": {"f": "rejected", "why": None}})
-    assert presence(here({"f": "rejected"}), SideState(), one) == "nothing"
-    assert presence(here({"f": "booked"}), SideState(), one) == "create emias"
+    record_kind = kind(Field(name="f"), refusal={"SIM_SLOT_TAKEN": {"f": "rejected", "why": None}})
+    assert presence(live({"f": "rejected"}), SideState(), record_kind) == "nothing"
+    assert presence(live({"f": "booked"}), SideState(), record_kind) == "create emias"
 
 
 def test_rejection_is_written_back_before_retry() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "booked"}, {"f": "booked"}),
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "booked"}, {"f": "booked"}),
                 wanted={"f": Wanted("rejected", [G])})  # fmt: skip
     merged = merge(pair, PLAIN)
     assert merged.writes[G].fields == {"f": "rejected"}
@@ -365,59 +381,59 @@ def test_rejection_is_written_back_before_retry() -> None:
 
 # ---------------------------------------------------------------- source rules, writes, decisions
 def test_change_on_receiving_side_is_reverted() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "mine"}, BASE), emias=here(BASE, BASE))
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "mine"}, BASE), emias=live(BASE, BASE))
     merged = merge(pair, TO_G)
     assert merged.writes[G].fields == BASE
     assert [(d.winner, d.lost) for d in merged.decided] == [(E, "mine")]
 
 
 def test_one_way_field_of_two_way_kind_is_reverted() -> None:
-    one = kind(Field(name="f", owner=Owner.GOSUSLUGI, source=G))
-    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here({"f": "mine"}, BASE))
-    merged = merge(pair, one)
+    record_kind = kind(Field(name="f", owner=Owner.GOSUSLUGI, source=G))
+    pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "mine"}, BASE))
+    merged = merge(pair, record_kind)
     assert merged.writes[E].fields == BASE
     assert [(d.winner, d.lost) for d in merged.decided] == [(G, "mine")]
 
 
 def test_single_side_field_is_never_propagated() -> None:
-    one = kind(Field(name="f", only=G))
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, BASE), emias=here({}, {}))
-    assert merge(pair, one) == MergeResult()
+    record_kind = kind(Field(name="f", only=G))
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b"}, BASE), emias=live({}, {}))
+    assert merge(pair, record_kind) == MergeResult()
 
 
 def test_field_in_unconfirmed_write_is_not_merged() -> None:
-    one = kind(Field(name="f"), Field(name="g"))
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b", "g": "b"}, {"f": "a", "g": "a"}),
-                emias=here({"f": "a", "g": "a"}, {"f": "a", "g": "a"}, sent=sent("put", f="b")))  # fmt: skip
-    assert merge(pair, one).writes[E].fields == {"g": "b"}
+    record_kind = kind(Field(name="f"), Field(name="g"))
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b", "g": "b"}, {"f": "a", "g": "a"}),
+                emias=live({"f": "a", "g": "a"}, {"f": "a", "g": "a"}, sent=sent("put", f="b")))  # fmt: skip
+    assert merge(pair, record_kind).writes[E].fields == {"g": "b"}
 
 
 def test_late_write_is_not_treated_as_a_change() -> None:
-    one = kind(Field(name="f", owner=Owner.PERSON))
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "new"}, BASE),
-                emias=here({"f": "echo"}, BASE, late={"f": ["echo"]}))  # fmt: skip
-    assert describe(merge(pair, one)) == "E:=new"
+    record_kind = kind(Field(name="f", owner=Owner.PERSON))
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "new"}, BASE),
+                emias=live({"f": "echo"}, BASE, late={"f": ["echo"]}))  # fmt: skip
+    assert describe(merge(pair, record_kind)) == "E:=new"
 
 
 def test_suspect_field_conflicts_until_both_sides_agree() -> None:
-    one = kind(Field(name="f", owner=Owner.EMIAS))
+    record_kind = kind(Field(name="f", owner=Owner.EMIAS))
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here(BASE, BASE),
-        emias=here({"f": "b"}, BASE),
+        gosuslugi=live(BASE, BASE),
+        emias=live({"f": "b"}, BASE),
         unsure=["f"],
     )
-    assert describe(merge(pair, one)) == "conflict"
+    assert describe(merge(pair, record_kind)) == "conflict"
     pair.gosuslugi.now = {"f": "b"}
-    merged = merge(pair, one)
+    merged = merge(pair, record_kind)
     update_baselines(pair, merged)
     assert describe(merged) == "level"
     assert pair.unsure == []
 
 
 def test_decision_is_sent_to_outdated_sides() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "x"}, {"f": "x"}), emias=here({"f": "y"},
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "x"}, {"f": "x"}), emias=live({"f": "y"},
                 {"f": "y"}),
                 wanted={"f": Wanted("z", [G, E])})  # fmt: skip
     merged = merge(pair, PLAIN)
@@ -425,22 +441,22 @@ def test_decision_is_sent_to_outdated_sides() -> None:
 
 
 def test_restored_value_replaces_value_shared_by_both_sides() -> None:
-    chosen = {"f": Wanted("z", [G, E])}
+    decisions = {"f": Wanted("z", [G, E])}
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here(BASE, BASE),
-        emias=here(BASE, BASE),
-        wanted=chosen,
+        gosuslugi=live(BASE, BASE),
+        emias=live(BASE, BASE),
+        wanted=decisions,
     )
     merged = merge(pair, PLAIN)
     assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
-    pair.emias = here(BASE, {"f": "older"})
+    pair.emias = live(BASE, {"f": "older"})
     assert describe(merge(pair, PLAIN)) == "level"
 
 
 def test_newer_change_cancels_decision() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "n"}, {"f": "x"}), emias=here({"f": "y"},
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "n"}, {"f": "x"}), emias=live({"f": "y"},
                 {"f": "y"}),
                 wanted={"f": Wanted("z", [G, E])})  # fmt: skip
     merged = merge(pair, PLAIN)
@@ -450,22 +466,22 @@ def test_newer_change_cancels_decision() -> None:
 
 
 def test_late_write_is_ignored_unless_both_sides_have_one() -> None:
-    one = kind(Field(name="f", owner=Owner.PERSON))
+    record_kind = kind(Field(name="f", owner=Owner.PERSON))
     echo = {"f": ["echo"]}
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here({"f": "echo"}, BASE, late=echo),
-        emias=here({"f": "new"}, BASE),
+        gosuslugi=live({"f": "echo"}, BASE, late=echo),
+        emias=live({"f": "new"}, BASE),
     )
-    assert describe(merge(pair, one)) == "G:=new"
-    pair.emias = here({"f": "other"}, BASE, late={"f": ["other"]})
-    assert describe(merge(pair, one)) == "conflict"
+    assert describe(merge(pair, record_kind)) == "G:=new"
+    pair.emias = live({"f": "other"}, BASE, late={"f": ["other"]})
+    assert describe(merge(pair, record_kind)) == "conflict"
     assert describe(merge(pair, kind(Field(name="f", owner=Owner.EMIAS)))) == "G:=other!"
 
 
 def test_change_on_authoritative_side_has_no_losing_value() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here({"f": "b"}, BASE))
+    pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "b"}, BASE))
     assert describe(merge(pair, TO_G)) == "G:=b"
 
 
@@ -475,8 +491,8 @@ def test_in_sync_fields_update_their_baselines() -> None:
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here(remote, {"h": "old"}),
-        emias=here({**remote, "h": "d"}, None),
+        gosuslugi=live(remote, {"h": "old"}),
+        emias=live({**remote, "h": "d"}, None),
     )
     update_baselines(pair, merge(pair, fields))
     assert (pair.gosuslugi.settled, pair.emias.settled) == (
@@ -486,20 +502,20 @@ def test_in_sync_fields_update_their_baselines() -> None:
     pair.unsure, pair.wanted = ["f", "h"], {"g": Wanted("z", [G]), "h": Wanted("z", [E])}
     update_baselines(pair, merge(pair, fields))
     assert (pair.unsure, set(pair.wanted)) == (["h"], {"h"})
-    untouched = Pair(id=1, kind="thing", gosuslugi=here({"f": "a"}), emias=here({"f": "b"}))
+    untouched = Pair(id=1, kind="thing", gosuslugi=live({"f": "a"}), emias=live({"f": "b"}))
     update_baselines(untouched, MergeResult())
     assert (untouched.gosuslugi.settled, untouched.emias.settled) == (None, None)
 
 
 def test_single_timestamp_does_not_determine_latest() -> None:
-    one = kind(Field(name="f", owner=Owner.LATEST))
+    record_kind = kind(Field(name="f", owner=Owner.LATEST))
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here({"f": "x"}, BASE, stamp=NOON),
-        emias=here({"f": "y"}, BASE),
+        gosuslugi=live({"f": "x"}, BASE, stamp=NOON),
+        emias=live({"f": "y"}, BASE),
     )
-    assert describe(merge(pair, one)) == "G:=y!"
+    assert describe(merge(pair, record_kind)) == "G:=y!"
 
 
 def test_equal_reason_is_in_sync_while_status_changes() -> None:
@@ -511,29 +527,29 @@ def test_equal_reason_is_in_sync_while_status_changes() -> None:
 def test_conflict_blocks_entire_clinical_record() -> None:
     fields = Field(name="f", owner=Owner.PERSON), Field(name="g")
     for clinical in (False, True):
-        pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "x", "g": "n"}, {"f": "a", "g": "a"}),
-                    emias=here({"f": "y", "g": "a"}, {"f": "a", "g": "a"}))  # fmt: skip
+        pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "x", "g": "n"}, {"f": "a", "g": "a"}),
+                    emias=live({"f": "y", "g": "a"}, {"f": "a", "g": "a"}))  # fmt: skip
         merged = merge(pair, kind(*fields, clinical=clinical))
         assert "f" in merged.conflicts
         assert bool(merged.writes) is not clinical
 
 
-@pytest.mark.parametrize("trouble", ["hold", "refused"])
-def test_held_or_rejected_pair_is_not_merged(trouble: str) -> None:
+@pytest.mark.parametrize("problem", ["hold", "refused"])
+def test_held_or_rejected_pair_is_not_merged(problem: str) -> None:
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=here({"f": "b"}, BASE),
-        emias=here(BASE, BASE),
-        **{trouble: "why"},
+        gosuslugi=live({"f": "b"}, BASE),
+        emias=live(BASE, BASE),
+        **{problem: "why"},
     )
     assert merge(pair, PLAIN) == MergeResult()
 
 
 def test_disputed_pair_propagates_only_a_deletion_at_emias() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here({"f": "b"}, BASE), disputed=True)
+    pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "b"}, BASE), disputed=True)
     assert merge(pair, PLAIN) == MergeResult()
-    pair.emias = gone()
+    pair.emias = deleted()
     assert {side: write.op for side, write in merge(pair, PLAIN).writes.items()} == {Side.GOSUSLUGI: "delete"}
     pair.gosuslugi, pair.emias = pair.emias, pair.gosuslugi
     assert merge(pair, PLAIN) == MergeResult()
@@ -541,7 +557,7 @@ def test_disputed_pair_propagates_only_a_deletion_at_emias() -> None:
 
 def test_invalid_or_unread_side_is_not_merged() -> None:
     for side in BOTH:
-        pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "b"}, BASE), emias=here(BASE, BASE))
+        pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b"}, BASE), emias=live(BASE, BASE))
         pair.side(side).now = None
         assert merge(pair, PLAIN) == MergeResult()
         pair.side(side).now, pair.side(side).problems = BASE, (Problem("f", "format", "text"),)
@@ -550,27 +566,27 @@ def test_invalid_or_unread_side_is_not_merged() -> None:
 
 # ---------------------------------------------------------------- options of individual kinds
 def test_decision_ends_when_both_sides_agree() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here(BASE, BASE), emias=here(BASE, BASE))
+    pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live(BASE, BASE))
     pair.wanted = {"f": Wanted(value="b", todo=[E])}
     update_baselines(pair, merge(pair, kind(Field(name="f"))))
     assert pair.wanted == {}
 
 
 def test_side_that_requests_records_receives_no_creates() -> None:
-    pair = Pair(id=1, kind="thing", emias=here({"f": "a"}))
+    pair = Pair(id=1, kind="thing", emias=live({"f": "a"}))
     assert merge(pair, kind(Field(name="f"))).writes.keys() == {G}
     merged = merge(pair, kind(Field(name="f"), asks=(G,)))
     assert (merged.writes, merged.foreign, merged.over) == ({}, False, False)
 
 
 def test_trailing_zeros_of_amount_are_ignored() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": "5.0"}), emias=here({"f": "5.00"}))
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "5.0"}), emias=live({"f": "5.00"}))
     assert describe(merge(pair, kind(Field(name="f", amounts=("f",))))) == "level"
     assert describe(merge(pair, kind(Field(name="f", owner=Owner.PERSON)))) == "conflict"
 
 
 def test_authoritative_side_receives_no_history_rows() -> None:
     first, second = {"id": "1", "at": "2026-11-23T10:00"}, {"id": "2", "at": "2026-11-23T11:00"}
-    pair = Pair(id=1, kind="thing", gosuslugi=here({"f": [first, second]}), emias=here({"f": [first]}))
+    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": [first, second]}), emias=live({"f": [first]}))
     assert merge(pair, kind(Field(name="f", style=Style.GROW))).writes.keys() == {E}
     assert merge(pair, kind(Field(name="f", style=Style.GROW), source=E)).writes == {}

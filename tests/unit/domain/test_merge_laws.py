@@ -35,8 +35,8 @@ def cases(draw: st.DrawFn) -> tuple[Pair, Kind]:
 def sides(draw: st.DrawFn) -> SideState:
     presence = draw(st.sampled_from(["here", "here", "here", "never", "gone"]))
     values = {"f": VALUES, "g": VALUES, "h": VALUES, "state": STATES}
-    settled = None if draw(st.booleans()) else draw(st.fixed_dictionaries({}, optional=values))
-    state = SideState(presence=presence, settled=None if presence == "never" else settled)
+    baseline = None if draw(st.booleans()) else draw(st.fixed_dictionaries({}, optional=values))
+    state = SideState(presence=presence, settled=None if presence == "never" else baseline)
     if presence == "here":
         state.ref, state.version, state.now, state.doc = "r", 1, draw(st.fixed_dictionaries(values)), {}
     return state
@@ -57,7 +57,9 @@ def plans(merged: MergeResult, *, other_way: bool = False) -> dict[str, Any]:
 
     return {
         "writes": {name(side): (plan.op, plan.fields) for side, plan in merged.writes.items()},
-        "conflicts": {field: both[::-1] if other_way else both for field, both in merged.conflicts.items()},
+        "conflicts": {
+            field: values[::-1] if other_way else values for field, values in merged.conflicts.items()
+        },
         "decided": {(decision.field, name(decision.winner), decision.lost) for decision in merged.decided},
         "level": set(merged.level),
         "foreign": merged.foreign,

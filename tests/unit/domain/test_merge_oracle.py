@@ -22,7 +22,7 @@ SAMPLES = int(
 )
 
 
-EVERY = 1 if os.environ.get("MEDMOST_FULL") else 7
+STRIDE = 1 if os.environ.get("MEDMOST_FULL") else 7
 
 
 @pytest.fixture
@@ -35,7 +35,7 @@ def bench(record_property: Callable[[str, object], None]) -> Iterator[cases.Benc
 @pytest.fixture
 def share(bench: cases.Bench) -> cases.Bench:
     """Run every case if MEDMOST_FULL=1, and every seventh case otherwise."""
-    bench.every = EVERY
+    bench.every = STRIDE
     return bench
 
 
@@ -73,12 +73,12 @@ def test_dependent_fields_match_oracle(share: cases.Bench) -> None:
 
 def test_unconfirmed_writes_decisions_and_echoes_match_oracle(share: cases.Bench) -> None:
     """Combine every marker and state of one field with each typical state of another field."""
-    other = cases.sort(cases.TYPICAL, "g", owner="person")
+    other = cases.field_cases(cases.TYPICAL, "g", owner="person")
     for variant in (*cases.REPLACED.values(), *cases.RULED, cases.STATE, cases.HISTORY):
         for source in cases.SOURCES:
             share.check_all(cases.with_marks(variant), other, source=source)
         share.check_all(cases.with_marks(variant), other, clinical=True)
-    leader = cases.sort(cases.TYPICAL, "f", owner="person")
+    leader = cases.field_cases(cases.TYPICAL, "f", owner="person")
     for follower in cases.FOLLOWERS:
         share.check_all(leader, cases.with_marks(follower))
         share.check_all(cases.with_marks(leader), follower)
@@ -93,19 +93,19 @@ def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
     while bench.cases < SAMPLES:
         first, second = (rng.choice(variants) for _ in range(2))
         third = rng.choice(followers) if rng.random() < 0.3 else cases.named(rng.choice(variants), "h")
-        chosen = (first, cases.named(second, "g"), third)
+        selected = (first, cases.named(second, "g"), third)
         later, source, clinical = (
             rng.choice((G, E, None)),
             rng.choice((None, None, G, E)),
             rng.random() < 0.5,
         )
         each = [
-            rng.choices(list(zip(variant.shown, variant.fates[later, source], strict=True)), k=200)
-            for variant in chosen
+            rng.choices(list(zip(variant.states, variant.results[later, source], strict=True)), k=200)
+            for variant in selected
         ]
         for case in zip(*each, strict=True):
-            shown, fates = zip(*case, strict=True)
-            bench.check(chosen, shown, fates, later, source, clinical)
+            remote_values, fates = zip(*case, strict=True)
+            bench.check(selected, remote_values, fates, later, source, clinical)
 
 
 # ---------------------------------------------------------------- records without a counterpart
@@ -120,9 +120,9 @@ def sent(op: Any) -> Sent | None:
 
 def lone_cases() -> Any:
     values = [(now, before) for now in ("a", None, "refused") for before in BEFORE]
-    settled = (True, False)
+    has_baseline = (True, False)
     return itertools.product(
-        cases.SOURCES, ((G, E), (G,), (E,)), (G, E), NEVER_OR_GONE, WRITES, settled, values, (("a", "a"),
+        cases.SOURCES, ((G, E), (G,), (E,)), (G, E), NEVER_OR_GONE, WRITES, has_baseline, values, (("a", "a"),
         ("a", "b")),
         ({}, {"f": ("z", (G,))}, {"f": ("z", (E,))}), (None, G),
     )  # fmt: skip
@@ -131,7 +131,7 @@ def lone_cases() -> Any:
 def test_record_on_one_side_matches_oracle(record_property: Callable[[str, object], None]) -> None:
     count = 0
     kinds: dict[Any, Kind] = {}
-    for source, creates, here, there, op, ever, (now, before), (
+    for source, creates, present_side, missing_presence, op, ever, (now, before), (
         g_now,
         g_before,
     ), wanted, only in lone_cases():
@@ -148,14 +148,22 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
             kind="thing",
             wanted={name: Wanted(value, list(map(Side, todo))) for name, (value, todo) in wanted.items()},
         )
-        state, missing = pair.side(Side(here)), pair.side(Side(here).other)
+        state, missing = pair.side(Side(present_side)), pair.side(Side(present_side).other)
         state.presence, state.now, state.doc = "here", {"f": now, "g": g_now}, {}
         state.settled = {"g": g_before, **({} if before == UNSET else {"f": before})} if ever else None
-        missing.presence, missing.sent = there, sent(op)
+        missing.presence, missing.sent = missing_presence, sent(op)
         fields = [(Spec("f"), now, before), (Spec("g", only=only), g_now, g_before)]
-        expected = oracle.alone(
-            oracle.Alone(
-                here, there == "gone", fields, ever, op is not None, creates, source, {"f": "refused"}, wanted
+        expected = oracle.merge_one_sided(
+            oracle.OneSided(
+                present_side,
+                missing_presence == "gone",
+                fields,
+                ever,
+                op is not None,
+                creates,
+                source,
+                {"f": "refused"},
+                wanted,
             )
         )
         merged = merge(pair, kinds[key])
@@ -164,8 +172,8 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
         actual += ["foreign"] * merged.foreign + ["edit/delete"] * (WHOLE_RECORD in merged.conflicts)
         assert (actual or ["nothing"]) == [expected], (
             key,
-            here,
-            there,
+            present_side,
+            missing_presence,
             op,
             ever,
             now,
@@ -189,11 +197,11 @@ def test_pair_is_closed_once_no_write_is_unconfirmed() -> None:
         key=("f",),
         fields=(cases.field(Spec("f")),),
     )
-    for g, e, at_g, at_e in itertools.product(NEVER_OR_GONE, NEVER_OR_GONE, WRITES, WRITES):
-        pair = Pair(id=1, kind="thing", gosuslugi=SideState(presence=g, sent=sent(at_g)),
-                    emias=SideState(presence=e, sent=sent(at_e)))  # fmt: skip
+    for g, e, g_write, e_write in itertools.product(NEVER_OR_GONE, NEVER_OR_GONE, WRITES, WRITES):
+        pair = Pair(id=1, kind="thing", gosuslugi=SideState(presence=g, sent=sent(g_write)),
+                    emias=SideState(presence=e, sent=sent(e_write)))  # fmt: skip
         merged = merge(pair, kind)
-        assert merged.over is (at_g is at_e is None)
+        assert merged.over is (g_write is e_write is None)
         assert merged == MergeResult(over=merged.over)
 
 

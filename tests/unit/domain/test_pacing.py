@@ -45,12 +45,12 @@ def test_recovery_after_outage_takes_under_a_minute() -> None:
 
 
 def test_permanently_failing_write_backs_off() -> None:
-    day, at, tries = 86_400.0, 0.0, 0
+    day, at, attempts = 86_400.0, 0.0, 0
     while at < day:
-        tries += 1
-        at += retry_delay(tries, 0.5)
+        attempts += 1
+        at += retry_delay(attempts, 0.5)
     assert sum(retry_delay(attempt, 0.5) for attempt in range(1, MAX_FAST_RETRIES)) < 300
-    assert tries < 250
+    assert attempts < 250
 
 
 def test_breaker_opens_after_ten_consecutive_failures() -> None:

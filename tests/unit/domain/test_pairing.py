@@ -30,12 +30,12 @@ from medmost.domain.record import (
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-def kind(owner: Owner = Owner.PERSON, **more: Any) -> Kind:
-    field = Field(name="f", owner=owner, **more)
+def kind(owner: Owner = Owner.PERSON, **overrides: Any) -> Kind:
+    field = Field(name="f", owner=owner, **overrides)
     return Kind(name="thing", collection="things", title_ru="", title_en="", fields=(field,), key=("key",))
 
 
-def observed(
+def make_observation(
     version: int, value: Any = "a", ref: str = "e1", origin: str | None = None
 ) -> tuple[Observation, Reading]:
     doc = {"f": value}
@@ -44,13 +44,13 @@ def observed(
     )
 
 
-def gone(version: int) -> Observation:
+def tombstone(version: int) -> Observation:
     return Observation(side=E, kind="thing", ref="e1", version=version, doc=None)
 
 
-def side(value: Any, settled: Any = "a", version: int = 1, ref: str = "e1", **more: Any) -> SideState:
+def side(value: Any, settled: Any = "a", version: int = 1, ref: str = "e1", **overrides: Any) -> SideState:
     return SideState(ref=ref, version=version, presence="here", packed_doc=packed({"f": value}),
-                     now={"f": value}, settled={"f": settled}, **more)  # fmt: skip
+                     now={"f": value}, settled={"f": settled}, **overrides)  # fmt: skip
 
 
 def put(value: Any = "b", source: Any = "b", expected: int = 1) -> Sent:
@@ -59,9 +59,9 @@ def put(value: Any = "b", source: Any = "b", expected: int = 1) -> Sent:
                 key="k", origin=None, before={"f": "a"})  # fmt: skip
 
 
-def pending_pair(now: Any = "b", **more: Any) -> Pair:
+def pending_pair(now: Any = "b", **overrides: Any) -> Pair:
     """Return a pair with a pending write of Gosuslugi's value b over the EMIAS value a."""
-    return Pair(id=1, kind="thing", gosuslugi=side(now, ref="g1"), emias=side("a", sent=put(**more)))
+    return Pair(id=1, kind="thing", gosuslugi=side(now, ref="g1"), emias=side("a", sent=put(**overrides)))
 
 
 # ---------------------------------------------------------------- versions
@@ -69,7 +69,7 @@ def pending_pair(now: Any = "b", **more: Any) -> Pair:
 def test_newest_version_wins_in_any_order(versions: list[tuple[int, str]]) -> None:
     pair, first = Pair(id=1, kind="thing"), dict(reversed(versions))
     for version, value in versions:
-        pairing.apply_version(pair, kind(), *observed(version, value))
+        pairing.apply_version(pair, kind(), *make_observation(version, value))
     newest = max(first)
     assert (pair.emias.version, pair.emias.now) == (newest, {"f": first[newest]})
 
@@ -78,38 +78,38 @@ def test_invalid_version_is_replaced_by_valid_read_of_same_version() -> None:
     """A system does not increment the version when it temporarily returns a record in another format."""
     pair = Pair(id=1, kind="thing")
     invalid = Reading({}, (Problem(field="f", reason="unknown_code", value_class="text"),))
-    assert pairing.apply_version(pair, kind(), observed(3)[0], invalid)
-    assert not pairing.apply_version(pair, kind(), observed(3)[0], invalid)
-    assert not pairing.apply_version(pair, kind(), *observed(2))
-    assert pairing.apply_version(pair, kind(), *observed(3))
+    assert pairing.apply_version(pair, kind(), make_observation(3)[0], invalid)
+    assert not pairing.apply_version(pair, kind(), make_observation(3)[0], invalid)
+    assert not pairing.apply_version(pair, kind(), *make_observation(2))
+    assert pairing.apply_version(pair, kind(), *make_observation(3))
     assert (pair.emias.now, pair.emias.problems) == ({"f": "a"}, ())
-    assert not pairing.apply_version(pair, kind(), observed(3)[0], invalid)
+    assert not pairing.apply_version(pair, kind(), make_observation(3)[0], invalid)
 
 
 def test_older_version_does_not_undo_tombstone() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"))
-    assert pairing.apply_version(pair, kind(), gone(2), None)
+    assert pairing.apply_version(pair, kind(), tombstone(2), None)
     assert (pair.emias.presence, pair.emias.now) == ("gone", None)
-    assert not pairing.apply_version(pair, kind(), *observed(1))
+    assert not pairing.apply_version(pair, kind(), *make_observation(1))
     assert pair.emias.presence == "gone"
 
 
 def test_missing_body_is_stored_at_same_version() -> None:
     pair = Pair(id=1, kind="thing", emias=SideState(ref="e1", version=3, presence="here"))
-    assert pairing.apply_version(pair, kind(), *observed(3))
+    assert pairing.apply_version(pair, kind(), *make_observation(3))
     assert pair.emias.now == {"f": "a"}
 
 
 def test_new_version_clears_rejection() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"), refused="no")
-    pairing.apply_version(pair, kind(), *observed(1))
+    pairing.apply_version(pair, kind(), *make_observation(1))
     assert pair.refused == "no"
-    pairing.apply_version(pair, kind(), *observed(2))
+    pairing.apply_version(pair, kind(), *make_observation(2))
     assert pair.refused is None
 
 
 # ---------------------------------------------------------------- the last edit of a field
-def shows(pair: Pair, version: int, author: str, **fields: Any) -> dict[str, Edit]:
+def observe_version(pair: Pair, version: int, author: str, **fields: Any) -> dict[str, Edit]:
     """Apply an EMIAS version dated December `version` and return the recorded edits."""
     stamp = datetime(2026, 12, version, tzinfo=UTC) if author else None
     record = Observation(
@@ -124,40 +124,40 @@ SECOND = Edit(datetime(2026, 12, 2, tzinfo=UTC), "Orlova")
 
 def test_last_edit_of_field_survives_changes_to_other_fields() -> None:
     pair = Pair(id=1, kind="thing")
-    assert shows(pair, 1, "Belova", f="a", g=1) == {}  # the time of the initial values is unknown
+    assert observe_version(pair, 1, "Belova", f="a", g=1) == {}  # the time of the initial values is unknown
     pair.emias.settled = {"f": "a", "g": 1}
-    assert shows(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}
-    assert shows(pair, 3, "Belova", f="b", g=1) == {"f": SECOND}
-    assert shows(pair, 4, "Belova", f="b", g=2) == {
+    assert observe_version(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}
+    assert observe_version(pair, 3, "Belova", f="b", g=1) == {"f": SECOND}
+    assert observe_version(pair, 4, "Belova", f="b", g=2) == {
         "f": SECOND, "g": Edit(datetime(2026, 12, 4, tzinfo=UTC), "Belova"),
     }  # fmt: skip
-    assert "f" not in shows(pair, 5, "Belova", f="a", g=2)
+    assert "f" not in observe_version(pair, 5, "Belova", f="a", g=2)
 
 
 def test_edit_requires_timestamp() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a", settled="a"))
-    assert shows(pair, 2, "", f="b") == {}
+    assert observe_version(pair, 2, "", f="b") == {}
     pair = Pair(
         id=1,
         kind="thing",
         emias=SideState(version=1, presence="here", packed_doc=packed({}), now={"f": "a", "g": 1}),
     )
-    assert shows(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}  # no baseline, and g is unchanged
+    assert observe_version(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}  # no baseline, and g is unchanged
 
 
 def test_edits_survive_reread_until_record_is_deleted() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"))
-    shows(pair, 2, "Orlova", f="b")
+    observe_version(pair, 2, "Orlova", f="b")
     pair.emias.doc = pair.emias.now = None
-    assert shows(pair, 2, "Orlova", f="b") == {"f": SECOND}
-    pairing.apply_version(pair, kind(), gone(3), None)
+    assert observe_version(pair, 2, "Orlova", f="b") == {"f": SECOND}
+    pairing.apply_version(pair, kind(), tombstone(3), None)
     assert pair.emias.edits == {}
 
 
 # ---------------------------------------------------------------- write responses
 def test_response_sets_separate_baseline_for_each_side() -> None:
     pair = pending_pair(value="b", source="b")
-    pairing.apply_write_response(pair, kind(), E, *observed(2, "B"))
+    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "B"))
     assert (pair.gosuslugi.settled, pair.emias.settled) == ({"f": "b"}, {"f": "B"})
     assert pair.emias.sent is None
     assert not merge(pair, kind()).writes
@@ -165,21 +165,21 @@ def test_response_sets_separate_baseline_for_each_side() -> None:
 
 def test_response_confirms_sent_value_not_current_value() -> None:
     pair = pending_pair(now="newer")
-    pairing.apply_write_response(pair, kind(), E, *observed(2, "b"))
+    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
     assert pair.gosuslugi.settled == {"f": "b"}
     assert merge(pair, kind()).writes[E].fields == {"f": "newer"}
 
 
 def test_older_response_updates_baseline_but_not_version() -> None:
     pair = pending_pair()
-    pairing.apply_version(pair, kind(), *observed(3, "person"), flying=True)
-    pairing.apply_write_response(pair, kind(), E, *observed(2, "b"))
+    pairing.apply_version(pair, kind(), *make_observation(3, "person"), flying=True)
+    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
     assert (pair.emias.version, pair.emias.now, pair.emias.settled) == (3, {"f": "person"}, {"f": "b"})
     assert merge(pair, kind()).writes[G].fields == {"f": "person"}
 
 
 def read_back(version: int, value: str) -> tuple[Observation, Reading]:
-    record, reading = observed(version, value)
+    record, reading = make_observation(version, value)
     return msgspec.structs.replace(record, read_back=True), reading
 
 
@@ -191,17 +191,21 @@ def test_edit_in_read_back_is_not_treated_as_response() -> None:
     assert merge(pair, kind()).conflicts == {"f": ("b", "person")}
 
 
-@pytest.mark.parametrize(("version", "shown", "writes"), [(2, "b", set()), (2, "a", {E}), (1, "a", {E})])
-def test_read_back_determines_whether_write_was_applied(version: int, shown: str, writes: set[Side]) -> None:
+@pytest.mark.parametrize(
+    ("version", "remote_value", "writes"), [(2, "b", set()), (2, "a", {E}), (1, "a", {E})]
+)
+def test_read_back_determines_whether_write_was_applied(
+    version: int, remote_value: str, writes: set[Side]
+) -> None:
     pair = pending_pair()
-    pairing.apply_write_response(pair, kind(), E, *read_back(version, shown))
+    pairing.apply_write_response(pair, kind(), E, *read_back(version, remote_value))
     assert pair.emias.sent is None
     assert set(merge(pair, kind()).writes) == writes
 
 
 def test_invalid_response_does_not_update_baseline() -> None:
     pair = pending_pair()
-    response, _ = observed(2, "?")
+    response, _ = make_observation(2, "?")
     pairing.apply_write_response(
         pair, kind(), E, response, Reading({"f": None}, (Problem("f", "format", "text"),))
     )
@@ -209,15 +213,15 @@ def test_invalid_response_does_not_update_baseline() -> None:
     assert (pair.emias.version, len(pair.emias.problems)) == (2, 1)
 
 
-@pytest.mark.parametrize("shown", [[], None])
-def test_accepted_but_missing_rows_cause_conflict(shown: list[Any] | None) -> None:
+@pytest.mark.parametrize("remote_value", [[], None])
+def test_accepted_but_missing_rows_cause_conflict(remote_value: list[Any] | None) -> None:
     """Otherwise the rows would be written again indefinitely."""
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
     pair = Pair(
         id=1, kind="thing", gosuslugi=side(rows, ref="g1"), emias=side([], settled=[], sent=put(rows, rows))
     )
     growing = kind(style=Style.GROW)
-    pairing.apply_write_response(pair, growing, E, *observed(2, shown))
+    pairing.apply_write_response(pair, growing, E, *make_observation(2, remote_value))
     merged = merge(pair, growing)
     assert not merged.writes
     assert set(merged.conflicts) == {"f"}
@@ -237,13 +241,13 @@ UNCONFIRMED_CASES: dict[str, tuple[Owner, Any, Any, str]] = {
 
 
 @pytest.mark.parametrize(
-    ("owner", "shows", "source", "expected"), UNCONFIRMED_CASES.values(), ids=UNCONFIRMED_CASES
+    ("owner", "observe_version", "source", "expected"), UNCONFIRMED_CASES.values(), ids=UNCONFIRMED_CASES
 )
 def test_remote_value_resolves_unconfirmed_write(
-    owner: Owner, shows: Any, source: Any, expected: str
+    owner: Owner, observe_version: Any, source: Any, expected: str
 ) -> None:
     data_kind, pair = kind(owner), pending_pair(now=source)
-    pairing.apply_version(pair, data_kind, *observed(2, shows))
+    pairing.apply_version(pair, data_kind, *make_observation(2, observe_version))
     assert pair.emias.sent is None
     merged = merge(pair, data_kind)
     if "f" in merged.conflicts or "f" in merged.level:
@@ -265,17 +269,17 @@ def test_unchanged_version_is_inconclusive_before_deadline() -> None:
 
 def test_field_is_not_suspect_while_request_is_in_flight() -> None:
     pair = pending_pair()
-    pairing.apply_version(pair, kind(), *observed(2, "x"), flying=True)
+    pairing.apply_version(pair, kind(), *make_observation(2, "x"), flying=True)
     assert pair.emias.sent is not None
     assert pair.unsure == []
 
 
 def test_write_stays_unconfirmed_while_record_is_invalid() -> None:
     pair = pending_pair()
-    response, _ = observed(2, "?")
+    response, _ = make_observation(2, "?")
     pairing.apply_version(pair, kind(), response, Reading({"f": None}, (Problem("f", "format", "text"),)))
     assert pair.emias.sent is not None
-    pairing.apply_version(pair, kind(), *observed(3, "b"))
+    pairing.apply_version(pair, kind(), *make_observation(3, "b"))
     assert pair.emias.sent is None
     assert "f" in merge(pair, kind()).level
 
@@ -289,21 +293,21 @@ def test_late_values_are_deduplicated_and_bounded() -> None:
 
 # ---------------------------------------------------------------- deletes, creates, decisions
 def test_own_delete_closes_pair_unless_source_reappears() -> None:
-    for back in (False, True):
-        left = (
+    for reappears in (False, True):
+        remaining = (
             side("a", ref="g2")
-            if back
+            if reappears
             else SideState(ref="g1", version=2, presence="gone", settled={"f": "a"})
         )
-        pair = Pair(id=1, kind="thing", gosuslugi=left, emias=side("a", incarnation=1))
+        pair = Pair(id=1, kind="thing", gosuslugi=remaining, emias=side("a", incarnation=1))
         pair.emias.sent = Sent(
             op="delete", fields={}, source={}, doc=None, expected=1, ref="e1", key="k", origin=None
         )
         pairing.confirm_delete(pair, E, 2)
         merged = merge(pair, kind())
-        assert merged.over is not back
-        assert [plan.op for plan in merged.writes.values()] == (["create"] if back else [])
-        assert pair.emias.incarnation == (2 if back else 1)
+        assert merged.over is not reappears
+        assert [plan.op for plan in merged.writes.values()] == (["create"] if reappears else [])
+        assert pair.emias.incarnation == (2 if reappears else 1)
 
 
 def test_tombstone_confirms_own_delete() -> None:
@@ -311,7 +315,7 @@ def test_tombstone_confirms_own_delete() -> None:
     pair.emias.sent = Sent(
         op="delete", fields={}, source={}, doc=None, expected=1, ref="e1", key="k", origin=None
     )
-    pairing.apply_version(pair, kind(), gone(2), None)
+    pairing.apply_version(pair, kind(), tombstone(2), None)
     assert merge(pair, kind()).writes[E].op == "create"
 
 
@@ -321,7 +325,7 @@ def test_created_record_replaces_previous_record_with_higher_version() -> None:
     pair.emias.sent = Sent(op="create", fields={"f": "b"}, source={"f": "b"}, doc={}, expected=-1, ref=None,
                            key="k",
                            origin="mark")  # fmt: skip
-    pairing.apply_write_response(pair, kind(), E, *observed(1, "b", ref="e2", origin="mark"))
+    pairing.apply_write_response(pair, kind(), E, *make_observation(1, "b", ref="e2", origin="mark"))
     assert (pair.emias.ref, pair.emias.version, pair.emias.presence) == ("e2", 1, "here")
     assert pair.emias.incarnation == 1
 
@@ -332,13 +336,15 @@ def test_discarding_unconfirmed_write_starts_new_incarnation() -> None:
     assert (pair.emias.sent, pair.emias.incarnation) == (None, 1)
 
 
-@pytest.mark.parametrize("chosen", ["x", "y", "z"])
-def test_decision_is_written_only_to_sides_that_differ(chosen: str) -> None:
+@pytest.mark.parametrize("chosen_value", ["x", "y", "z"])
+def test_decision_is_written_only_to_sides_that_differ(chosen_value: str) -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), unsure=["f"])
-    decisions.decide(pair, "f", chosen)
+    decisions.decide(pair, "f", chosen_value)
     merged = merge(pair, kind())
-    assert {s for s in BOTH if s in merged.writes} == {s for s, v in ((G, "x"), (E, "y")) if v != chosen}
-    assert all(plan.fields == {"f": chosen} for plan in merged.writes.values())
+    assert {s for s in BOTH if s in merged.writes} == {
+        s for s, v in ((G, "x"), (E, "y")) if v != chosen_value
+    }
+    assert all(plan.fields == {"f": chosen_value} for plan in merged.writes.values())
     assert pair.unsure == []
 
 
@@ -360,7 +366,7 @@ def test_response_clears_pending_decision() -> None:
     pairing.record_pending_write(
         pair, E, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0
     )
-    pairing.apply_write_response(pair, kind(), E, *observed(2, "x"))
+    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "x"))
     assert pair.wanted == {}
 
 
@@ -378,7 +384,7 @@ def test_rejection_of_deleted_record_closes_pair() -> None:
 
 
 @pytest.mark.parametrize(
-    ("op", "shown", "presence", "moved"),
+    ("op", "remote_value", "presence", "moved"),
     [
         ("put", "b", "here", False),
         ("put", "c", "here", True),
@@ -389,14 +395,17 @@ def test_rejection_of_deleted_record_closes_pair() -> None:
     ],
 )
 def test_rejection_applies_only_to_sent_values(
-    op: str, shown: str | None, presence: str, moved: bool
+    op: str, remote_value: str | None, presence: str, moved: bool
 ) -> None:
     """A later change in the source has not been rejected yet."""
     source = SideState(
-        ref="g1", version=2, presence=presence, now=None if shown is None else {"f": shown, "g": "b"}
+        ref="g1",
+        version=2,
+        presence=presence,
+        now=None if remote_value is None else {"f": remote_value, "g": "b"},
     )
     sent = msgspec.structs.replace(put("b"), op=op, source={"f": "b", "g": "b"})
-    if shown is None:
+    if remote_value is None:
         sent = msgspec.structs.replace(sent, source={"f": None})
     assert decisions.source_has_changed(Pair(id=1, kind="thing", gosuslugi=source), G, sent) is moved
 
@@ -425,7 +434,7 @@ def test_field_missing_from_created_record_does_not_clear_source(owner: Owner) -
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", ref="g1"), emias=SideState())
     sent = msgspec.structs.replace(put(expected=-1), op="create", ref=None, origin="mark", before={})
     pair.emias.sent = sent
-    pairing.apply_version(pair, kind(owner), *observed(1, None, origin="mark"), ended=True)
+    pairing.apply_version(pair, kind(owner), *make_observation(1, None, origin="mark"), ended=True)
     assert merge(pair, kind(owner)).writes == {}
     assert pair.emias.unkept == ("f",)
     pair.emias.unshown = ("f",)
@@ -452,21 +461,21 @@ def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
 
 
 @pytest.mark.parametrize(
-    ("refused", "left"), [("emias NO", None), ("gosuslugi NO", "gosuslugi NO"), (None, None)]
+    ("rejected", "remaining"), [("emias NO", None), ("gosuslugi NO", "gosuslugi NO"), (None, None)]
 )
-def test_resetting_side_clears_its_rejection(refused: str | None, left: str | None) -> None:
+def test_resetting_side_clears_its_rejection(rejected: str | None, remaining: str | None) -> None:
     pair = pending_pair()
-    pair.refused, pair.unsure = refused, ["f"]
+    pair.refused, pair.unsure = rejected, ["f"]
     pairing.reset_side(pair, E)
-    assert (pair.emias.presence, pair.refused, pair.unsure) == ("never", left, [])
+    assert (pair.emias.presence, pair.refused, pair.unsure) == ("never", remaining, [])
 
 
 def test_empty_baseline_opposite_a_value_means_never_stored() -> None:
-    at_gosuslugi, at_emias = (
+    gosuslugi_state, emias_state = (
         SideState(settled={"f": "a", "g": None, "i": "a"}),
         SideState(settled={"f": None, "g": None, "i": "a"}),
     )
-    pair = Pair(id=1, kind="thing", gosuslugi=at_gosuslugi, emias=at_emias)
+    pair = Pair(id=1, kind="thing", gosuslugi=gosuslugi_state, emias=emias_state)
     assert pairing.was_never_stored(pair, Side.EMIAS, "f")
     assert not any(
         pairing.was_never_stored(pair, side, name)

@@ -14,12 +14,12 @@ from medmost.domain.record import Observation, Pair, Problem, Reading, Sent, Sid
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-def kind(**more: Any) -> Kind:
-    field = Field(name="f", **{"owner": Owner.PERSON, **more})
+def kind(**overrides: Any) -> Kind:
+    field = Field(name="f", **{"owner": Owner.PERSON, **overrides})
     return Kind(name="thing", collection="things", title_ru="", title_en="", fields=(field,), key=("key",))
 
 
-def write(op: Any, value: Any = "b", **more: Any) -> Sent:
+def write(op: Any, value: Any = "b", **overrides: Any) -> Sent:
     sent_fields = {} if op == "delete" else {"f": value}
     defaults = {
         "fields": sent_fields,
@@ -28,10 +28,10 @@ def write(op: Any, value: Any = "b", **more: Any) -> Sent:
         "expected": 1,
         "ref": "e1",
     }
-    return Sent(op=op, key="k", origin="mark", **{**defaults, **more})
+    return Sent(op=op, key="k", origin="mark", **{**defaults, **overrides})
 
 
-def side(value: Any, **more: Any) -> SideState:
+def side(value: Any, **overrides: Any) -> SideState:
     defaults = {
         "ref": "r",
         "version": 2,
@@ -40,15 +40,15 @@ def side(value: Any, **more: Any) -> SideState:
         "settled": {"f": "a"},
         "packed_doc": packed({}),
     }
-    return SideState(**{**defaults, **more})
+    return SideState(**{**defaults, **overrides})
 
 
-def pair_of(at_e: SideState, sent: Sent | None, g: Any = "b", **more: Any) -> Pair:
-    at_e.sent = sent
-    return Pair(id=1, kind="thing", gosuslugi=side(g), emias=at_e, **more)
+def make_pair(emias_state: SideState, sent: Sent | None, g: Any = "b", **overrides: Any) -> Pair:
+    emias_state.sent = sent
+    return Pair(id=1, kind="thing", gosuslugi=side(g), emias=emias_state, **overrides)
 
 
-GONE = {"presence": "gone", "now": None, "version": 2}
+DELETED = {"presence": "gone", "now": None, "version": 2}
 OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
     # operation, EMIAS state, phases in which the write is resolved, outcome
     "a put at the version it was made for": ("put", {"version": 1}, "ended", "late"),
@@ -56,7 +56,7 @@ OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
     "a put that did not, another field moved": ("put", {"now": {"f": "a"}}, "asked ended", "late"),
     "a put over a third value": ("put", {"now": {"f": "x"}}, "asked ended", "unsure"),
     "a put at what cannot be read": ("put", {"now": None}, "", ""),
-    "a put at a record that is gone": ("put", GONE, "asked ended", ""),
+    "a put at a record that is gone": ("put", DELETED, "asked ended", ""),
     "a create nobody has seen": ("create", {"presence": "never", "now": None, "version": -1}, "", ""),
     "a create that is there": ("create", {"now": {"f": "b"}, "origin": "mark"}, "asked ended", "arrived"),
     "a create that has the version of a former one": (
@@ -66,8 +66,8 @@ OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
         "create", {"now": {"f": "x"}, "origin": "mark", "settled": None}, "asked ended", "settled",
     ),
     "a create that met the system's own": ("create", {"now": {"f": "b"}, "origin": None}, "asked ended", ""),
-    "a create that is gone": ("create", GONE, "ended", ""),
-    "a delete that is done": ("delete", GONE, "flying asked ended", "recreate_side"),
+    "a create that is gone": ("create", DELETED, "ended", ""),
+    "a delete that is done": ("delete", DELETED, "flying asked ended", "recreate_side"),
     "a delete at the version it was made for": ("delete", {"version": 1}, "ended", ""),
     "a delete at a newer version": ("delete", {"now": {"f": "x"}}, "asked ended", ""),
     "a delete at what cannot be read": ("delete", {"now": None}, "asked ended", ""),
@@ -80,21 +80,21 @@ PHASES = {
 }
 
 
-@pytest.mark.parametrize("moment", PHASES)
-@pytest.mark.parametrize(("op", "shows", "over", "learned"), OUTCOMES.values(), ids=OUTCOMES)
+@pytest.mark.parametrize("phase", PHASES)
+@pytest.mark.parametrize(("op", "remote", "resolved_in", "learned"), OUTCOMES.values(), ids=OUTCOMES)
 def test_unconfirmed_write_is_resolved_as_early_as_possible(
-    moment: str, op: Any, shows: dict[str, Any], over: str, learned: str
+    phase: str, op: Any, remote: dict[str, Any], resolved_in: str, learned: str
 ) -> None:
-    flying, ended = PHASES[moment]
-    pair = pair_of(side("?", **shows), write(op))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=flying, ended=ended)
+    in_flight, ended = PHASES[phase]
+    pair = make_pair(side("?", **remote), write(op))
+    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=in_flight, ended=ended)
     state = pair.emias
-    done = ("ended" if ended else moment) in over.split()
-    assert (state.sent is None) is done
-    arrived = learned == "arrived" and (done or flying) and op != "delete"
-    assert ((state.settled or {}).get("f") == "b") is (arrived or (done and learned == "settled"))
-    assert (state.late == {"f": ["b"]}) is (done and learned == "late")
-    assert (pair.unsure == ["f"]) is (done and learned == "unsure")
+    is_resolved = ("ended" if ended else phase) in resolved_in.split()
+    assert (state.sent is None) is is_resolved
+    arrived = learned == "arrived" and (is_resolved or in_flight) and op != "delete"
+    assert ((state.settled or {}).get("f") == "b") is (arrived or (is_resolved and learned == "settled"))
+    assert (state.late == {"f": ["b"]}) is (is_resolved and learned == "late")
+    assert (pair.unsure == ["f"]) is (is_resolved and learned == "unsure")
     assert (state.presence == "never" and state.ref is None) is (learned == "recreate_side")
 
 
@@ -112,30 +112,34 @@ REMOTE_VALUES: dict[str, tuple[Style, Any, Any, bool]] = {
 }
 
 
-@pytest.mark.parametrize(("style", "sent", "shown", "over"), REMOTE_VALUES.values(), ids=REMOTE_VALUES)
-def test_deferred_write_is_confirmed_once_visible(style: Style, sent: Any, shown: Any, over: bool) -> None:
-    pair = pair_of(side(shown), write("put", sent))
+@pytest.mark.parametrize(
+    ("style", "sent", "remote_value", "resolved"), REMOTE_VALUES.values(), ids=REMOTE_VALUES
+)
+def test_deferred_write_is_confirmed_once_visible(
+    style: Style, sent: Any, remote_value: Any, resolved: bool
+) -> None:
+    pair = make_pair(side(remote_value), write("put", sent))
     pairing.resolve_unconfirmed_write(pair, kind(style=style), E, flying=True, ended=False)
-    assert (pair.emias.sent is None) is over
-    assert ((pair.emias.settled or {}).get("f") == shown) is over
+    assert (pair.emias.sent is None) is resolved
+    assert ((pair.emias.settled or {}).get("f") == remote_value) is resolved
 
 
 def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
-    two = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",),
+    two_field_kind = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",),
                fields=(Field(name="f", owner=Owner.PERSON), Field(name="g", owner=Owner.PERSON)))  # fmt: skip
-    for flying in (True, False):
-        at_e = side("b", now={"f": "b", "g": "x"}, settled={"f": "a", "g": "a"})
-        pair = pair_of(at_e, write("put", fields={"f": "b", "g": "b"}, source={"f": "B", "g": "B"}))
-        pairing.resolve_unconfirmed_write(pair, two, E, flying=flying, ended=False)
+    for in_flight in (True, False):
+        emias_state = side("b", now={"f": "b", "g": "x"}, settled={"f": "a", "g": "a"})
+        pair = make_pair(emias_state, write("put", fields={"f": "b", "g": "b"}, source={"f": "B", "g": "B"}))
+        pairing.resolve_unconfirmed_write(pair, two_field_kind, E, flying=in_flight, ended=False)
         assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b", "g": "a"}, {"f": "B"})
-        assert (pair.emias.sent is not None) is flying
-        assert pair.unsure == ([] if flying else ["g"])
+        assert (pair.emias.sent is not None) is in_flight
+        assert pair.unsure == ([] if in_flight else ["g"])
         if pair.emias.sent is not None:
             assert pair.emias.sent.fields == {"g": "b"}
 
 
 def test_pair_without_pending_write_is_unchanged() -> None:
-    pair = pair_of(side("x"), None)
+    pair = make_pair(side("x"), None)
     before = repr(pair)
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert repr(pair) == before
@@ -160,7 +164,7 @@ THIRD_VALUE_CASES: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
 def test_third_value_requires_review_unless_a_rule_is_safe(
     field: dict[str, Any], source: dict[str, Any], persons: bool
 ) -> None:
-    pair = pair_of(side("x"), write("put"))
+    pair = make_pair(side("x"), write("put"))
     for name, value in source.items():
         setattr(pair.gosuslugi, name, value)
     for _ in range(2):  # resolving the same field twice adds nothing
@@ -173,20 +177,20 @@ def test_third_value_requires_review_unless_a_rule_is_safe(
 def test_one_way_kind_has_no_suspect_fields() -> None:
     one_way_kind = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",), source=G,
                fields=(Field(name="f", owner=Owner.PERSON),))  # fmt: skip
-    pair = pair_of(side("x"), write("put"))
+    pair = make_pair(side("x"), write("put"))
     pairing.resolve_unconfirmed_write(pair, one_way_kind, E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.sent) == ([], {}, None)
 
 
 def test_value_from_before_write_is_not_a_third_value() -> None:
     """The value at the time the write was built is known even without a baseline."""
-    pair = pair_of(side("x", settled=None), write("put", before={"f": "x"}))
+    pair = make_pair(side("x", settled=None), write("put", before={"f": "x"}))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.settled) == ([], {"f": ["b"]}, {})
 
 
 def test_created_record_sets_source_baseline_to_sent_value() -> None:
-    pair = pair_of(side("x", settled=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
+    pair = make_pair(side("x", settled=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "B"})
     assert pair.unsure == []
@@ -196,7 +200,7 @@ def test_created_record_sets_source_baseline_to_sent_value() -> None:
 def test_reformatted_value_confirms_write(op: Any) -> None:
     """No review is needed if the response is lost, the system uppercases names and the source has changed."""
     sent = write(op, "Ivanova  Anna", source={"f": "ivanova anna"})
-    pair = pair_of(
+    pair = make_pair(
         side("IVANOVA ANNA ", origin="mark"), sent, g="petrova anna", wanted={"f": Wanted("x", [G, E])}
     )
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
@@ -204,21 +208,23 @@ def test_reformatted_value_confirms_write(op: Any) -> None:
     assert (pair.unsure, pair.wanted["f"].todo) == ([], [G])
 
 
-@pytest.mark.parametrize(("sent", "shown"), [("anna", "anne"), (7, "7"), ("7", 7), ("anna", None)])
-def test_different_value_is_not_treated_as_reformatting(sent: Any, shown: Any) -> None:
-    pair = pair_of(side(shown), write("put", sent, source={"f": sent}))
+@pytest.mark.parametrize(("sent", "remote_value"), [("anna", "anne"), (7, "7"), ("7", 7), ("anna", None)])
+def test_different_value_is_not_treated_as_reformatting(sent: Any, remote_value: Any) -> None:
+    pair = make_pair(side(remote_value), write("put", sent, source={"f": sent}))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
     assert pair.unsure == ["f"]
 
 
 # ---------------------------------------------------------------- write responses
-def response(version: int = 3, value: Any = "b", ref: str = "r", **more: Any) -> tuple[Observation, Reading]:
-    observation = Observation(side=E, kind="thing", ref=ref, version=version, doc={"f": value}, **more)
+def response(
+    version: int = 3, value: Any = "b", ref: str = "r", **overrides: Any
+) -> tuple[Observation, Reading]:
+    observation = Observation(side=E, kind="thing", ref=ref, version=version, doc={"f": value}, **overrides)
     return observation, Reading({"f": value})
 
 
 def test_response_clears_suspect_field_and_decision() -> None:
-    pair = pair_of(side("a"), write("put"), unsure=["f", "other"], wanted={"f": Wanted("b", [G, E])})
+    pair = make_pair(side("a"), write("put"), unsure=["f", "other"], wanted={"f": Wanted("b", [G, E])})
     pairing.apply_write_response(pair, kind(), E, *response(origin="mark"))
     assert (pair.unsure, pair.wanted) == (["other"], {"f": Wanted("b", [G])})
     assert (pair.emias.version, pair.emias.now, pair.emias.doc, pair.emias.origin) == (
@@ -231,13 +237,13 @@ def test_response_clears_suspect_field_and_decision() -> None:
 
 
 def test_response_without_origin_id_preserves_it() -> None:
-    pair = pair_of(side("a", origin="mark"), write("put"))
+    pair = make_pair(side("a", origin="mark"), write("put"))
     pairing.apply_write_response(pair, kind(), E, *response())
     assert pair.emias.origin == "mark"
 
 
 def test_response_with_known_version_does_not_replace_record() -> None:
-    pair = pair_of(side("person", origin="theirs"), write("put"))
+    pair = make_pair(side("person", origin="theirs"), write("put"))
     pairing.apply_write_response(pair, kind(), E, *response(version=2))
     assert (pair.emias.now, pair.emias.origin, pair.emias.sent) == ({"f": "person"}, "theirs", None)
     assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "b"})
@@ -245,33 +251,33 @@ def test_response_with_known_version_does_not_replace_record() -> None:
 
 def test_create_response_does_not_replace_newer_version() -> None:
     """The record was read before the response arrived, so the response is older than the stored version."""
-    pair = pair_of(side("person", version=5), write("create"))
+    pair = make_pair(side("person", version=5), write("create"))
     pairing.apply_write_response(pair, kind(), E, *response(version=3))
     assert (pair.emias.version, pair.emias.now, pair.emias.incarnation) == (5, {"f": "person"}, 1)
 
 
 def test_returned_rows_are_not_suspect() -> None:
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
-    pair = pair_of(side([], settled={"f": []}), write("put", rows))
+    pair = make_pair(side([], settled={"f": []}), write("put", rows))
     pairing.apply_write_response(pair, kind(style=Style.GROW), E, *response(value=rows))
     assert pair.unsure == []
 
 
 def test_copy_deleted_by_user_counts_as_previously_in_sync() -> None:
-    pair = pair_of(
+    pair = make_pair(
         SideState(now={"f": "b"}, packed_doc=packed({})), write("create", "b", source={"f": "B"}), g="B"
     )
     pair.gosuslugi.settled = {"other": 1}
-    gone = Observation(side=E, kind="thing", ref="e7", version=4, doc=None)
-    pairing.created_then_deleted(pair, E, gone)
+    tombstone = Observation(side=E, kind="thing", ref="e7", version=4, doc=None)
+    pairing.created_then_deleted(pair, E, tombstone)
     state = pair.emias
     assert (state.ref, state.version, state.presence, state.incarnation) == ("e7", 4, "gone", 1)
     assert (state.now, state.doc, state.sent) == (None, None, None)
     assert (state.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"other": 1, "f": "B"})
     assert merge(pair, kind()).writes[G].op == "delete"
-    pair = pair_of(SideState(), write("create"))
+    pair = make_pair(SideState(), write("create"))
     pair.gosuslugi.settled = None
-    pairing.created_then_deleted(pair, E, gone)
+    pairing.created_then_deleted(pair, E, tombstone)
     assert pair.gosuslugi.settled == {"f": "b"}
 
 
@@ -289,7 +295,7 @@ def test_recreated_side_is_reset(target: Side) -> None:
 def test_created_record_replaces_adopted_record(op: str | None) -> None:
     """The adopted record is returned as first observed, and both baselines are cleared."""
     problems = (Problem("g", "format", "text of 3 letters"),)
-    own: dict[str, Any] = {
+    own_record: dict[str, Any] = {
         "ref": "x",
         "version": 3,
         "stamp": 7.0,
@@ -297,11 +303,13 @@ def test_created_record_replaces_adopted_record(op: str | None) -> None:
         "problems": problems,
         "packed_doc": packed({"f": "a"}),
     }
-    pair = pair_of(side("a", **own, incarnation=2, late={"f": ["z"]}), write(op) if op else None)
+    pair = make_pair(side("a", **own_record, incarnation=2, late={"f": ["z"]}), write(op) if op else None)
     pair.unsure, pair.refused = ["f"], "no"
     pair.wanted = {"f": Wanted("x", [G])}
     sent = pair.emias.sent
-    assert pairing.replace_adopted(pair, E, "ours") == SideState(presence="here", now={"f": "a"}, **own)
+    assert pairing.replace_adopted(pair, E, "ours") == SideState(
+        presence="here", now={"f": "a"}, **own_record
+    )
     pending = sent if op == "create" else None
     assert pair.emias == SideState(ref="ours", sent=pending, incarnation=2, late={"f": ["z"]})
     assert (pair.gosuslugi.settled, pair.unsure, pair.wanted, pair.refused) == (None, [], {}, None)
@@ -339,18 +347,18 @@ def test_field_dropped_on_authoritative_side_requires_review(
     assert not pair.gosuslugi.settled
 
 
-@pytest.mark.parametrize(("now", "left"), [({"f": "x"}, ()), ({}, ()), (None, ("f",))])
+@pytest.mark.parametrize(("now", "remaining"), [({"f": "x"}, ()), ({}, ()), (None, ("f",))])
 def test_field_that_reappears_with_value_retains_baseline(
-    now: dict[str, Any] | None, left: tuple[str, ...]
+    now: dict[str, Any] | None, remaining: tuple[str, ...]
 ) -> None:
     """A user may have changed the field in the meantime. The field stays held while the record is unread."""
     pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("?", now=now, unshown=("f",)))
     pairing.field_visible_again(pair, kind(), E)
-    assert (pair.emias.unshown, pair.emias.settled, pair.unsure) == (left, {"f": "a"}, [])
+    assert (pair.emias.unshown, pair.emias.settled, pair.unsure) == (remaining, {"f": "a"}, [])
 
 
 def test_own_delete_clears_side() -> None:
-    pair = pair_of(side("a", now={"f": "a"}), write("delete", fields={}, source={}))
+    pair = make_pair(side("a", now={"f": "a"}), write("delete", fields={}, source={}))
     pair.gosuslugi = SideState(ref="g", version=3, presence="gone", settled={"f": "a"})
     pairing.confirm_delete(pair, E, 7)
     state = pair.emias
@@ -428,40 +436,40 @@ def test_only_existing_record_can_become_valid() -> None:
 
 
 def test_decision_ends_when_its_value_is_observed() -> None:
-    pair = pair_of(side("b"), write("put"), wanted={"f": Wanted("b", [E])})
+    pair = make_pair(side("b"), write("put"), wanted={"f": Wanted("b", [E])})
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=True, ended=False)
     assert pair.wanted == {}
 
 
 def test_equal_version_only_resolves_pending_write() -> None:
-    pair = pair_of(side("b"), write("put"))
+    pair = make_pair(side("b"), write("put"))
     pair.refused = "no"
     observation, reading = response(version=2, value="other")
     assert pairing.apply_version(pair, kind(), observation, reading) is False
     assert (pair.emias.now, pair.emias.sent, pair.refused) == ({"f": "b"}, None, "no")
-    pair = pair_of(SideState(ref="r", version=2, presence="gone"), None)
+    pair = make_pair(SideState(ref="r", version=2, presence="gone"), None)
     assert not pairing.apply_version(pair, kind(), observation, reading)
     assert pair.emias.presence == "gone"
 
 
 def test_read_back_resolves_write_only_after_request_ends() -> None:
-    for flying, ended, over in (
+    for in_flight, ended, resolved in (
         (False, False, False),
         (True, False, False),
         (False, True, True),
         (True, True, True),
     ):
-        pair = pair_of(side("a", version=1), write("put"))
-        pairing.apply_version(pair, kind(), *response(version=1, value="a"), flying=flying, ended=ended)
-        assert (pair.emias.sent is None) is over
-        newer = pair_of(side("a", version=0), write("put"))
-        pairing.apply_version(newer, kind(), *response(version=1, value="a"), flying=flying, ended=ended)
-        assert (newer.emias.sent is None) is over
+        pair = make_pair(side("a", version=1), write("put"))
+        pairing.apply_version(pair, kind(), *response(version=1, value="a"), flying=in_flight, ended=ended)
+        assert (pair.emias.sent is None) is resolved
+        newer = make_pair(side("a", version=0), write("put"))
+        pairing.apply_version(newer, kind(), *response(version=1, value="a"), flying=in_flight, ended=ended)
+        assert (newer.emias.sent is None) is resolved
 
 
 def test_record_from_earlier_create_attempt_is_updated() -> None:
     """An abandoned attempt was applied after all, and the source has changed since it was sent."""
-    pair = pair_of(side("old", settled=None, origin="mark", late={"f": ["old"]}), write("create", "b"))
+    pair = make_pair(side("old", settled=None, origin="mark", late={"f": ["old"]}), write("create", "b"))
     pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
     assert ((pair.emias.settled or {})["f"], (pair.gosuslugi.settled or {})["f"]) == ("old", "old")
     assert merge(pair, kind()).writes[E].fields == {"f": "b"}

@@ -18,16 +18,16 @@ def test_scalar_in_place_of_section_is_not_missing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("doc", "left"),
+    ("doc", "remaining"),
     [
         ({"insurer": {"code": "1", "name": "A"}}, {"insurer": {"name": "A"}}),
         ({"insurer": {"code": "1"}}, {}),
         ({"insurer": "A"}, {}),
     ],
 )
-def test_dropping_last_value_removes_section(doc: dict[str, Any], left: dict[str, Any]) -> None:
+def test_dropping_last_value_removes_section(doc: dict[str, Any], remaining: dict[str, Any]) -> None:
     path_writer.drop(doc, ("insurer", "code"))
-    assert doc == left
+    assert doc == remaining
 
 
 def test_blank_clears_only_existing_fields() -> None:

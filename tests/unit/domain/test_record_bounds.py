@@ -20,9 +20,9 @@ KIND = Kind(name="visit", collection="visits", title_ru="", title_en="", key=(),
 MARCH_15 = datetime(2030, 3, 15, tzinfo=UTC).timestamp()
 
 
-def nested(levels: int) -> dict:
+def nested(depth: int) -> dict:
     value: dict = {}
-    for _ in range(levels - 1):
+    for _ in range(depth - 1):
         value = {"a": value}
     return value
 

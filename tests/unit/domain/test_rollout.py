@@ -24,31 +24,31 @@ PRODUCTION = replace(PROFILES["production"], covered=("create g->e", "update e->
 FIELDS = ("birth_date", *(f"field{number}" for number in range(14)))
 
 
-def clean(of: int = 200_000, **other: Any) -> TrialStatistics:
+def clean(total: int = 200_000, **other: Any) -> TrialStatistics:
     """Return trial statistics that meet every criterion and contain no medmost errors."""
-    whole = {
-        "whole": Count(of),
-        "fields": {name: Count(of) for name in FIELDS},
+    overall = {
+        "whole": Count(total),
+        "fields": {name: Count(total) for name in FIELDS},
         "cover": {"create g->e": 59, "update e->g": 100},
-        "patients": of,
+        "patients": total,
         "days": 28.0,
         "outages": {"gosuslugi": 1, "emias": 1},
         "fresh_p95": 300.0,
         "fresh_p99": 900.0,
         "differences": 0,
     }
-    return TrialStatistics(**{**whole, **other})
+    return TrialStatistics(**{**overall, **other})
 
 
-def unmet_criteria(programme: TrialStatistics, profile: Profile = PRODUCTION) -> set[tuple[str, str]]:
+def unmet_criteria(statistics: TrialStatistics, profile: Profile = PRODUCTION) -> set[tuple[str, str]]:
     return {
-        (condition.name, condition.subject) for condition in gate(programme, profile) if not condition.holds
+        (condition.name, condition.subject) for condition in gate(statistics, profile) if not condition.holds
     }
 
 
-def criterion(name: str, of: int) -> Condition:
-    programme = TrialStatistics(whole=Count(of), patients=of)
-    return next(condition for condition in gate(programme, PRODUCTION) if condition.name == name)
+def criterion(name: str, total: int) -> Condition:
+    statistics = TrialStatistics(whole=Count(total), patients=total)
+    return next(condition for condition in gate(statistics, PRODUCTION) if condition.name == name)
 
 
 def test_clean_trial_opens_gate() -> None:
@@ -57,42 +57,42 @@ def test_clean_trial_opens_gate() -> None:
     assert rollback_reason(clean(), PRODUCTION) is None
 
 
-@pytest.mark.parametrize(("name", "of"), [("fidelity", 5115), ("never", 46_050)])
-def test_criteria_are_met_at_exact_sample_size(name: str, of: int) -> None:
-    assert criterion(name, of).holds
-    before = criterion(name, of - 1)
+@pytest.mark.parametrize(("name", "total"), [("fidelity", 5115), ("never", 46_050)])
+def test_criteria_are_met_at_exact_sample_size(name: str, total: int) -> None:
+    assert criterion(name, total).holds
+    before = criterion(name, total - 1)
     assert (before.holds, before.lacking) == (False, 1)
 
 
 def test_user_errors_do_not_block_gate() -> None:
     """Only errors that medmost would have made count. Here users enter 1% of the records incorrectly."""
-    whole = Count()
+    overall = Count()
     for number in range(200_000):
-        whole.add(
+        overall.add(
             ComparisonVerdict.GOSUSLUGI
             if number % 200 == 7
             else ComparisonVerdict.EMIAS
             if number % 200 == 9
             else ComparisonVerdict.EQUAL
         )
-    assert (whole.of, whole.ours, whole.people) == (200_000, 0, 2000)
-    assert unmet_criteria(clean(whole=whole)) == set()
+    assert (overall.of, overall.ours, overall.people) == (200_000, 0, 2000)
+    assert unmet_criteria(clean(whole=overall)) == set()
 
 
 def test_unreviewed_mismatch_counts_as_medmost_error() -> None:
-    whole = Count()
+    overall = Count()
     for verdict in (
         ComparisonVerdict.UNDECIDED,
         ComparisonVerdict.MEDMOST,
         ComparisonVerdict.BOTH_FINE,
         ComparisonVerdict.EQUAL,
     ):
-        whole.add(verdict)
-    assert (whole.of, whole.ours, whole.people) == (4, 2, 0)
+        overall.add(verdict)
+    assert (overall.of, overall.ours, overall.people) == (4, 2, 0)
 
 
 @pytest.mark.parametrize(
-    ("spoilt", "keeps_shut"),
+    ("overrides", "blocking"),
     [
         ({"never": 1}, {("never", "")}),
         ({"whole": Count(200_000, ours=100, people=2000)}, {("fidelity", "")}),
@@ -112,9 +112,9 @@ def test_unreviewed_mismatch_counts_as_medmost_error() -> None:
     ],
 )  # fmt: skip
 def test_each_criterion_blocks_gate_independently(
-    spoilt: dict[str, Any], keeps_shut: set[tuple[str, str]]
+    overrides: dict[str, Any], blocking: set[tuple[str, str]]
 ) -> None:
-    assert unmet_criteria(clean(**spoilt)) == keeps_shut
+    assert unmet_criteria(clean(**overrides)) == blocking
 
 
 def test_empty_trial_does_not_open_gate() -> None:
@@ -135,19 +135,19 @@ def test_never_event_or_high_error_rate_triggers_rollback() -> None:
 
 
 def test_forecast_uses_slowest_criterion() -> None:
-    early = clean(of=6050, days=10.0)
+    early = clean(total=6050, days=10.0)
     early.fields = {"status": Count(6050)}
     assert days_until_open(gate(early, PRODUCTION), per_day=1000.0) == 40.0  # 46,050 minus 6,050
     assert days_until_open(gate(early, PRODUCTION), per_day=0.0) is None
     late = clean(days=10.0)
     assert days_until_open(gate(late, PRODUCTION), per_day=1000.0) == 18.0
     assert days_until_open(gate(clean(), PRODUCTION), per_day=0.0) == 0.0
-    held = clean(conflicts=1)
-    assert days_until_open(gate(held, PRODUCTION), per_day=1000.0) is None
+    with_conflict = clean(conflicts=1)
+    assert days_until_open(gate(with_conflict, PRODUCTION), per_day=1000.0) is None
 
 
 def test_demo_profile_opens_within_an_hour_on_simulator() -> None:
-    short = TrialStatistics(
+    too_few = TrialStatistics(
         whole=Count(150),
         fields={"status": Count(150)},
         patients=150,
@@ -155,6 +155,6 @@ def test_demo_profile_opens_within_an_hour_on_simulator() -> None:
         fresh_p99=9.0,
         differences=0,
     )
-    assert unmet_criteria(short, PROFILES["demo"]) == set()
-    short.whole.ours = short.fields["status"].ours = 15
-    assert ("fidelity", "") in unmet_criteria(short, PROFILES["demo"])
+    assert unmet_criteria(too_few, PROFILES["demo"]) == set()
+    too_few.whole.ours = too_few.fields["status"].ours = 15
+    assert ("fidelity", "") in unmet_criteria(too_few, PROFILES["demo"])

@@ -37,10 +37,10 @@ def equal(form: str, a: Any, b: Any) -> bool:
 
 @pytest.mark.parametrize("form", sorted({pair["as"] for pair in PAIRS}))
 def test_pairs_compare_as_expected(form: str) -> None:
-    wrong = [
+    mismatches = [
         pair for pair in PAIRS if pair["as"] == form and equal(form, pair["a"], pair["b"]) != pair["equal"]
     ]
-    assert wrong == []
+    assert mismatches == []
 
 
 def test_unicode_form_and_padding_do_not_affect_comparison() -> None:

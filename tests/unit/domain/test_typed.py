@@ -107,9 +107,9 @@ def test_legacy_number_with_letters_is_not_rounded() -> None:
     assert not parse.is_rounded("ВС 775641083412340")
 
 
-@pytest.mark.parametrize(("lang", "shown"), [("ru", "24.12.2026 03:05"), ("en", "2026-12-24 03:05")])
-def test_timestamps_are_shown_in_moscow_time(lang: str, shown: str) -> None:
-    assert moscow_time(1798070700.0, lang) == shown
+@pytest.mark.parametrize(("lang", "expected"), [("ru", "24.12.2026 03:05"), ("en", "2026-12-24 03:05")])
+def test_timestamps_are_shown_in_moscow_time(lang: str, expected: str) -> None:
+    assert moscow_time(1798070700.0, lang) == expected
 
 
 def test_date_range_includes_last_day() -> None:

@@ -50,12 +50,12 @@ def test_invalid_policy_number_is_rejected(bad: str) -> None:
     assert normalize.policy_number(bad) is None
 
 
-@pytest.mark.parametrize("good", ["112-233-445 95", "123-456-789 64", "087-654-303 00", "900-000-001 82"])
-def test_snils_check_digits_are_validated(good: str) -> None:
-    digits = "".join(char for char in good if char.isdigit())
-    assert normalize.snils(good) == digits
-    wrong = f"{digits[:9]}{(int(digits[9:]) + 1) % 100:02d}"
-    assert normalize.snils(wrong) is None
+@pytest.mark.parametrize("valid", ["112-233-445 95", "123-456-789 64", "087-654-303 00", "900-000-001 82"])
+def test_snils_check_digits_are_validated(valid: str) -> None:
+    digits = "".join(char for char in valid if char.isdigit())
+    assert normalize.snils(valid) == digits
+    invalid = f"{digits[:9]}{(int(digits[9:]) + 1) % 100:02d}"
+    assert normalize.snils(invalid) is None
 
 
 def test_legacy_snils_skips_checksum() -> None:
@@ -70,7 +70,7 @@ def test_invalid_snils_is_rejected(bad: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "shown",
+    "raw",
     [
         "+79102206415",
         "89102206415",
@@ -82,8 +82,8 @@ def test_invalid_snils_is_rejected(bad: str) -> None:
         "8\u00a0910\u00a0220\u201164\u201115",
     ],
 )
-def test_phone_formats_are_normalized(shown: str) -> None:
-    assert normalize.phone(shown) == "+79102206415"
+def test_phone_formats_are_normalized(raw: str) -> None:
+    assert normalize.phone(raw) == "+79102206415"
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_oid_consists_of_dotted_numbers() -> None:
 
 
 @pytest.mark.parametrize(
-    ("shown", "name"),
+    ("raw", "name"),
     [
         ("  Алёна ", "Алёна"),
         ("Але\u0308на", "Алёна"),
@@ -167,8 +167,8 @@ def test_oid_consists_of_dotted_numbers() -> None:
         ("", None),
     ],
 )
-def test_name_preserves_spelling_and_normalizes_whitespace(shown: str, name: str | None) -> None:
-    assert normalize.name(shown) == name
+def test_name_preserves_spelling_and_normalizes_whitespace(raw: str, name: str | None) -> None:
+    assert normalize.name(raw) == name
 
 
 @given(st.text(alphabet=st.characters(exclude_categories=["Cs"])))
@@ -181,8 +181,8 @@ def test_normalization_is_idempotent(shown: str) -> None:
         normalize.phone,
         normalize.email,
     ):
-        once = normalizer(shown)
-        assert once is None or normalizer(once) == once
+        normalized = normalizer(shown)
+        assert normalized is None or normalizer(normalized) == normalized
 
 
 @pytest.mark.parametrize("other", [None, True, [5], {"value": 5}, "не обнаружено"])

@@ -17,17 +17,17 @@ from medmost.domain.errors import Fatal
 from medmost.files.access import inherit_owner, invalid_character_hint, make_directory, reason, to_file_error
 from medmost.store.backends.sqlite_lock import StateLock
 
-NOBODY = 65534
+NOBODY_UID = 65534
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can play two users")
 
 
 @pytest.fixture
 def place() -> Iterator[Path]:
     """Yield a directory that every user can access."""
-    folder = Path(tempfile.mkdtemp())
-    folder.chmod(0o755)
-    yield folder
-    shutil.rmtree(folder)
+    directory = Path(tempfile.mkdtemp())
+    directory.chmod(0o755)
+    yield directory
+    shutil.rmtree(directory)
 
 
 @pytest.fixture
@@ -35,44 +35,46 @@ def ordinary_user() -> Iterator[None]:
     """Run the test as an unprivileged user, even if pytest runs as root."""
     root = os.geteuid() == 0
     if root:
-        os.seteuid(NOBODY)
+        os.seteuid(NOBODY_UID)
     yield
     if root:
         os.seteuid(0)
 
 
-def trouble(path: Path) -> Fatal:
+def write_error(path: Path) -> Fatal:
     """Return the error for a file that cannot be written."""
     try:
         path.write_text("x")
     except OSError as error:
-        told = to_file_error(error)
-        assert told is not None
-        return told
+        converted = to_file_error(error)
+        assert converted is not None
+        return converted
     raise AssertionError("it was written")
 
 
-def test_missing_folder_is_named(tmp_path: Path) -> None:
+def test_missing_directory_is_reported(tmp_path: Path) -> None:
     missing = tmp_path / "none" / "file"
-    assert trouble(missing).en == f"{missing}: directory {missing.parent} does not exist"
+    assert write_error(missing).en == f"{missing}: directory {missing.parent} does not exist"
 
 
-def test_missing_file_is_named(tmp_path: Path) -> None:
+def test_missing_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(FileNotFoundError) as caught:
         (tmp_path / "file").read_text()
     assert reason(tmp_path / "file", caught.value)[1] == f"file {tmp_path / 'file'} does not exist"
 
 
-def test_a_missing_file_is_missing_also_in_a_folder_of_another(place: Path, ordinary_user: None) -> None:
+def test_missing_file_in_another_users_directory_is_reported_as_missing(
+    place: Path, ordinary_user: None
+) -> None:
     with pytest.raises(FileNotFoundError) as caught:
         Path("/usr/none").read_text()
     assert reason(Path("/usr/none"), caught.value) == ("файла /usr/none нет", "file /usr/none does not exist")
 
 
-def test_file_in_place_of_a_folder_is_named(tmp_path: Path) -> None:
+def test_file_instead_of_a_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    assert trouble(tmp_path / "file" / "below").en == f"{tmp_path / 'file'} is a file, not a directory"
-    assert "is a directory, not a file" in trouble(tmp_path).en
+    assert write_error(tmp_path / "file" / "below").en == f"{tmp_path / 'file'} is a file, not a directory"
+    assert "is a directory, not a file" in write_error(tmp_path).en
     unnamed = sqlite3.OperationalError("unable to open database file")
     assert (
         reason(tmp_path / "file" / "copy.db", unnamed)[1] == f"{tmp_path / 'file'} is a file, not a directory"
@@ -80,19 +82,21 @@ def test_file_in_place_of_a_folder_is_named(tmp_path: Path) -> None:
     assert reason(tmp_path, unnamed)[1] == f"{tmp_path} is a directory, not a file"
 
 
-def test_trouble_without_a_file_stays_itself() -> None:
+def test_error_without_a_file_is_not_converted() -> None:
     assert to_file_error(ConnectionRefusedError(111, "refused")) is None
 
 
-def test_closed_file_is_told_with_what_helps(place: Path, ordinary_user: None) -> None:
-    with tempfile.TemporaryDirectory() as own:
-        file = Path(own) / "file"
+def test_permission_error_suggests_chmod(place: Path, ordinary_user: None) -> None:
+    with tempfile.TemporaryDirectory() as temp_dir:
+        file = Path(temp_dir) / "file"
         file.touch(mode=0o400)
-        assert f"chmod u+rwX {file}" in trouble(file).ru
+        assert f"chmod u+rwX {file}" in write_error(file).ru
 
 
 @as_root
-def test_owner_and_chown_are_named(place: Path, request: pytest.FixtureRequest) -> None:
+def test_ownership_error_names_the_owner_and_suggests_chown(
+    place: Path, request: pytest.FixtureRequest
+) -> None:
     state = place / "state.db"
     state.with_name("state.db.lock").touch(mode=0o600)
     request.getfixturevalue("ordinary_user")
@@ -104,8 +108,8 @@ def test_owner_and_chown_are_named(place: Path, request: pytest.FixtureRequest) 
 
 
 @as_root
-def test_what_root_makes_belongs_to_the_service(place: Path) -> None:
-    os.chown(place, NOBODY, NOBODY)
+def test_files_created_by_root_belong_to_the_service_user(place: Path) -> None:
+    os.chown(place, NOBODY_UID, NOBODY_UID)
     write_defaults(place)
     make_directory(place / "backups" / "old", 0o700)
     lock = StateLock(place / "state.db")
@@ -113,11 +117,11 @@ def test_what_root_makes_belongs_to_the_service(place: Path) -> None:
     lock.release()
     (place / "other").touch()
     inherit_owner(place / "other")
-    assert {path.stat().st_uid for path in place.rglob("*")} == {NOBODY}
+    assert {path.stat().st_uid for path in place.rglob("*")} == {NOBODY_UID}
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ('name = \u00a0"a"', "no-break space"),
         ("a: 1\n\tb: 2", "tab"),
@@ -125,12 +129,12 @@ def test_what_root_makes_belongs_to_the_service(place: Path) -> None:
         ('name = "a"\tb', ""),
     ],
 )
-def test_a_sign_that_cannot_be_seen_is_named(text: str, said: str) -> None:
-    assert said in invalid_character_hint(text, tabs=True)[1]
-    assert bool(invalid_character_hint(text, tabs=True)[1]) is bool(said)
+def test_invisible_character_is_reported(text: str, message: str) -> None:
+    assert message in invalid_character_hint(text, tabs=True)[1]
+    assert bool(invalid_character_hint(text, tabs=True)[1]) is bool(message)
 
 
-def test_a_configuration_copied_from_a_web_page_is_told_what_is_wrong(tmp_path: Path) -> None:
+def test_no_break_space_in_configuration_is_reported(tmp_path: Path) -> None:
     write_defaults(tmp_path / "new")
     settings = tmp_path / "new" / "medmost.toml"
     settings.write_text(settings.read_text().replace(" = ", " =\u00a0", 1))

@@ -27,12 +27,12 @@ def content(*parts: tuple[bytes, int]) -> Writer:
     return lambda file: file.write_bytes(b"".join(part * times for part, times in parts))
 
 
-def sparse(start: bytes, size: int, end: bytes = b"") -> Writer:
+def sparse(start: bytes, size: int, suffix: bytes = b"") -> Writer:
     def write(file: Path) -> None:
         with file.open("wb") as stream:
             stream.write(start)
             stream.seek(size)
-            stream.write(end or b"\n")
+            stream.write(suffix or b"\n")
 
     return write
 
@@ -69,8 +69,8 @@ def repeated_ods(file: Path) -> None:
         archive.writestr("content.xml", f'<o:document xmlns:o="urn:o" xmlns:t="urn:t">{table}</o:document>')
 
 
-def aliases(first: str, levels: int) -> Writer:
-    lines = [f"a{n + 1}: &a{n + 1} [{', '.join([f'*a{n}'] * 10)}]" for n in range(levels)]
+def aliases(first: str, depth: int) -> Writer:
+    lines = [f"a{n + 1}: &a{n + 1} [{', '.join([f'*a{n}'] * 10)}]" for n in range(depth)]
     return content(("\n".join([f"a0: &a0 {first}", *lines]).encode(), 1))
 
 
@@ -123,8 +123,12 @@ def test_input_beyond_a_limit_is_rejected_with_the_cause(tmp_path: Path) -> None
     results = read_capped([(reader, tmp_path / name) for name, (reader, _, _) in CASES.items()])
     for name in CASES:
         (tmp_path / name).unlink()
-    found = dict(zip(CASES, results, strict=False))
-    assert {name: found.get(name) for name, case in CASES.items() if case[2] not in found.get(name, "")} == {}
+    results_by_case = dict(zip(CASES, results, strict=False))
+    assert {
+        name: results_by_case.get(name)
+        for name, case in CASES.items()
+        if case[2] not in results_by_case.get(name, "")
+    } == {}
 
 
 def test_rows_of_a_long_list_retain_their_order(tmp_path: Path) -> None:

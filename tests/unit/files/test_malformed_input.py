@@ -48,15 +48,17 @@ from medmost.systems.http.client import SystemResponse
 from medmost.systems.signing.certificates import read_certificate, read_key
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
 from medmost_stand.official import answers
-from support.fakes.fer_hub import ANNA, CLINIC, V2, booking_town
-from support.memory.app import town
-from unit.features.journal.test_journal_file import check, exported, sign
+from support.fakes.fer_hub import ANNA, CLINIC, V2, booking_env
+from support.memory.app import memory_env
+from unit.features.journal.test_journal_file import check, export_journal, sign
 
-EACH = int(os.environ.get("MEDMOST_MALFORMED") or (125_000 if os.environ.get("MEDMOST_FULL") else 1_500))
+CASES_PER_PARSER = int(
+    os.environ.get("MEDMOST_MALFORMED") or (125_000 if os.environ.get("MEDMOST_FULL") else 1_500)
+)
 """The number of inputs for each parser."""
 SEED = int(os.environ.get("MEDMOST_SEED") or 1)
 MAPPINGS = load_mappings()
-ODD = (
+ODD_VALUES = (
     b"null", b"true", b"[]", b"{}", b'""', b"-1", b"0", b"1e999", b"NaN", b"9" * 400, b"\\ud800",
     b"\\u0000", b"\x00", b"\xff\xfe", b"\xd0", "\u202e".encode(), b"[" * 2000,
     b"0001-01-01", b"9999-12-31T23:59:59Z", b"'", b";", b"\r",
@@ -64,40 +66,40 @@ ODD = (
 pytestmark = pytest.mark.timeout(7200)
 
 
-def spoilt(chance: random.Random, body: bytes) -> bytes:
+def mutate(rng: random.Random, body: bytes) -> bytes:
     """Return the body with one to three fragments changed, removed, duplicated or replaced by garbage."""
-    made = bytearray(body)
-    for _ in range(chance.randint(1, 3)):
-        start = chance.randrange(len(made) + 1)
-        end = min(len(made), start + chance.choice((1, 1, 2, 8, 40)))
-        match chance.randrange(5):
+    mutated = bytearray(body)
+    for _ in range(rng.randint(1, 3)):
+        start = rng.randrange(len(mutated) + 1)
+        end = min(len(mutated), start + rng.choice((1, 1, 2, 8, 40)))
+        match rng.randrange(5):
             case 0:
-                made[start:end] = chance.randbytes(end - start)
+                mutated[start:end] = rng.randbytes(end - start)
             case 1:
-                del made[start:end]
+                del mutated[start:end]
             case 2:
-                made[start:start] = made[start:end]
+                mutated[start:start] = mutated[start:end]
             case 3:
-                made[start:end] = chance.choice(ODD)
-            case 4 if chance.random() < 0.2:
-                del made[start:]
-    return bytes(made)
+                mutated[start:end] = rng.choice(ODD_VALUES)
+            case 4 if rng.random() < 0.2:
+                del mutated[start:]
+    return bytes(mutated)
 
 
 def inputs(*samples: bytes) -> Iterator[bytes]:
-    chance = random.Random(SEED)
-    for number in range(EACH):
-        yield spoilt(chance, samples[number % len(samples)])
+    rng = random.Random(SEED)
+    for number in range(CASES_PER_PARSER):
+        yield mutate(rng, samples[number % len(samples)])
 
 
-async def refuses_or_reads(read: Callable[[], Awaitable[Any]], given: bytes) -> Any:
+async def parse_or_reject(read: Callable[[], Awaitable[Any]], data: bytes) -> Any:
     """Return the parsed value, or None if the input was rejected with an error message."""
     try:
         return await read()
     except MedmostError:
         return None
     except Exception as error:
-        raise AssertionError(f"{type(error).__name__} {error}: {given[:4000]!r}") from error
+        raise AssertionError(f"{type(error).__name__} {error}: {data[:4000]!r}") from error
 
 
 # Webhooks.
@@ -105,30 +107,34 @@ async def test_webhooks(tmp_path: Path) -> None:
     secret = "whsec_" + "AAAA" * 8
     policy = MAPPINGS["policy"]
     doc = policy.write(Side.EMIAS, {rule.name: rule.example for rule in policy.rule.fields}, None)
-    async with town(tmp_path) as here:
-        ref = here.emias.put("policy", doc)
-        await here.settles()
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.wakeup, secret)
+    async with memory_env(tmp_path) as env:
+        ref = env.emias.put("policy", doc)
+        await env.synchronize()
+        receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, secret)
         body = json.dumps({"collection": "policies", "id": ref, "version": 7, "record": doc}).encode()
-        for number, given in enumerate(inputs(body)):
+        for number, data in enumerate(inputs(body)):
             at = datetime.now(UTC)
             headers = {"webhook-id": f"n-{number}", "webhook-timestamp": str(int(at.timestamp()))}
             headers["webhook-signature"] = Webhook(secret).sign(f"n-{number}", at, body.decode())
-            if given != body:  # the signature belongs to a different body
-                assert await receiver.take(headers, given) == "bad_signature", given
+            if data != body:  # the signature belongs to a different body
+                assert await receiver.take(headers, data) == "bad_signature", data
             name = random.Random(number).choice(list(headers))
-            wrong = headers | {name: spoilt(random.Random(number), headers[name].encode()).decode("latin-1")}
+            invalid_headers = headers | {
+                name: mutate(random.Random(number), headers[name].encode()).decode("latin-1")
+            }
             # An equivalent encoding of the same signature.
-            if await receiver.take(wrong, body) != "bad_signature":
-                assert wrong["webhook-id"] == headers["webhook-id"], wrong
-                assert int(float(wrong["webhook-timestamp"])) == int(at.timestamp()), wrong
+            if await receiver.take(invalid_headers, body) != "bad_signature":
+                assert invalid_headers["webhook-id"] == headers["webhook-id"], invalid_headers
+                assert int(float(invalid_headers["webhook-timestamp"])) == int(at.timestamp()), (
+                    invalid_headers
+                )
             if number % 20 == 0:  # a valid signature on an invalid body
-                text = given.decode(errors="replace")
+                text = data.decode(errors="replace")
                 headers["webhook-signature"] = Webhook(secret).sign(f"n-{number}", at, text)
-                await refuses_or_reads(lambda h=headers, t=text: receiver.take(h, t.encode()), given)  # type: ignore[misc]
+                await parse_or_reject(lambda h=headers, t=text: receiver.take(h, t.encode()), data)  # type: ignore[misc]
 
 
-async def test_calls_of_hub_and_register(tmp_path: Path) -> None:
+async def test_malformed_soap_requests_get_a_response(tmp_path: Path) -> None:
     """Every request from КУ ФЭР or РЭМД gets a response, and a malformed request never creates a booking."""
     methods = (
         "GetPatientInfo",
@@ -140,23 +146,23 @@ async def test_calls_of_hub_and_register(tmp_path: Path) -> None:
     patient = (
         f"<Patient_Data><OMS_Number>{ANNA}</OMS_Number><Birth_Date>1985-03-15</Birth_Date></Patient_Data>"
     )
-    asked = f"<Session_ID>s-1</Session_ID>{patient}<Slot_Id>s</Slot_Id><MO_OID>{CLINIC}</MO_OID>"
-    calls = [build_envelope(f'<{name}Request xmlns="{V2}">{asked}</{name}Request>') for name in methods]
+    fields_xml = f"<Session_ID>s-1</Session_ID>{patient}<Slot_Id>s</Slot_Id><MO_OID>{CLINIC}</MO_OID>"
+    calls = [build_envelope(f'<{name}Request xmlns="{V2}">{fields_xml}</{name}Request>') for name in methods]
     result = "<localUid>u-1</localUid><emdrId>77.1</emdrId><status>success</status>"
     calls += [
         build_envelope(f'<{name}Request xmlns="urn:remd">{result}</{name}Request>', "1.2")
         for name in ("getDocumentFile", "registerDocumentResult")
     ]
-    async with booking_town(tmp_path) as (here, hub):
-        register = RemdEndpoint(here.context, here.database, Templates(), load_error_actions(), lambda: None)
-        for number, given in enumerate(inputs(*calls)):
-            door = hub.door if number % len(calls) < len(methods) else register
-            call = IncomingCall({"content-type": "text/xml"}, given, "127.0.0.1", asyncio.Event())
-            answer = await refuses_or_reads(lambda d=door, c=call: d(c), given)  # type: ignore[misc]
-            assert answer is not None, given
-            assert answer.status in (200, 400), given
-            read_message(answer.body)
-        assert here.emias.refs("visit") == []
+    async with booking_env(tmp_path) as (env, hub):
+        register = RemdEndpoint(env.context, env.database, Templates(), load_error_actions(), lambda: None)
+        for number, data in enumerate(inputs(*calls)):
+            endpoint = hub.endpoint if number % len(calls) < len(methods) else register
+            call = IncomingCall({"content-type": "text/xml"}, data, "127.0.0.1", asyncio.Event())
+            response = await parse_or_reject(lambda d=endpoint, c=call: d(c), data)  # type: ignore[misc]
+            assert response is not None, data
+            assert response.status in (200, 400), data
+            read_message(response.body)
+        assert env.emias.refs("visit") == []
 
 
 # List pages.
@@ -168,17 +174,17 @@ VALUES: tuple[Any, ...] = (
 )  # fmt: skip
 
 
-def with_odd_value(chance: random.Random, value: Any) -> Any:
+def with_odd_value(rng: random.Random, value: Any) -> Any:
     """Return the document with one value replaced, at any depth."""
-    if not isinstance(value, dict | list) or not value or chance.random() < 0.1:
-        return chance.choice(VALUES)
-    place = chance.choice(list(value) if isinstance(value, dict) else range(len(value)))
+    if not isinstance(value, dict | list) or not value or rng.random() < 0.1:
+        return rng.choice(VALUES)
+    position = rng.choice(list(value) if isinstance(value, dict) else range(len(value)))
     changed = value.copy()
-    changed[place] = with_odd_value(chance, value[place])
+    changed[position] = with_odd_value(rng, value[position])
     return changed
 
 
-async def test_pages() -> None:
+async def test_malformed_pages_are_parsed_or_rejected() -> None:
     """A record that is parsed without errors is written back unchanged."""
     forms = {side: RecordForm(side, shipped(side.value).record) for side in BOTH}
     samples = [
@@ -186,17 +192,17 @@ async def test_pages() -> None:
         for kind, mapping in MAPPINGS.items()
         for side in BOTH
     ]
-    headers, whole, chance = {"Content-Type": "application/json"}, 0, random.Random(SEED)
+    headers, valid_count, rng = {"Content-Type": "application/json"}, 0, random.Random(SEED)
     for number, body in enumerate(inputs(*(sample.encode() for *_, sample in samples))):
         kind, side, sample = samples[number % len(samples)]
-        odd = json.dumps(with_odd_value(chance, json.loads(sample))).encode()
+        malformed = json.dumps(with_odd_value(rng, json.loads(sample))).encode()
         # Most corrupted bodies are invalid JSON and would not reach the mapping.
-        given = body if chance.random() < 0.2 else odd
+        data = body if rng.random() < 0.2 else malformed
 
         async def read(
-            kind: str = kind, side: Side = side, given: bytes = given
+            kind: str = kind, side: Side = side, data: bytes = data
         ) -> tuple[dict[str, Any], dict[str, Any]] | None:
-            row = SystemResponse(side, 200, headers, given).object()
+            row = SystemResponse(side, 200, headers, data).object()
             forms[side].observation_if_valid(kind, row)
             reading = MAPPINGS[kind].read(side, row)
             if reading.problems:
@@ -204,10 +210,10 @@ async def test_pages() -> None:
             written = MAPPINGS[kind].write(side, reading.fields, None)
             return reading.fields, MAPPINGS[kind].read(side, written).fields
 
-        both = await refuses_or_reads(read, given)
-        assert both is None or both[0] == both[1], given
-        whole += both is not None
-    assert 0 < whole < EACH
+        parsed = await parse_or_reject(read, data)
+        assert parsed is None or parsed[0] == parsed[1], data
+        valid_count += parsed is not None
+    assert 0 < valid_count < CASES_PER_PARSER
 
 
 # Tokens.
@@ -222,14 +228,14 @@ class Clock:
         raise AssertionError(seconds)
 
 
-def certified() -> tuple[rsa.RSAPrivateKey, x509.Certificate]:
+def make_certificate() -> tuple[rsa.RSAPrivateKey, x509.Certificate]:
     key, name = (
         rsa.generate_private_key(65537, 2048),
         x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "e")]),
     )
     now = datetime.now(UTC)
-    made = x509.CertificateBuilder(name, name, key.public_key(), 7, now, now + timedelta(days=9))
-    return key, made.sign(key, hashes.SHA256())
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 7, now, now + timedelta(days=9))
+    return key, builder.sign(key, hashes.SHA256())
 
 
 def parts(token: bytes) -> tuple[bytes, bytes]:
@@ -238,13 +244,13 @@ def parts(token: bytes) -> tuple[bytes, bytes]:
     return signed, base64.urlsafe_b64decode(tail + b"==")
 
 
-def encoded(part: Any) -> bytes:
+def base64url(part: Any) -> bytes:
     data = part if isinstance(part, bytes) else json.dumps(part).encode()
     return base64.urlsafe_b64encode(data).rstrip(b"=")
 
 
-async def test_tokens() -> None:
-    key, certificate = certified()
+async def test_malformed_tokens_are_handled() -> None:
+    key, certificate = make_certificate()
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as files:
         files.writestr("esia.cer", certificate.public_bytes(Encoding.DER))
@@ -257,92 +263,92 @@ async def test_tokens() -> None:
     person = {"urn:esia:sbj:oid": 1000300010, "urn:esia:sbj:typ": "P", "urn:esia:sbj:is_tru": True}
 
     def token(claims: dict[str, Any]) -> bytes:
-        signed = encoded({"alg": "RS256"}) + b"." + encoded(until | claims)
-        return signed + b"." + encoded(key.sign(signed, padding.PKCS1v15(), hashes.SHA256()))
+        signed = base64url({"alg": "RS256"}) + b"." + base64url(until | claims)
+        return signed + b"." + base64url(key.sign(signed, padding.PKCS1v15(), hashes.SHA256()))
 
-    own = token({"sub": 1000300010, "aud": "CLIENT", "urn:esia:sbj": person})
+    valid_token = token({"sub": 1000300010, "aud": "CLIENT", "urn:esia:sbj": person})
     access = token({"urn:esia:sbj_id": 1000300010, "client_id": "CLIENT"})
-    assert await check.subject(own.decode(), access.decode()) == Subject("1000300010", trusted=True)
-    for given in inputs(own):
-        text = given.decode("latin-1")
-        subject = await refuses_or_reads(lambda t=text: check.subject(t, access.decode()), given)  # type: ignore[misc]
-        assert subject is None or parts(given) == parts(own), given
+    assert await check.subject(valid_token.decode(), access.decode()) == Subject("1000300010", trusted=True)
+    for data in inputs(valid_token):
+        text = data.decode("latin-1")
+        subject = await parse_or_reject(lambda t=text: check.subject(t, access.decode()), data)  # type: ignore[misc]
+        assert subject is None or parts(data) == parts(valid_token), data
 
 
-async def test_archives_of_certificates() -> None:
+async def test_malformed_certificate_archives_are_parsed_or_rejected() -> None:
     """ЕСИА distributes its token signing certificates in an archive."""
-    archive, (_, certificate) = io.BytesIO(), certified()
+    archive, (_, certificate) = io.BytesIO(), make_certificate()
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED) as files:
         files.writestr("esia.cer", certificate.public_bytes(Encoding.DER))
         files.writestr("esia.pem", certificate.public_bytes(Encoding.PEM))
-    for given in inputs(archive.getvalue()):
+    for data in inputs(archive.getvalue()):
 
-        async def fetch(given: bytes = given) -> bytes:
-            return given
+        async def fetch(data: bytes = data) -> bytes:
+            return data
 
         check = TokenValidator(fetch, Clock(), "CLIENT", "http://esia")
-        token = encoded({"alg": "RS256"}) + b"." + encoded({"iss": "http://esia"}) + b".AAAA"
-        assert await refuses_or_reads(lambda c=check, t=token: c.subject(t.decode(), ""), given) is None  # type: ignore[misc]
+        token = base64url({"alg": "RS256"}) + b"." + base64url({"iss": "http://esia"}) + b".AAAA"
+        assert await parse_or_reject(lambda c=check, t=token: c.subject(t.decode(), ""), data) is None  # type: ignore[misc]
 
 
 # Certificates and keys.
 @pytest.mark.filterwarnings("ignore::UserWarning")  # unusual but valid input causes warnings
-async def test_certificates(tmp_path: Path) -> None:
-    _, certificate = certified()
+async def test_malformed_certificates_are_parsed_or_rejected(tmp_path: Path) -> None:
+    _, certificate = make_certificate()
     file = tmp_path / "file"
-    chain = serialize_certificates([certificate, certified()[1]], Encoding.DER)
+    chain = serialize_certificates([certificate, make_certificate()[1]], Encoding.DER)
     forms = [certificate.public_bytes(form) for form in (Encoding.PEM, Encoding.DER)]
-    for given in itertools.chain([b"0\x00"], inputs(*forms, chain)):
-        file.write_bytes(given)
+    for data in itertools.chain([b"0\x00"], inputs(*forms, chain)):
+        file.write_bytes(data)
         for reader in (read_certificate, read_key):
 
             async def read(reader: Callable[[str], Any] = reader) -> Any:
                 return reader(str(file))
 
-            found = await refuses_or_reads(read, given)
-            assert reader is read_certificate or found is None, "a certificate is no key"
+            parsed = await parse_or_reject(read, data)
+            assert reader is read_certificate or parsed is None, "a certificate is no key"
 
 
 # Files that users upload.
-async def test_lists_of_consents(tmp_path: Path) -> None:
+async def test_malformed_consent_lists_are_parsed_or_rejected(tmp_path: Path) -> None:
     """Every accepted row contains valid identifiers."""
     file, today = tmp_path / "list.csv", date(2026, 12, 1)
     text = "oid;policy_number;consent;birth_date\n1000300010;7756410834123459;согласие № 5;15.03.1985\n"
-    for given in inputs(text.encode(), text.encode("cp1251"), text.replace(";", ",").encode("utf-16")):
-        file.write_bytes(given)
+    for data in inputs(text.encode(), text.encode("cp1251"), text.replace(";", ",").encode("utf-16")):
+        file.write_bytes(data)
 
         async def read() -> list[dict[str, Any]]:
             return read_consents(file).rows
 
-        for row in await refuses_or_reads(read, given) or ():
+        for row in await parse_or_reject(read, data) or ():
 
             async def consent(row: dict[str, Any] = row) -> Any:
                 return read_row(1, row, today)
 
-            found = await refuses_or_reads(consent, given)
-            if found is not None:
-                assert found.wish.account.isdigit(), given
-                assert any(map(str.isdigit, found.wish.policy_number)), given
+            parsed = await parse_or_reject(consent, data)
+            if parsed is not None:
+                assert parsed.wish.account.isdigit(), data
+                assert any(map(str.isdigit, parsed.wish.policy_number)), data
 
 
-async def test_dictionaries(tmp_path: Path) -> None:
+async def test_malformed_dictionaries_are_parsed_or_rejected(tmp_path: Path) -> None:
     """A file is either parsed completely or rejected."""
     posts = answers("1.2.643.5.1.13.13.11.1002")
     table = "CODE,NAME\n1,Стационарно\n2,Амбулаторно\n".encode()
     samples = {"one.json": json.dumps(posts).encode(), "1.2.643.5.1.13.13.99.2.322_3.1.csv": table}
     for name, sample in samples.items():
         file = tmp_path / name
-        for given in itertools.islice(inputs(sample), EACH // len(samples)):
-            file.write_bytes(given)
+        for data in itertools.islice(inputs(sample), CASES_PER_PARSER // len(samples)):
+            file.write_bytes(data)
 
             async def read(file: Path = file) -> Any:
                 return read_dictionaries([file])
 
-            for one in await refuses_or_reads(read, given) or ():
-                assert one.rows, given
+            for item in await parse_or_reject(read, data) or ():
+                assert item.rows, data
 
 
-async def test_exported_journals(tmp_path: Path) -> None:
+async def test_malformed_journal_exports_are_handled(tmp_path: Path) -> None:
     """Verification never accepts an entry that is not in the journal."""
     state, file = tmp_path / "state.db", tmp_path / "given.txt"
     upgrade.upgrade(state)
@@ -350,18 +356,18 @@ async def test_exported_journals(tmp_path: Path) -> None:
         for number in range(1, 9):
             journal.append(tx, "main", float(number), {"act": "test", "number": number}, [number])
         sign(tx, 10.0)
-        whole = exported(tx, tmp_path).read_bytes()
+        intact = export_journal(tx, tmp_path).read_bytes()
 
     def entries(text: bytes) -> set[bytes]:
         """Return the entries without their hashes."""
         return {line[65:] for line in text.split(b"\n") if not line.startswith(b"checkpoint ")}
 
     assert check(tmp_path / "journal.txt").broken == []
-    for given in inputs(whole):
-        file.write_bytes(given)
+    for data in inputs(intact):
+        file.write_bytes(data)
 
         async def read() -> Any:
             return check(file)
 
-        proof = await refuses_or_reads(read, given)
-        assert proof.broken or entries(given) <= entries(whole), given
+        proof = await parse_or_reject(read, data)
+        assert proof.broken or entries(data) <= entries(intact), data

@@ -21,21 +21,23 @@ time.sleep(600)
 """
 
 
-def test_what_a_killed_process_left_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_directory_left_by_a_killed_process_is_deleted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     environ = {**os.environ, "TMPDIR": str(tmp_path)}
     with subprocess.Popen([sys.executable, "-c", WORKS], stdout=subprocess.PIPE, env=environ) as process:
         assert process.stdout is not None
-        folder = Path(process.stdout.readline().decode().strip())
-        (folder / "state.db").write_text("a copy")
-        os.utime(folder, (0, 0))
+        directory = Path(process.stdout.readline().decode().strip())
+        (directory / "state.db").write_text("a copy")
+        os.utime(directory, (0, 0))
         new = tmp_path / f"{DIRECTORY_PREFIX}new"  # its creator has not locked it yet
         new.mkdir()
         delete_abandoned_directories()
-        assert folder.exists(), "its process is at work"
+        assert directory.exists(), "its process is at work"
         process.kill()
         process.wait()
-        with PrivateDirectory() as own:
-            assert Path(own).stat().st_mode & 0o777 == 0o700
-            assert {one.name for one in tmp_path.iterdir()} == {new.name, Path(own).name}
+        with PrivateDirectory() as private_dir:
+            assert Path(private_dir).stat().st_mode & 0o777 == 0o700
+            assert {entry.name for entry in tmp_path.iterdir()} == {new.name, Path(private_dir).name}
     assert list(tmp_path.iterdir()) == [new]

@@ -18,9 +18,9 @@ def test_identifiers_are_texts_in_a_workbook(tmp_path: Path) -> None:
     ]
 
 
-def test_a_workbook_keeps_long_texts_and_long_numbers(tmp_path: Path) -> None:
+def test_workbook_stores_long_texts_and_long_numbers(tmp_path: Path) -> None:
     file = tmp_path / "sheet.xlsx"
     file.write_bytes(workbook({"journal": Sheet(("oid", "more"), [(1234567890123456789, "а" * 40_000)])}))
-    _, (oid, more) = load_workbook(str(file)).get_sheet_by_index(0).to_python()
+    _, (oid, long_text) = load_workbook(str(file)).get_sheet_by_index(0).to_python()
     assert oid == "1234567890123456789"
-    assert more == "а" * 32_766 + "…"
+    assert long_text == "а" * 32_766 + "…"

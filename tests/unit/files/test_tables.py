@@ -14,22 +14,24 @@ from xlsxwriter import Workbook
 from medmost.domain.errors import Fatal
 from medmost.features.links.consent_file import read_consents
 
-HEAD = ["oid", "policy_number", "consent", "birth_date"]
+HEADER = ["oid", "policy_number", "consent", "birth_date"]
 ROWS = [
     ["1000001", "7756410834123459", "Согласие № 17", "12.05.1980"],
     ["1000002", "7756410834123467", "на бумаге, подписано", "01.12.1975"],
 ]
 
 
-def text(delimiter: str = ",", head: list[str] = HEAD, end: str = "\n", rows: list[list[str]] = ROWS) -> str:
+def text(
+    delimiter: str = ",", head: list[str] = HEADER, end: str = "\n", rows: list[list[str]] = ROWS
+) -> str:
     def cell(value: str) -> str:
         return f'"{value}"' if delimiter in value or "\n" in value else value
 
     return "".join(delimiter.join(map(cell, row)) + end for row in (head, *rows))
 
 
-def read(folder: Path, body: bytes | str) -> Any:
-    file = folder / "list.csv"
+def read(directory: Path, body: bytes | str) -> Any:
+    file = directory / "list.csv"
     file.write_bytes(body if isinstance(body, bytes) else body.encode())
     return read_consents(file)
 
@@ -63,7 +65,7 @@ def test_text_of_any_spreadsheet_is_read(tmp_path: Path, body: bytes) -> None:
 
 
 @pytest.mark.parametrize(
-    "head",
+    "header",
     [
         ["OID", "Policy Number", "CONSENT", "birth date"],
         ["Учётная запись ЕСИА", "Номер полиса ОМС", "Согласие", "Дата рождения (дд.мм.гггг)"],
@@ -71,83 +73,83 @@ def test_text_of_any_spreadsheet_is_read(tmp_path: Path, body: bytes) -> None:
         ["id ЕСИА", "ЕНП", "№ согласия", "Дата\nрождения"],
     ],
 )
-def test_columns_are_known_by_any_usual_name(tmp_path: Path, head: list[str]) -> None:
-    assert cells(read(tmp_path, text(";", head))) == ROWS
+def test_columns_are_recognized_by_common_names(tmp_path: Path, header: list[str]) -> None:
+    assert cells(read(tmp_path, text(";", header))) == ROWS
 
 
-def test_columns_are_known_as_offices_call_them(tmp_path: Path) -> None:
+def test_columns_are_recognized_by_office_headings(tmp_path: Path) -> None:
     (tmp_path / "list.csv").write_text("ОИД ЕСИА;Серия и номер полиса;Реквизиты согласия\n1;2;3\n")
     (row,) = read_consents(tmp_path / "list.csv").rows
     assert (row["oid"], row["policy_number"], row["consent"]) == ("1", "2", {"text": "3"})
 
 
-def test_title_empty_rows_and_columns_are_no_rows_and_lines_are_those_of_the_file(tmp_path: Path) -> None:
+def test_title_and_empty_rows_are_skipped_and_line_numbers_are_preserved(tmp_path: Path) -> None:
     lines = text(";", rows=[["1", "2", "17\nот мая", ""], *ROWS]).splitlines()
     body = "\n".join(["Список согласий, 2026 год;;;;;", ";;;;;", *(f"{line};;" for line in lines[:1])])
-    told = read(tmp_path, body + "\n" + "\n".join(lines[1:]) + "\n;;;\n;;;\n\n")
-    assert [(row["row"], row["line"]) for row in told.rows] == [(1, 4), (2, 6), (3, 7)]
-    assert told.rows[0]["consent"] == {"text": "17\nот мая"}
-    assert (told.misfits, told.unknown) == ([], [])
+    result = read(tmp_path, body + "\n" + "\n".join(lines[1:]) + "\n;;;\n;;;\n\n")
+    assert [(row["row"], row["line"]) for row in result.rows] == [(1, 4), (2, 6), (3, 7)]
+    assert result.rows[0]["consent"] == {"text": "17\nот мая"}
+    assert (result.misfits, result.unknown) == ([], [])
 
 
-def test_a_list_without_rows_has_none(tmp_path: Path) -> None:
+def test_header_only_file_has_no_rows(tmp_path: Path) -> None:
     (tmp_path / "list.csv").write_text("oid,policy_number,consent\n")
     assert read_consents(tmp_path / "list.csv").rows == []
 
 
-def test_spaces_around_a_consent_are_none_of_its_words(tmp_path: Path) -> None:
+def test_whitespace_around_a_consent_is_stripped(tmp_path: Path) -> None:
     (tmp_path / "list.csv").write_text("oid, policy_number, consent\n1, 2, paper 17 \n")
     assert read_consents(tmp_path / "list.csv").rows[0]["consent"] == {"text": "paper 17"}
 
 
-def test_a_row_with_too_many_or_too_few_cells_is_named_and_costs_the_others_nothing(tmp_path: Path) -> None:
-    told = read(tmp_path, text() + "1,2,на бумаге, подписано,12.05.1980\n1,2\n" + text().split("\n", 1)[1])
-    assert cells(told) == ROWS * 2
-    assert [(row["row"], row["line"], row["code"]) for row in told.misfits] == [
+def test_row_with_wrong_cell_count_is_reported_without_affecting_others(tmp_path: Path) -> None:
+    result = read(tmp_path, text() + "1,2,на бумаге, подписано,12.05.1980\n1,2\n" + text().split("\n", 1)[1])
+    assert cells(result) == ROWS * 2
+    assert [(row["row"], row["line"], row["code"]) for row in result.misfits] == [
         (3, 4, "MM-LINK-ROW"), (4, 5, "MM-LINK-ROW"),
     ]  # fmt: skip
 
 
-def test_a_row_without_its_last_cell_is_taken_and_named(tmp_path: Path) -> None:
-    told = read(tmp_path, text() + "1,2,3\n" + text().split("\n", 1)[1])
-    assert cells(told) == [*ROWS, ["1", "2", "3", ""], *ROWS]
-    assert (told.misfits, told.short) == ([], [4])
+def test_row_without_its_last_cell_is_accepted_and_reported(tmp_path: Path) -> None:
+    result = read(tmp_path, text() + "1,2,3\n" + text().split("\n", 1)[1])
+    assert cells(result) == [*ROWS, ["1", "2", "3", ""], *ROWS]
+    assert (result.misfits, result.short) == ([], [4])
 
 
-def test_a_row_that_a_line_break_has_cut_is_refused_with_its_birth_date(tmp_path: Path) -> None:
-    told = read(tmp_path, text() + "1,2,на бумаге\nподписано,12.05.1980\n")
-    assert cells(told) == ROWS
-    assert [row["line"] for row in told.misfits] == [4, 5]
+def test_row_split_by_a_line_break_is_rejected(tmp_path: Path) -> None:
+    result = read(tmp_path, text() + "1,2,на бумаге\nподписано,12.05.1980\n")
+    assert cells(result) == ROWS
+    assert [row["line"] for row in result.misfits] == [4, 5]
 
 
-def test_a_quote_out_of_place_spoils_its_own_row_only(tmp_path: Path) -> None:
-    told = read(tmp_path, 'oid,policy_number,consent\n1,2,"Согласие\n3,4,"Да" № 5\n5,6,"Да, ""Мир"""\n')
-    assert [row["consent"]["text"] for row in told.rows] == ["Согласие", "Да № 5", 'Да, "Мир"']
+def test_stray_quote_affects_only_its_row(tmp_path: Path) -> None:
+    result = read(tmp_path, 'oid,policy_number,consent\n1,2,"Согласие\n3,4,"Да" № 5\n5,6,"Да, ""Мир"""\n')
+    assert [row["consent"]["text"] for row in result.rows] == ["Согласие", "Да № 5", 'Да, "Мир"']
 
 
-def test_unknown_columns_are_told_and_misspelt_ones_refused(tmp_path: Path) -> None:
+def test_unknown_columns_are_reported_and_misspelled_ones_rejected(tmp_path: Path) -> None:
     rows = [[*row, "Анна"] for row in ROWS]
-    assert read(tmp_path, text(head=[*HEAD, "ФИО"], rows=rows)).unknown == ["ФИО"]
-    for head in (
+    assert read(tmp_path, text(head=[*HEADER, "ФИО"], rows=rows)).unknown == ["ФИО"]
+    for header in (
         ["oid", "policy_number", "consent", "birth_dat"],
         ["oid", "полис", "согласие", "Дата рожденя"],
         ["oid", "полис", "согласие", "Дата рождения застрахованного лица"],
         ["oid", "полис", "согласие", "Родился"],
         ["oid", "полис", "согласие", "Д.р. пациента"],
     ):
-        with pytest.raises(Fatal, match=f'line 1: is the column "{head[3]}" birth_date'):
-            read(tmp_path, text(head=head))
-    head = ["oid", "полис", "согласие", "Место рождения"]
-    assert read(tmp_path, text(head=head)).unknown == ["Место рождения"]
+        with pytest.raises(Fatal, match=f'line 1: is the column "{header[3]}" birth_date'):
+            read(tmp_path, text(head=header))
+    header = ["oid", "полис", "согласие", "Место рождения"]
+    assert read(tmp_path, text(head=header)).unknown == ["Место рождения"]
 
 
-@pytest.mark.parametrize("sign", ["\0", "\x0b", "\x1b"])
-def test_a_sign_that_an_export_leaves_costs_nothing(tmp_path: Path, sign: str) -> None:
-    assert cells(read(tmp_path, text().replace("\n", f"{sign}\n") + "\x1a")) == ROWS
+@pytest.mark.parametrize("character", ["\0", "\x0b", "\x1b"])
+def test_control_character_from_an_export_is_ignored(tmp_path: Path, character: str) -> None:
+    assert cells(read(tmp_path, text().replace("\n", f"{character}\n") + "\x1a")) == ROWS
 
 
 @pytest.mark.parametrize(
-    ("body", "said"),
+    ("body", "message"),
     [
         (b"", "empty"),
         (b"%PDF-1.7\n\x00\x01\x02\xff", "not a table"),
@@ -157,10 +159,8 @@ def test_a_sign_that_an_export_leaves_costs_nothing(tmp_path: Path, sign: str) -
         (text(head=["oid", "policy_number", "consent", "полис"]).encode(), "policy_number appears twice"),
     ],
 )
-def test_what_is_no_list_of_consents_is_refused_with_its_cause(
-    tmp_path: Path, body: bytes, said: str
-) -> None:
-    with pytest.raises(Fatal, match=said) as raised:
+def test_invalid_consent_list_is_rejected_with_the_cause(tmp_path: Path, body: bytes, message: str) -> None:
+    with pytest.raises(Fatal, match=message) as raised:
         read(tmp_path, body)
     assert raised.value.code == "MM-CLI-FILE"
 
@@ -172,8 +172,8 @@ def test_a_workbook_is_read_with_its_numbers_and_dates(tmp_path: Path) -> None:
         sheet = book.add_worksheet("Согласия")
         day = book.add_format({"num_format": "dd.mm.yyyy"})
         sheet.write_string(0, 0, "Список согласий")
-        for place, head in enumerate(HEAD):
-            sheet.write_string(2, place + 1, head)
+        for index, title in enumerate(HEADER):
+            sheet.write_string(2, index + 1, title)
         sheet.write_number(3, 1, 1000001)
         sheet.write_string(3, 2, "7756410834123459")
         sheet.write_string(3, 3, "на бумаге")
@@ -181,12 +181,12 @@ def test_a_workbook_is_read_with_its_numbers_and_dates(tmp_path: Path) -> None:
         sheet.write_number(4, 1, 1000002)
         sheet.write_number(4, 2, 7756410834123450)
         sheet.write_boolean(4, 3, False)
-    told = read(tmp_path, out.getvalue())
-    assert cells(told) == [
+    result = read(tmp_path, out.getvalue())
+    assert cells(result) == [
         ["1000001", "7756410834123459", "на бумаге", date(1980, 5, 12).isoformat()],
         ["1000002", "7756410834123450", "false", ""],
     ]
-    assert [row["line"] for row in told.rows] == [4, 5]
+    assert [row["line"] for row in result.rows] == [4, 5]
 
 
 def test_every_sheet_is_read_or_reported_and_hidden_rows_are_rejected(tmp_path: Path) -> None:
@@ -194,7 +194,7 @@ def test_every_sheet_is_read_or_reported_and_hidden_rows_are_rejected(tmp_path: 
     with Workbook(out) as book:
         for number, name in enumerate(("Отказы", "Ноябрь", "Декабрь", "Старое")):
             sheet = book.add_worksheet(name)
-            sheet.write_row(0, 0, HEAD)
+            sheet.write_row(0, 0, HEADER)
             sheet.write_row(1, 0, [str(number), "7756410834123459", "№ 1"])
             if name == "Декабрь":
                 sheet.write_row(2, 0, ["8", "7756410834123467", "№ 2"])
@@ -221,7 +221,7 @@ def test_filtered_rows_of_an_opendocument_workbook_are_rejected(tmp_path: Path) 
         f'xmlns:{name}="urn:oasis:names:tc:opendocument:xmlns:{name}:1.0"'
         for name in ("office", "table", "text")
     )
-    rows = row(HEAD) + row(ROWS[0], 'table:visibility="filter"') + row(ROWS[1])
+    rows = row(HEADER) + row(ROWS[0], 'table:visibility="filter"') + row(ROWS[1])
     out = io.BytesIO()
     with ZipFile(out, "w") as archive:
         archive.writestr("mimetype", "application/vnd.oasis.opendocument.spreadsheet")

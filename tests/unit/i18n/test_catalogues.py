@@ -42,9 +42,16 @@ def test_every_text_is_translated(path: Path) -> None:
 @pytest.mark.parametrize("path", TEMPLATES, ids=lambda path: path.stem)
 def test_template_contains_no_hard_coded_text(path: Path) -> None:
     text = re.sub(r"\{#.*?#\}|\{%.*?%\}|\{\{.*?\}\}", "", path.read_text(encoding="utf-8"), flags=re.DOTALL)
-    bare = re.sub(r"&\w+;|<[^>]*>", " ", text)
+    plain_text = re.sub(r"&\w+;|<[^>]*>", " ", text)
     assert not CYRILLIC.search(text)
-    assert set(re.findall(r"[A-Za-z]{3,}", bare)) <= {"medmost", "CSV", "HTML", "XLSX", "JSON", "return"}
+    assert set(re.findall(r"[A-Za-z]{3,}", plain_text)) <= {
+        "medmost",
+        "CSV",
+        "HTML",
+        "XLSX",
+        "JSON",
+        "return",
+    }
 
 
 def test_every_error_has_both_languages() -> None:

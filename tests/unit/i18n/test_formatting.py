@@ -21,9 +21,9 @@ def test_date_patterns_are_translated(pattern: str, russian: str) -> None:
 
 
 def test_each_language_has_one_date_format() -> None:
-    moment = "2026-12-25T21:45:10+03:00"
-    assert at(moment, "en") == format_value(moment, {}, "en") == "2026-12-25 21:45:10"
-    assert at(moment, "ru") == format_value(moment, {}, "ru") == "25.12.2026 21:45:10"
+    timestamp = "2026-12-25T21:45:10+03:00"
+    assert at(timestamp, "en") == format_value(timestamp, {}, "en") == "2026-12-25 21:45:10"
+    assert at(timestamp, "ru") == format_value(timestamp, {}, "ru") == "25.12.2026 21:45:10"
     assert format_value("2026-12-25T21:45:00+03:00", {}, "en") == "2026-12-25 21:45"
 
 

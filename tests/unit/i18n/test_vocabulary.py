@@ -39,10 +39,10 @@ def find_terms(text: str, terms: tuple[str, ...]) -> list[str]:
 
 def test_documentation_has_no_deprecated_terms() -> None:
     violations = {
-        str(page.relative_to(ROOT)): found
-        for folder, terms in DEPRECATED_TERMS.items()
-        for page in sorted((ROOT / folder).glob("*.md"))
-        if (found := find_terms(page.read_text(encoding="utf-8"), terms))
+        str(page.relative_to(ROOT)): matches
+        for directory, terms in DEPRECATED_TERMS.items()
+        for page in sorted((ROOT / directory).glob("*.md"))
+        if (matches := find_terms(page.read_text(encoding="utf-8"), terms))
     }
     assert violations == {}
 
@@ -57,6 +57,6 @@ def test_catalogs_have_no_deprecated_terms() -> None:
     violations = {}
     for name in CATALOGS:
         text = (ROOT / "src/medmost" / name).read_text(encoding="utf-8")
-        if found := find_terms(text, DEPRECATED_TERMS["docs/ru"]):
-            violations[name] = found
+        if matches := find_terms(text, DEPRECATED_TERMS["docs/ru"]):
+            violations[name] = matches
     assert violations == {}

@@ -101,9 +101,9 @@ def test_sides_are_opposites() -> None:
     assert (pair.side(Side.GOSUSLUGI) is pair.gosuslugi, pair.side(Side.EMIAS) is pair.emias) == (True, True)
 
 
-@pytest.mark.parametrize(("doc", "gone"), [(None, True), ({}, False)])
-def test_tombstone_has_no_body(doc: Any, gone: bool) -> None:
-    assert Observation(side=Side.EMIAS, kind="thing", ref="r", version=1, doc=doc).gone is gone
+@pytest.mark.parametrize(("doc", "deleted"), [(None, True), ({}, False)])
+def test_tombstone_has_no_body(doc: Any, deleted: bool) -> None:
+    assert Observation(side=Side.EMIAS, kind="thing", ref="r", version=1, doc=doc).gone is deleted
 
 
 # ---------------------------------------------------------------- safety stops

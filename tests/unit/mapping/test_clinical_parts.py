@@ -16,9 +16,9 @@ from medmost.mapping.version import meaning, widens
 from medmost_demo.fhir_clinic import FHIR_KINDS
 
 
-def overlaid(folder: Path, kind: str, text: str) -> KindMapping:
-    (folder / f"{kind}.yaml").write_text(f"extends: {kind}\n{text}\n", encoding="utf-8")
-    return load_mappings(folder)[kind]
+def overlaid(directory: Path, kind: str, text: str) -> KindMapping:
+    (directory / f"{kind}.yaml").write_text(f"extends: {kind}\n{text}\n", encoding="utf-8")
+    return load_mappings(directory)[kind]
 
 
 def held_for(mapping: KindMapping, **members: Any) -> list[str]:
@@ -35,9 +35,9 @@ def test_unknown_member_holds_the_record_with_its_path() -> None:
     assert held_for(mappings["vaccination"], id="1", version=2, updatedAt="now", ehrId="e", note="") == []
 
 
-@pytest.mark.parametrize("folder", [None, FHIR_KINDS])
-def test_every_shipped_mapping_has_a_declaration(folder: Path | None) -> None:
-    assert [kind for kind, mapping in load_mappings(folder).items() if not is_declared(mapping.rule)] == []
+@pytest.mark.parametrize("directory", [None, FHIR_KINDS])
+def test_every_shipped_mapping_has_a_declaration(directory: Path | None) -> None:
+    assert [kind for kind, mapping in load_mappings(directory).items() if not is_declared(mapping.rule)] == []
 
 
 def test_overlay_extends_the_declaration_without_a_safety_stop(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ BY_HAND = {Side.GOSUSLUGI: by_hand.gosuslugi, Side.EMIAS: by_hand.emias}
 def test_compiled_mapping_equals_the_handwritten(side: Side) -> None:
     broken = 0
     for doc in documents(POLICY, side, COUNT, seed=3):
-        ours = POLICY.read(side, doc)
-        assert ours == BY_HAND[side](doc)
-        broken += bool(ours.problems)
+        mapped = POLICY.read(side, doc)
+        assert mapped == BY_HAND[side](doc)
+        broken += bool(mapped.problems)
     assert COUNT * 0.007 < broken < COUNT * 0.03

@@ -67,7 +67,7 @@ def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "said"),
+    ("text", "line", "message"),
     [
         ("", 1, "столбцов"),
         ("code,gosuslugi\n1,2\n", 1, "emias"),
@@ -79,30 +79,32 @@ def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
         ("code,gosuslugi,emias\n1,2,\n", 2, "не код"),
     ],
 )
-def test_error_in_table_is_reported_with_line_number(overlay: Path, text: str, line: int, said: str) -> None:
+def test_error_in_table_is_reported_with_line_number(
+    overlay: Path, text: str, line: int, message: str
+) -> None:
     file = table(overlay, text)
     with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
     assert caught.value.code == "MM-MAP-CROSSWALK"
     assert f"{file}, строка {line}:" in caught.value.ru
-    assert said in caught.value.ru
+    assert message in caught.value.ru
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "said"),
+    ("old", "new", "message"),
     [
         ("crosswalk: speciality", "crosswalk: specialty", "speciality"),
         ("crosswalk: speciality", "crosswalk: lpu", "пуста"),
         ("crosswalk: speciality", "crosswalk: speciality\n    codes: {a: {gosuslugi: A, emias: A}}", "codes"),
     ],
 )
-def test_invalid_table_reference_is_reported(overlay: Path, old: str, new: str, said: str) -> None:
+def test_invalid_table_reference_is_reported(overlay: Path, old: str, new: str, message: str) -> None:
     (overlay / "schedule.yaml").write_text(USING.replace(old, new))
     with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
     assert caught.value.code == "MM-MAP-CROSSWALK"
     assert f"{overlay / 'schedule.yaml'}, строка 4" in caught.value.ru
-    assert said in caught.value.ru
+    assert message in caught.value.ru
 
 
 def test_shipped_tables_are_valid() -> None:

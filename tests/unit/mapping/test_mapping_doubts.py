@@ -12,7 +12,7 @@ MAPPINGS = load_mappings()
 
 
 @pytest.mark.parametrize(
-    ("kind", "changed", "field", "told"),
+    ("kind", "changed", "field", "message"),
     [
         ("policy", {}, None, ""),
         ("policy", {"policyNumber": "7756410834123458"}, "policy_number", "check digit"),
@@ -26,13 +26,13 @@ MAPPINGS = load_mappings()
     ],
 )
 def test_suspect_value_warns_without_rejection(
-    kind: str, changed: dict[str, str], field: str | None, told: str
+    kind: str, changed: dict[str, str], field: str | None, message: str
 ) -> None:
     mapping = MAPPINGS[kind]
     doc = mapping.rule.sample.emias | changed
-    found = doubts(mapping, Side.EMIAS, mapping.read(Side.EMIAS, doc).fields)
-    assert list(found) == ([field] if field else [])
+    warnings = doubts(mapping, Side.EMIAS, mapping.read(Side.EMIAS, doc).fields)
+    assert list(warnings) == ([field] if field else [])
     trial = try_record(mapping, Side.EMIAS, doc)
     assert trial.fits
     notes = [step.note_en for step in trial.steps if step.field == field]
-    assert all(told in note for note in notes)
+    assert all(message in note for note in notes)

@@ -64,7 +64,7 @@ SAME: list[tuple[str, list[Any], Any]] = [
     ("not ended", ["2024-01-31", "2024-01-31T00:00:00+03:00"], False),
 ]
 
-UNFIT: list[tuple[str, Any, str]] = [
+INVALID: list[tuple[str, Any, str]] = [
     ("text", ["a"], "type"),
     ("text", 5, "type"),
     ("text", "\ud800", "format"),
@@ -117,22 +117,22 @@ UNFIT: list[tuple[str, Any, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("form", "shown", "canonical"), SAME)
-def test_spellings_of_one_value_are_equal(form: str, shown: list[Any], canonical: Any) -> None:
+@pytest.mark.parametrize(("form", "spellings", "canonical"), SAME)
+def test_spellings_of_one_value_are_equal(form: str, spellings: list[Any], canonical: Any) -> None:
     lens = LENSES[form]
-    assert [lens.read(record) for record in shown] == [canonical] * len(shown)
+    assert [lens.read(record) for record in spellings] == [canonical] * len(spellings)
     if canonical is not None and form != "not ended":
         assert lens.read(lens.write(canonical)) == canonical
 
 
-@pytest.mark.parametrize(("form", "shown", "reason"), UNFIT)
-def test_invalid_value_is_reported_without_disclosing_it(form: str, shown: Any, reason: str) -> None:
+@pytest.mark.parametrize(("form", "raw", "reason"), INVALID)
+def test_invalid_value_is_reported_without_disclosing_it(form: str, raw: Any, reason: str) -> None:
     with pytest.raises(BadValue) as caught:
-        LENSES[form].read(shown)
-    reported = caught.value.problem("field", shown)
+        LENSES[form].read(raw)
+    reported = caught.value.problem("field", raw)
     assert reported.reason == reason
     assert (
-        str(shown).encode(errors="replace").decode()
+        str(raw).encode(errors="replace").decode()
         not in f"{reported.reason} {reported.value_class} {reported.allowed}"
     )
 

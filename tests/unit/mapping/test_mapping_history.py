@@ -20,19 +20,25 @@ def portal(*rows: dict[str, Any]) -> dict[str, Any]:
     return {"order": order}
 
 
-def portal_row(number: int, status: int, at: str, **more: Any) -> dict[str, Any]:
-    return {"id": number, "statusId": status, "title": f"t{status}", "date": f"{DAY}{at}.000+0300", **more}
+def portal_row(number: int, status: int, at: str, **overrides: Any) -> dict[str, Any]:
+    return {
+        "id": number,
+        "statusId": status,
+        "title": f"t{status}",
+        "date": f"{DAY}{at}.000+0300",
+        **overrides,
+    }
 
 
 def clinic(*rows: dict[str, Any], **head: Any) -> dict[str, Any]:
     return {"orderId": 7, "policyNumber": "7756410834123459", "history": list(rows), **head}
 
 
-def clinic_row(number: str, status: int, at: str, **more: Any) -> dict[str, Any]:
-    return {"id": number, "statusId": status, "title": f"t{status}", "at": f"{DAY}{at}+03:00", **more}
+def clinic_row(number: str, status: int, at: str, **overrides: Any) -> dict[str, Any]:
+    return {"id": number, "statusId": status, "title": f"t{status}", "at": f"{DAY}{at}+03:00", **overrides}
 
 
-def rows_of(side: Side, doc: dict[str, Any]) -> list[dict[str, Any]]:
+def history_rows(side: Side, doc: dict[str, Any]) -> list[dict[str, Any]]:
     reading = REQUEST.read(side, doc)
     assert reading.problems == ()
     rows: list[dict[str, Any]] = reading.fields["history"]
@@ -41,13 +47,13 @@ def rows_of(side: Side, doc: dict[str, Any]) -> list[dict[str, Any]]:
 
 def test_rows_are_ordered_by_time_alone() -> None:
     doc = portal(portal_row(3, 2, "10:00:03"), portal_row(1, 17, "10:00:01"), portal_row(2, 21, "10:00:02"))
-    assert [row["status_id"] for row in rows_of(G, doc)] == [17, 21, 2]
+    assert [row["status_id"] for row in history_rows(G, doc)] == [17, 21, 2]
 
 
 def test_missing_row_is_appended_to_portal() -> None:
     doc = portal(portal_row(1, 17, "10:00:01"))
     before = copy.deepcopy(doc)
-    rows = rows_of(
+    rows = history_rows(
         E, clinic(clinic_row("a", 17, "10:00:30"), clinic_row("b", 3, "12:00:00", comment="Готово"))
     )
     written = REQUEST.write(G, {"history": rows}, doc)
@@ -63,12 +69,14 @@ def test_missing_row_is_appended_to_portal() -> None:
             "originRowId": "b",
         },
     ]
-    assert history.in_sync(rows_of(G, written), rows)
+    assert history.in_sync(history_rows(G, written), rows)
     assert REQUEST.write(G, {"history": rows}, written) == written
 
 
 def test_new_request_at_emias_shows_last_status() -> None:
-    rows = rows_of(G, portal(portal_row(1, 17, "10:00:01"), portal_row(2, 2, "10:00:09", comment="Получено")))
+    rows = history_rows(
+        G, portal(portal_row(1, 17, "10:00:01"), portal_row(2, 2, "10:00:09", comment="Получено"))
+    )
     written = REQUEST.write(E, {"order_id": "7", "history": rows}, None)
     assert written == {
         "orderId": 7,
@@ -100,9 +108,9 @@ def test_top_level_status_counts_as_row() -> None:
     doc = clinic(
         clinic_row("a", 17, "10:00:01"), statusId=3, statusName="t3", statusAt=f"{DAY}12:00:00+03:00"
     )
-    assert [row["status_id"] for row in rows_of(E, doc)] == [17, 3]
-    assert rows_of(E, doc)[1]["final"] is True
-    later = [*rows_of(E, doc), *rows_of(G, portal(portal_row(9, 4, "13:00:00")))]
+    assert [row["status_id"] for row in history_rows(E, doc)] == [17, 3]
+    assert history_rows(E, doc)[1]["final"] is True
+    later = [*history_rows(E, doc), *history_rows(G, portal(portal_row(9, 4, "13:00:00")))]
     written = REQUEST.write(E, {"history": later}, doc)
     assert [row["statusId"] for row in written["history"]] == [17, 3, 4]
     assert (written["statusId"], written["statusName"]) == (4, "t4")
@@ -110,12 +118,12 @@ def test_top_level_status_counts_as_row() -> None:
 
 def test_top_level_status_already_in_history_adds_no_row() -> None:
     doc = clinic(clinic_row("a", 17, "10:00:01"), statusId=17, statusAt=f"{DAY}10:00:59+03:00")
-    assert len(rows_of(E, doc)) == 1
+    assert len(history_rows(E, doc)) == 1
 
 
 def test_earlier_row_leaves_top_level_status_unchanged() -> None:
     doc = clinic(clinic_row("a", 3, "12:00:00"), statusId=3, statusAt=f"{DAY}12:00:00+03:00")
-    rows = rows_of(G, portal(portal_row(1, 17, "10:00:01")))
+    rows = history_rows(G, portal(portal_row(1, 17, "10:00:01")))
     written = REQUEST.write(E, {"history": rows}, doc)
     assert (written["statusId"], written["statusAt"]) == (3, f"{DAY}12:00:00+03:00")
 

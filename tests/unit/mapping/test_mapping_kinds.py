@@ -338,8 +338,8 @@ def test_writing_equal_values_changes_nothing(kind: str, side: Side) -> None:
 
 def _writes_all(kind: str, side: Side) -> bool:
     """Return whether every field of the kind can be written to `side`, as a create requires."""
-    places = [field.place(side) for field in MAPPINGS[kind].rule.fields]
-    return all(location is not None and location.writes for location in places)
+    locations = [field.place(side) for field in MAPPINGS[kind].rule.fields]
+    return all(location is not None and location.writes for location in locations)
 
 
 @pytest.mark.parametrize(
@@ -449,7 +449,7 @@ def test_hash_is_stable_and_depends_on_kinds() -> None:
 
 
 @pytest.mark.parametrize(
-    ("wire", "shown"),
+    ("wire", "expected"),
     [
         (5.4, "5,4"),
         (5, "5"),
@@ -464,13 +464,13 @@ def test_hash_is_stable_and_depends_on_kinds() -> None:
         ),
     ],
 )
-def test_measured_value_reaches_the_citizen_as_written(wire: Any, shown: str) -> None:
+def test_measured_value_reaches_the_citizen_as_written(wire: Any, expected: str) -> None:
     mapping = MAPPINGS["result"]
     row = {"code": "1", "name": "Белок", "value": wire, "low": wire}
     reading = mapping.read(E, {**DOCS["result"][E], "observations": [row]})
     assert reading.problems == ()
     (portal_row,) = mapping.write(G, reading.fields, None)["Показатели"]
-    assert (portal_row["Значение"], portal_row["Нижняя граница"]) == (shown, shown)
+    assert (portal_row["Значение"], portal_row["Нижняя граница"]) == (expected, expected)
     assert (
         mapping.read(G, mapping.write(G, reading.fields, None)).fields["observations"]
         == (reading.fields["observations"])
@@ -478,14 +478,14 @@ def test_measured_value_reaches_the_citizen_as_written(wire: Any, shown: str) ->
 
 
 @pytest.mark.parametrize(
-    ("wire", "shown"), [("↑", "Выше"), ("↓", "Ниже"), ("*", "Есть"), ("+", "Выше"), ("норма", "Нет")]
+    ("wire", "expected"), [("↑", "Выше"), ("↓", "Ниже"), ("*", "Есть"), ("+", "Выше"), ("норма", "Нет")]
 )
-def test_interpretation_symbol_is_read(wire: str, shown: str) -> None:
+def test_interpretation_symbol_is_read(wire: str, expected: str) -> None:
     mapping = MAPPINGS["result"]
     row = {"code": "1", "name": "Белок", "value": 5, "interpretation": wire}
     reading = mapping.read(E, {**DOCS["result"][E], "observations": [row]})
     assert reading.problems == ()
-    assert mapping.write(G, reading.fields, None)["Показатели"][0]["Отклонение"] == shown
+    assert mapping.write(G, reading.fields, None)["Показатели"][0]["Отклонение"] == expected
 
 
 @pytest.mark.parametrize("masked", [{"firstName": "А***"}, {"email": "a***@example.ru"}])
@@ -494,24 +494,24 @@ def test_masked_value_is_invalid(masked: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("wire", "shown"), [(1, "1"), ("2", "2"), ("V1", "V1"), ("RV2", "RV2"), ("бустер", "бустер")]
+    ("wire", "expected"), [(1, "1"), ("2", "2"), ("V1", "V1"), ("RV2", "RV2"), ("бустер", "бустер")]
 )
-def test_dose_reaches_the_citizen_as_written(wire: Any, shown: str) -> None:
+def test_dose_reaches_the_citizen_as_written(wire: Any, expected: str) -> None:
     mapping = MAPPINGS["vaccination"]
     reading = mapping.read(E, {**DOCS["vaccination"][E], "doseNumber": wire})
     assert reading.problems == ()
-    assert mapping.write(G, reading.fields, None)["Доза"] == shown
+    assert mapping.write(G, reading.fields, None)["Доза"] == expected
 
 
 @pytest.mark.parametrize(
-    "sign", [None, "", "-", "—", "---", "нет", "Отсутствует", "б/о", "Б/И", "не указано", "."]
+    "placeholder", [None, "", "-", "—", "---", "нет", "Отсутствует", "б/о", "Б/И", "не указано", "."]
 )
 @pytest.mark.parametrize(
     ("kind", "name"), [("policy", "firstName"), ("policy", "lastName"), ("schedule", "lastName")]
 )
-def test_placeholder_for_missing_name_is_accepted(kind: str, name: str, sign: str | None) -> None:
+def test_placeholder_for_missing_name_is_accepted(kind: str, name: str, placeholder: str | None) -> None:
     mapping, doc = MAPPINGS[kind], copy.deepcopy(DOCS[kind][E])
-    (doc if name in doc else doc["doctor"])[name] = sign
+    (doc if name in doc else doc["doctor"])[name] = placeholder
     reading = mapping.read(E, doc)
     assert reading.problems == ()
     new_doc = mapping.write(G, reading.fields, None)

@@ -13,7 +13,7 @@ from medmost.mapping.load import OURS, load_mapping
 
 SLOT = (OURS / "slot.yaml").read_text(encoding="utf-8")
 
-WRONG = [
+INVALID_RULES = [
     ("source: emias", "sorce: emias", "MM-MAP-WORD", "", 'perhaps "source"?'),
     ("expires: ends_at", "expires: end_at", "MM-MAP-RULE", "", 'perhaps "ends_at"?'),
     ("key: [schedule_id, starts_at]", "key: [schedule_id, when]", "MM-MAP-RULE", "", "when"),
@@ -66,11 +66,11 @@ WRONG = [
 ]
 
 
-@pytest.mark.parametrize(("right", "wrong", "code", "field", "hint"), WRONG)
+@pytest.mark.parametrize(("original", "replacement", "code", "field", "hint"), INVALID_RULES)
 def test_invalid_rule_is_rejected_with_line_number(
-    tmp_path: Path, right: str, wrong: str, code: str, field: str, hint: str
+    tmp_path: Path, original: str, replacement: str, code: str, field: str, hint: str
 ) -> None:
-    text = SLOT.replace(right, wrong, 1)
+    text = SLOT.replace(original, replacement, 1)
     assert text != SLOT
     (tmp_path / "slot.yaml").write_text(text, encoding="utf-8")
     with pytest.raises(Fatal) as caught:
@@ -86,18 +86,18 @@ def test_invalid_rule_is_rejected_with_line_number(
     assert 1 <= line <= text.count("\n") + 1
 
 
-def _line_of(text: str, wrong: str) -> int:
-    return text[: text.index(wrong)].count("\n") + 1
+def _line_number(text: str, replacement: str) -> int:
+    return text[: text.index(replacement)].count("\n") + 1
 
 
 @pytest.mark.parametrize(
-    ("right", "wrong"),
+    ("original", "replacement"),
     [("at: Окончание, as: time DD.MM.YYYY", "at: Окончание, as: time"), ("as: code}", "like: code}")],
 )
-def test_error_points_to_line_of_keyword(tmp_path: Path, right: str, wrong: str) -> None:
-    text = SLOT.replace(right, wrong, 1)
+def test_error_points_to_line_of_keyword(tmp_path: Path, original: str, replacement: str) -> None:
+    text = SLOT.replace(original, replacement, 1)
     (tmp_path / "slot.yaml").write_text(text, encoding="utf-8")
-    with pytest.raises(Fatal, match=rf"line {_line_of(text, wrong)}, field "):
+    with pytest.raises(Fatal, match=rf"line {_line_number(text, replacement)}, field "):
         load_mapping(tmp_path / "slot.yaml")
 
 

@@ -22,7 +22,7 @@ from medmost.mapping.dates import read_instant_iso, read_time_iso
 from medmost.mapping.language import FieldRule, RowField
 
 MAPPINGS = load_mappings()
-EVERY = [(kind, side) for kind in MAPPINGS for side in BOTH]
+KIND_SIDES = [(kind, side) for kind in MAPPINGS for side in BOTH]
 few = settings(deadline=None, max_examples=15, suppress_health_check=[HealthCheck.too_slow])
 
 letters = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=12)
@@ -34,7 +34,7 @@ moments = st.datetimes(
 ).map(datetime.isoformat)
 
 
-def snils_of(number: int) -> str:
+def make_snils(number: int) -> str:
     body = f"{number:09d}"
     return next(snils for check in range(101) if normalize.snils_check(snils := f"{body}{check:02d}"))
 
@@ -45,7 +45,7 @@ CANON: dict[str, st.SearchStrategy[Any]] = {
         lambda name: "**" not in (name or "")
     ),  # masked names are invalid
     "policy": digits | st.sampled_from(["012345678", "АА123456"]),
-    "snils": st.integers(1, 999_999_999).map(snils_of),
+    "snils": st.integers(1, 999_999_999).map(make_snils),
     "phone": st.integers(10**9, 10**10 - 1).map(lambda number: f"+7{number}"),
     "email": st.sampled_from(["a@b.ru", "alena.v@mail.example.ru"]),
     "inn": st.sampled_from(["7707083893", "500100732259"]),
@@ -74,8 +74,8 @@ def canonical(field: RowField) -> st.SearchStrategy[Any]:
     lens = lens_of(field, Side.EMIAS)
     assert lens is not None
     drawn = st.sampled_from(sorted(field.codes)) if field.codes else CANON[lens.canon]
-    wanted = drawn.filter(lambda value: value is not None)
-    return wanted if field.required else st.none() | wanted
+    non_null = drawn.filter(lambda value: value is not None)
+    return non_null if field.required else st.none() | non_null
 
 
 def writable(mapping: KindMapping, side: Side) -> list[FieldRule]:
@@ -92,7 +92,7 @@ def records(kind: str, side: Side) -> st.SearchStrategy[dict[str, Any]]:
     return st.fixed_dictionaries({field.name: canonical(field) for field in writable(MAPPINGS[kind], side)})
 
 
-@pytest.mark.parametrize(("kind", "side"), EVERY)
+@pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
 @few
 @given(data=st.data())
 def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
@@ -106,7 +106,7 @@ def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) ->
     assert onto == original
 
 
-@pytest.mark.parametrize(("kind", "side"), EVERY)
+@pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
 @few
 @given(data=st.data())
 def test_writing_read_values_changes_nothing(kind: str, side: Side, data: st.DataObject) -> None:
@@ -137,11 +137,11 @@ def test_history_gains_missing_rows(side: Side, first: list[Any], second: list[A
     doc = mapping.write(side, {"history": first}, None)
     stored_rows = mapping.read(side, doc).fields["history"]
     assert history.in_sync(stored_rows, first)
-    grown = mapping.write(side, {"history": second}, doc)
-    after = mapping.read(side, grown).fields["history"]
+    extended = mapping.write(side, {"history": second}, doc)
+    after = mapping.read(side, extended).fields["history"]
     assert not history.missing_rows(after, second)
     assert not history.missing_rows(after, first)
-    assert mapping.write(side, {"history": after}, grown) == grown
+    assert mapping.write(side, {"history": after}, extended) == extended
 
 
 anything = st.recursive(
@@ -156,7 +156,7 @@ anything = st.recursive(
 )
 
 
-@pytest.mark.parametrize(("kind", "side"), EVERY)
+@pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
 @few
 @given(data=st.data())
 def test_reading_arbitrary_input_never_raises(kind: str, side: Side, data: st.DataObject) -> None:
@@ -164,17 +164,17 @@ def test_reading_arbitrary_input_never_raises(kind: str, side: Side, data: st.Da
     keys = {location.at.split(".")[0] for field in mapping.rule.fields if (location := field.place(side))}
     doc = {key: data.draw(anything) for key in keys}
     if kind == "request" and side is Side.GOSUSLUGI and data.draw(st.booleans()):
-        inside = ("id", "eserviceId", "orderDate", "orderAttributes", "orderAttachmentFiles", "statuses")
-        doc["order"] = {key: data.draw(anything) for key in inside}
+        order_keys = ("id", "eserviceId", "orderDate", "orderAttributes", "orderAttachmentFiles", "statuses")
+        doc["order"] = {key: data.draw(anything) for key in order_keys}
     reading = mapping.read(side, doc)
     assert set(reading.fields) == {field.name for field in mapping.kind.fields}
     fields = {name: value for name, value in reading.fields.items() if value is not None}
     mapping.write(side.other, fields, None)
-    again = mapping.read(side, mapping.write(side, fields, doc))
-    assert {name: again.fields[name] for name in fields} == fields or reading.problems
+    round_trip = mapping.read(side, mapping.write(side, fields, doc))
+    assert {name: round_trip.fields[name] for name in fields} == fields or reading.problems
 
 
-@pytest.mark.parametrize(("kind", "side"), EVERY)
+@pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
 @pytest.mark.parametrize("doc", [None, [], "text", 5, True])
 def test_non_object_document_is_type_problem(kind: str, side: Side, doc: Any) -> None:
     assert [problem.reason for problem in MAPPINGS[kind].read(side, doc).problems] == ["type"]
@@ -188,7 +188,7 @@ def test_deep_nesting_is_reported_as_problem() -> None:
     assert MAPPINGS["policy"].write(Side.EMIAS, {"insurer_code": "1"}, doc)["own"] is deep
 
 
-@pytest.mark.parametrize(("kind", "side"), EVERY)
+@pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
 def test_every_field_reports_wrong_type_without_value(kind: str, side: Side) -> None:
     mapping = MAPPINGS[kind]
     secret = "Тайна-7756410834123459"

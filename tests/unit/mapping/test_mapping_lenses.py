@@ -31,7 +31,7 @@ def leaves(mapping: KindMapping) -> list[tuple[FieldRule, RowField]]:
     return [(field, leaf) for field in mapping.rule.fields for leaf in (field.rows or (field,))]
 
 
-EVERY = [
+ALL_LEAVES = [
     (kind, side, field, leaf)
     for kind, mapping in MAPPINGS.items()
     for side in BOTH
@@ -39,7 +39,8 @@ EVERY = [
     if field.place(side) is not None and leaf.place(side) is not None
 ]
 IDS = [
-    f"{kind}-{side}-{field.name}" + f".{leaf.name}" * (leaf is not field) for kind, side, field, leaf in EVERY
+    f"{kind}-{side}-{field.name}" + f".{leaf.name}" * (leaf is not field)
+    for kind, side, field, leaf in ALL_LEAVES
 ]
 
 
@@ -52,15 +53,15 @@ def show(doc: Doc, field: FieldRule, leaf: RowField, side: Side, wire: Any) -> D
     return put(doc, steps, wire)
 
 
-def put(here: Any, steps: list[Any], wire: Any) -> Any:
+def put(node: Any, steps: list[Any], wire: Any) -> Any:
     """Return a copy with `wire` at the path `steps`, which has keys, indexes and row selectors."""
-    step, further = steps[0], steps[1:]
-    if isinstance(here, list):
-        number = step if step == 0 else next(n for n, row in enumerate(here) if row[step[0]] == step[1])
-        return [put(row, further, wire) if n == number else row for n, row in enumerate(here)]
-    copied = dict(here)
-    if further:
-        copied[step] = put(here[step], further, wire)
+    step, remaining_steps = steps[0], steps[1:]
+    if isinstance(node, list):
+        number = step if step == 0 else next(n for n, row in enumerate(node) if row[step[0]] == step[1])
+        return [put(row, remaining_steps, wire) if n == number else row for n, row in enumerate(node)]
+    copied = dict(node)
+    if remaining_steps:
+        copied[step] = put(node[step], remaining_steps, wire)
     elif wire is MISSING:
         copied.pop(step, None)
     else:
@@ -68,7 +69,7 @@ def put(here: Any, steps: list[Any], wire: Any) -> Any:
     return copied
 
 
-def value_of(fields: dict[str, Any], field: FieldRule, leaf: RowField) -> Any:
+def leaf_value(fields: dict[str, Any], field: FieldRule, leaf: RowField) -> Any:
     return fields[field.name] if leaf is field else fields[field.name][0][leaf.name]
 
 
@@ -80,7 +81,7 @@ def by_format(lens: Lens, wire: Any) -> tuple[Any, bool]:
         return None, False
 
 
-@pytest.mark.parametrize(("kind", "side", "field", "leaf"), EVERY, ids=IDS)
+@pytest.mark.parametrize(("kind", "side", "field", "leaf"), ALL_LEAVES, ids=IDS)
 def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf: RowField) -> None:
     mapping, lens, location = MAPPINGS[kind], lens_of(leaf, side), leaf.place(side)
     assert lens is not None
@@ -108,18 +109,18 @@ class Law:
         self.base = mapping.read(side, mapping.rule.sample.shown(side)).fields
 
     def holds(self, doc: Doc, sample: Doc, wire: Any) -> None:
-        canonical, fits = by_format(self.lens, wire)
+        canonical, is_valid = by_format(self.lens, wire)
         if canonical is not None and self.lens.writes:
             assert self.lens.read(self.lens.write(canonical)) == canonical
         if self.grows:
             return
         reading = self.mapping.read(self.side, doc)
         reported = {problem.reason for problem in reading.problems}
-        assert value_of(reading.fields, self.field, self.leaf) == canonical
+        assert leaf_value(reading.fields, self.field, self.leaf) == canonical
         # Such a member must be present but may be empty.
         may_be_empty = self.leaf.empty is not None and wire is not MISSING
         required = self.leaf.required and canonical is None and not may_be_empty
-        assert bool(reported) == (not fits or required)
+        assert bool(reported) == (not is_valid or required)
         assert reported <= {"missing", "type", "format", "range", "unknown_code"}
         if reported or not self.writes:
             return
@@ -133,7 +134,7 @@ class Law:
 @pytest.mark.parametrize("kind", MAPPINGS)
 def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
     """The fast path for valid records and the field-by-field fallback must return the same values."""
-    mapping, chance = MAPPINGS[kind], Random(f"{kind} {side}")
+    mapping, rng = MAPPINGS[kind], Random(f"{kind} {side}")
     sample = mapping.rule.sample.shown(side)
     base = mapping.read(side, sample).fields
     fields = [
@@ -154,12 +155,12 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
     }
     for _ in range(DRAWS // 4):
         doc, expected, problems = sample, dict(base), []
-        chosen = chance.sample(fields, min(3, len(fields)))
-        for field in sorted(chosen, key=fields.index):
-            wire = chance.choice(values[field.name])
-            alone = mapping.read(side, show(sample, field, field, side, wire))
-            expected[field.name] = alone.fields[field.name]
-            problems += alone.problems
+        selected = rng.sample(fields, min(3, len(fields)))
+        for field in sorted(selected, key=fields.index):
+            wire = rng.choice(values[field.name])
+            single_reading = mapping.read(side, show(sample, field, field, side, wire))
+            expected[field.name] = single_reading.fields[field.name]
+            problems += single_reading.problems
             doc = show(doc, field, field, side, wire)
         reading = mapping.read(side, doc)
         assert (reading.fields, list(reading.problems)) == (expected, problems), doc

@@ -13,14 +13,14 @@ from medmost.mapping.cache import Memory
 from medmost.mapping.formats import LENSES
 
 MAPPINGS = load_mappings()
-ALIKE = ("1", 1, 1.0, True, " 1", "0", 0, 0.0, False, None, "", "Да", "да ", [1], {"a": 1})
+SIMILAR_VALUES = ("1", 1, 1.0, True, " 1", "0", 0, 0.0, False, None, "", "Да", "да ", [1], {"a": 1})
 """Values that include equal dictionary keys and unhashable objects."""
 
 
-def result(read: Any, shown: Any) -> Any:
+def result(read: Any, raw: Any) -> Any:
     """Return the parsed value and its type, or "unfit" if the value is invalid."""
     try:
-        value = read(shown)
+        value = read(raw)
     except (ValueError, TypeError):
         return "unfit"
     return value, type(value)
@@ -29,28 +29,28 @@ def result(read: Any, shown: Any) -> Any:
 @pytest.mark.parametrize("form", LENSES)
 def test_cache_does_not_change_values(form: str) -> None:
     lens = LENSES[form]
-    for first, then in itertools.permutations(ALIKE, 2):
+    for first, second in itertools.permutations(SIMILAR_VALUES, 2):
         result(lens.quick, first)
-        assert result(lens.quick, then) == result(lens.read, then), (first, then)
+        assert result(lens.quick, second) == result(lens.read, second), (first, second)
 
 
 def test_cache_parses_text_once_and_resets_when_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cache, "MOST", 3)
     read: list[Any] = []
-    remembered = Memory(lambda shown: read.append(shown) or shown.upper())
-    assert [remembered[text] for text in "abcabc"] == list("ABCABC")
+    cached = Memory(lambda raw: read.append(raw) or raw.upper())
+    assert [cached[text] for text in "abcabc"] == list("ABCABC")
     assert read == list("abc")
-    assert remembered["d"] == "D"
-    assert list(remembered) == ["d"]
-    assert remembered["e" * 101] == "E" * 101
-    assert list(remembered) == ["d"]
+    assert cached["d"] == "D"
+    assert list(cached) == ["d"]
+    assert cached["e" * 101] == "E" * 101
+    assert list(cached) == ["d"]
 
 
 def test_cache_can_be_cleared() -> None:
-    remembered = Memory(str.upper)
-    assert remembered["a"] == "A"
+    cached = Memory(str.upper)
+    assert cached["a"] == "A"
     cache.forget()
-    assert remembered == {}
+    assert cached == {}
 
 
 @pytest.mark.parametrize("side", BOTH)

@@ -54,24 +54,24 @@ fields:
 
 @pytest.fixture
 def overlay(tmp_path: Path) -> Path:
-    folder = tmp_path / "kinds"
-    folder.mkdir()
-    return folder
+    directory = tmp_path / "kinds"
+    directory.mkdir()
+    return directory
 
 
 def test_overlay_changes_only_what_it_names(overlay: Path) -> None:
     (overlay / "policy.yaml").write_text(RENAMED)
-    ours, theirs = load_mappings()["policy"], load_mappings(overlay)["policy"]
-    shipped = [field for field in ours.rule.fields if field.name not in ("policy_number", "policy_type")]
-    assert [field for field in theirs.rule.fields if field in ours.rule.fields] == shipped
-    assert theirs.rule.fields[-1].name == "blood_group"
-    read = theirs.read(
+    builtin, overlaid = load_mappings()["policy"], load_mappings(overlay)["policy"]
+    shipped = [field for field in builtin.rule.fields if field.name not in ("policy_number", "policy_type")]
+    assert [field for field in overlaid.rule.fields if field in builtin.rule.fields] == shipped
+    assert overlaid.rule.fields[-1].name == "blood_group"
+    read = overlaid.read(
         Side.EMIAS, {"omsNumber": "7756410834123459", "policyType": 4, "person": {"bloodGroup": "0(I)"}}
     )
     assert read.fields["policy_number"] == "7756410834123459"
     assert read.fields["policy_type"] == "electronic"
     assert read.fields["blood_group"] == "0(I)"
-    assert theirs.read(Side.EMIAS, {"policyType": "1"}).fields["policy_type"] == "old"
+    assert overlaid.read(Side.EMIAS, {"policyType": "1"}).fields["policy_type"] == "old"
 
 
 def test_overlay_applies_to_list_rows(overlay: Path) -> None:
@@ -79,15 +79,15 @@ def test_overlay_applies_to_list_rows(overlay: Path) -> None:
         "extends: result\nfields:\n  - name: observations\n    rows:\n"
         "      - name: unit\n        emias: {at: unitOfMeasure, as: text}\n"
     )
-    ours, theirs = load_mappings()["result"], load_mappings(overlay)["result"]
+    builtin, overlaid = load_mappings()["result"], load_mappings(overlay)["result"]
     doc = {"observations": [{"code": "A", "name": "Глюкоза", "value": 5.5, "unitOfMeasure": "ммоль/л"}]}
-    (row,) = theirs.read(Side.EMIAS, doc).fields["observations"]
+    (row,) = overlaid.read(Side.EMIAS, doc).fields["observations"]
     assert row["unit"] == "ммоль/л"
-    assert [field.name for field in theirs.rule.fields] == [field.name for field in ours.rule.fields]
+    assert [field.name for field in overlaid.rule.fields] == [field.name for field in builtin.rule.fields]
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line", "said"),
+    ("old", "new", "line", "message"),
     [
         ("as: text}\n    emias: {at: person", "as: txt}\n    emias: {at: person", 10, "txt"),
         ("at: person.bloodGroup", "att: person.bloodGroup", 11, "att"),
@@ -97,14 +97,16 @@ def test_overlay_applies_to_list_rows(overlay: Path) -> None:
         ("    title: {ru: Группа крови, en: Blood group}\n", "", 8, "title"),
     ],
 )
-def test_error_is_reported_in_overlay_file(overlay: Path, old: str, new: str, line: int, said: str) -> None:
+def test_error_is_reported_in_overlay_file(
+    overlay: Path, old: str, new: str, line: int, message: str
+) -> None:
     file = overlay / "policy.yaml"
     file.write_text(RENAMED.replace(old, new))
     with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
     assert f"{file}, строка {line}" in caught.value.ru
     assert f"{file}, line {line}" in caught.value.en
-    assert said in caught.value.ru
+    assert message in caught.value.ru
 
 
 def test_clash_with_a_shipped_field_is_found(overlay: Path) -> None:
@@ -183,8 +185,8 @@ def test_two_files_for_one_kind_are_rejected(overlay: Path) -> None:
 
 
 def test_all_misspelled_keywords_are_reported_together(overlay: Path) -> None:
-    words = "extends: policy\nfields:\n  - name: phone\n    emias: {att: x}\n    onwer: emias\nkey_: 1\n"
-    (overlay / "policy.yaml").write_text(words)
+    content = "extends: policy\nfields:\n  - name: phone\n    emias: {att: x}\n    onwer: emias\nkey_: 1\n"
+    (overlay / "policy.yaml").write_text(content)
     (error,) = try_mappings(overlay)[1]
     assert [re.search(r'line (\d).*unknown keyword "(\w+)"',
         line).groups() for line in error.en.splitlines()] == [
@@ -201,15 +203,15 @@ HOSTILE = [
 
 @pytest.mark.parametrize("text", HOSTILE)
 @pytest.mark.parametrize(
-    "place", ["name: {}", "emias: {{at: {}}}", "codes: {{electronic: {{gosuslugi: x, emias: {}}}}}"]
+    "location", ["name: {}", "emias: {{at: {}}}", "codes: {{electronic: {{gosuslugi: x, emias: {}}}}}"]
 )
-def test_mapping_file_cannot_inject_code(overlay: Path, place: str, text: str) -> None:
+def test_mapping_file_cannot_inject_code(overlay: Path, location: str, text: str) -> None:
     """Mappings are compiled, so their text must be treated as a name, path or value, or be rejected."""
     import builtins
 
-    name = "" if place.startswith("name") else "name: policy_type\n    "
+    name = "" if location.startswith("name") else "name: policy_type\n    "
     (overlay / "policy.yaml").write_text(
-        f"extends: policy\nfields:\n  - {name}{place.format(json.dumps(text))}\n"
+        f"extends: policy\nfields:\n  - {name}{location.format(json.dumps(text))}\n"
     )
     try:
         mapping = load_mappings(overlay)["policy"]

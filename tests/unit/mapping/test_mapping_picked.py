@@ -44,7 +44,7 @@ def drop(doc: dict[str, Any], text: str, constants: path_writer.Constants = {}) 
 
 
 @pytest.mark.parametrize(
-    ("text", "made"),
+    ("text", "created"),
     [
         ("a[k=urn:x/1.2].v", {"a": [{"k": "urn:x/1.2", "v": 1}]}),
         ("a[b.k=x].b.v", {"a": [{"b": {"k": "x", "v": 1}}]}),
@@ -53,10 +53,10 @@ def drop(doc: dict[str, Any], text: str, constants: path_writer.Constants = {}) 
         ("a[0].b[0].v", {"a": [{"b": [{"v": 1}]}]}),
     ],
 )
-def test_row_is_created_and_removed(text: str, made: dict[str, Any]) -> None:
+def test_row_is_created_and_removed(text: str, created: dict[str, Any]) -> None:
     doc = {"own": [1]}
     written = put(doc, text, 1)
-    assert written == {"own": [1], **made}
+    assert written == {"own": [1], **created}
     assert path_writer.value_at(written, keys(text)) == 1
     assert drop(written, text) == doc
     assert doc == {"own": [1]}
@@ -117,10 +117,10 @@ def test_cleared_fields_leave_no_empty_containers(kind: str) -> None:
     for rule in mapping.rule.fields:
         if rule.required or rule.rows or rule.emias is None:
             continue
-        less = mapping.write(E, {rule.name: None}, full_doc)
-        assert not list(_empty(less)), rule.name
-        assert mapping.read(E, less).fields == {**fields, rule.name: None}
-        assert mapping.read(E, mapping.write(E, {rule.name: fields[rule.name]}, less)).fields == fields
+        cleared = mapping.write(E, {rule.name: None}, full_doc)
+        assert not list(_empty(cleared)), rule.name
+        assert mapping.read(E, cleared).fields == {**fields, rule.name: None}
+        assert mapping.read(E, mapping.write(E, {rule.name: fields[rule.name]}, cleared)).fields == fields
 
 
 def _empty(value: Any) -> Any:
@@ -134,14 +134,14 @@ def test_null_removes_inherited_keyword(tmp_path: Path) -> None:
     text = "extends: {}\nmoved_from: null\nmoved_to: null\nparents: {{organization_oid: null}}\n"
     (tmp_path / "visit.yaml").write_text(text.format("visit"), encoding="utf-8")
     (tmp_path / "result.yaml").write_text("extends: result\nparents: null\n", encoding="utf-8")
-    theirs, ours = load_mappings(tmp_path), load_mappings()
-    assert theirs["result"].rule.parents == {}
-    visit = theirs["visit"].rule
+    custom, builtin = load_mappings(tmp_path), load_mappings()
+    assert custom["result"].rule.parents == {}
+    visit = custom["visit"].rule
     assert (visit.moved_from, visit.moved_to) == (None, None)
     assert visit.parents == {
-        name: kind for name, kind in ours["visit"].rule.parents.items() if name != "organization_oid"
+        name: kind for name, kind in builtin["visit"].rule.parents.items() if name != "organization_oid"
     }
-    assert visit.refusal == ours["visit"].rule.refusal
+    assert visit.refusal == builtin["visit"].rule.refusal
 
 
 @pytest.mark.parametrize("side", list(Side))

@@ -23,7 +23,7 @@ from medmost.mapping.overlay import layered
 PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
 
 
-def written_whole(overlay: Path, kind: str) -> str:
+def merged_file_text(overlay: Path, kind: str) -> str:
     """Return the shipped file with the overlay merged in, as if a user had edited it directly."""
     text, yaml = StringIO(), YAML(typ="safe", pure=True)
     yaml.default_flow_style, yaml.allow_unicode = False, True
@@ -31,7 +31,7 @@ def written_whole(overlay: Path, kind: str) -> str:
     return text.getvalue()
 
 
-def loaded(file: Path) -> None:
+def load_file(file: Path) -> None:
     """Load the file alone, which is fast, and then with the others to check consistency."""
     load_mapping(file)
     load_mappings(file.parent)
@@ -40,22 +40,22 @@ def loaded(file: Path) -> None:
 @pytest.mark.parametrize("file", PLANTED, ids=lambda file: file.stem)
 def test_planted_mistake_is_rejected_at_load(tmp_path: Path, file: Path) -> None:
     text = file.read_text(encoding="utf-8")
-    kind, says = (re.search(rf"^# {word}: (.+)$", text, re.MULTILINE)[1] for word in ("kind", "says"))
+    kind, message = (re.search(rf"^# {label}: (.+)$", text, re.MULTILINE)[1] for label in ("kind", "says"))
     target = tmp_path / f"{kind}.yaml"
     target.write_text(text, encoding="utf-8")
     if "# whole" in text:
-        target.write_text(written_whole(target, kind), encoding="utf-8")
+        target.write_text(merged_file_text(target, kind), encoding="utf-8")
     with pytest.raises(Fatal) as caught:
-        loaded(target)
+        load_file(target)
     error = caught.value
     assert error.code in {"MM-MAP-RULE", "MM-MAP-WORD", "MM-MAP-SYNTAX"}
-    saying = [line for line in error.en.splitlines() if says in line]
-    assert saying, error.en
-    error_line = next((line for line in saying if str(tmp_path) in line), saying[0])
+    matching_lines = [line for line in error.en.splitlines() if message in line]
+    assert matching_lines, error.en
+    error_line = next((line for line in matching_lines if str(tmp_path) in line), matching_lines[0])
     lines = [number for number, line in enumerate(text.splitlines(), 1) if "# wrong" in line]
     if lines and "# whole" not in text:
-        named = int(re.search(rf"{re.escape(str(target))}, line (\d+)", error_line)[1])
-        assert lines[0] - 2 <= named <= lines[0]  # the line of the field or of the keyword
+        reported_line = int(re.search(rf"{re.escape(str(target))}, line (\d+)", error_line)[1])
+        assert lines[0] - 2 <= reported_line <= lines[0]  # the line of the field or of the keyword
 
 
 def test_oversized_file_error_names_limit_and_remedy(tmp_path: Path) -> None:
@@ -64,7 +64,7 @@ def test_oversized_file_error_names_limit_and_remedy(tmp_path: Path) -> None:
     with pytest.raises(
         Fatal, match="more than 50000 values: a long table of codes belongs in kinds/crosswalks/"
     ):
-        loaded(target)
+        load_file(target)
 
 
 def test_at_least_sixty_mistakes_are_planted() -> None:

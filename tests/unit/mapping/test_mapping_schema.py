@@ -27,7 +27,7 @@ def test_shipped_file_matches_schema(file: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "invalid",
     [
         {"sorce": "emias"},
         {"source": "portal"},
@@ -37,9 +37,9 @@ def test_shipped_file_matches_schema(file: Path) -> None:
         {"fields": [{"name": "a", "title": {"ru": "а", "en": "a"}, "emias": {"att": "a"}}]},
     ],
 )
-def test_schema_rejects_what_loader_rejects(wrong: dict[str, Any]) -> None:
+def test_schema_rejects_what_loader_rejects(invalid: dict[str, Any]) -> None:
     with pytest.raises(jsonschema_rs.ValidationError):
-        jsonschema_rs.validate(SCHEMA, {**SLOT, **wrong})
+        jsonschema_rs.validate(SCHEMA, {**SLOT, **invalid})
 
 
 def test_published_schema_is_up_to_date() -> None:

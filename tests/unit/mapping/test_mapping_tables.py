@@ -28,11 +28,11 @@ REQUEST = {
 }
 
 
-def places(fields: tuple[RowField, ...]) -> dict[str, tuple[str, str]]:
+def field_paths(fields: tuple[RowField, ...]) -> dict[str, tuple[str, str]]:
     return {
         field.name: (field.place(Side.GOSUSLUGI).at, field.place(Side.EMIAS).at)
         for field in fields
-        if both(field)
+        if is_mapped_on_both_sides(field)
     }
 
 
@@ -40,32 +40,34 @@ def places(fields: tuple[RowField, ...]) -> dict[str, tuple[str, str]]:
 def test_fields_match_design(collection: str) -> None:
     rules = BY_COLLECTION[collection].rule.fields
     flat = tuple(rule for rule in rules if not rule.rows)
-    assert places(flat) == {name: row[:2] for name, row in TABLES[collection].items()}
+    assert field_paths(flat) == {name: row[:2] for name, row in TABLES[collection].items()}
     if collection == "results":
         (observations,) = (rule for rule in rules if rule.rows)
-        assert places((observations,)) == {"observations": ("Показатели", "observations")}
-        assert places(observations.rows) == {name: row[:2] for name, row in TABLES["observations"].items()}
+        assert field_paths((observations,)) == {"observations": ("Показатели", "observations")}
+        assert field_paths(observations.rows) == {
+            name: row[:2] for name, row in TABLES["observations"].items()
+        }
 
 
 def test_request_fields_match_design() -> None:
-    assert places(MAPPINGS["request"].rule.fields) == REQUEST
+    assert field_paths(MAPPINGS["request"].rule.fields) == REQUEST
 
 
 def test_kinds_and_keys_match_design() -> None:
     assert {mapping.kind.collection: mapping.kind.key for mapping in MAPPINGS.values()} == KEYS
 
 
-def both(field: Any) -> bool:
+def is_mapped_on_both_sides(field: Any) -> bool:
     return None not in (field.place(Side.GOSUSLUGI), field.place(Side.EMIAS))
 
 
 def test_document_only_fields_are_mapped_only_for_emias() -> None:
     doctor = ["doctor_snils", "doctor_last_name", "doctor_first_name", "doctor_patronymic", "doctor_post"]
-    own = {
+    emias_only = {
         kind: [field.name for field in mapping.rule.fields if field.place(Side.GOSUSLUGI) is None]
         for kind, mapping in MAPPINGS.items()
     }
-    assert {kind: names for kind, names in own.items() if names} == {
+    assert {kind: names for kind, names in emias_only.items() if names} == {
         "result": [*doctor, "study_code", "specimen", "device", "cancel_reason"],
         "vaccination": [*doctor, "vaccine_code", "group_code", "case_number", "card_number"],
     }
@@ -79,7 +81,7 @@ def test_every_field_has_metadata() -> None:
     bare = [
         leaf.name
         for _, _, leaf in FLAT
-        if leaf.example is None and both(leaf) and not getattr(leaf, "rows", ())
+        if leaf.example is None and is_mapped_on_both_sides(leaf) and not getattr(leaf, "rows", ())
     ]
     assert bare == []
     assert all(mapping.rule.sample is not None for mapping in MAPPINGS.values())
@@ -92,7 +94,7 @@ def test_personal_data_is_classified_correctly() -> None:
     assert {classes["policy", name] for name in ("phone", "email")} == {"contact"}
     assert {data for (kind, _), data in classes.items() if kind in ("organization", "slot")} == {"none"}
     for kind in ("result", "vaccination"):
-        personal = {data for (of, _), data in classes.items() if of == kind}
+        personal = {data for (owner_kind, _), data in classes.items() if owner_kind == kind}
         assert personal <= {"health", "identity", "administrative"}
         assert "health" in personal
 

@@ -44,7 +44,7 @@ def to_text(doc: object) -> str:
     return orjson.dumps(doc, option=orjson.OPT_INDENT_2).decode()
 
 
-def written(file: Path, **changes: object) -> Path:
+def write_record(file: Path, **changes: object) -> Path:
     file.write_bytes(orjson.dumps(POLICY | changes, option=orjson.OPT_INDENT_2))
     return file
 
@@ -65,7 +65,7 @@ def test_examples_round_trip(kind: str, side: Side) -> None:
 
 def test_record_is_shown_both_ways(file: Path) -> None:
     result = CliRunner().invoke(
-        app, ["mapping", "try", "policy", str(written(file)), "--from", "gosuslugi", "--json", *CONFIG]
+        app, ["mapping", "try", "policy", str(write_record(file)), "--from", "gosuslugi", "--json", *CONFIG]
     )
     assert result.exit_code == 0, result.output
     report = orjson.loads(result.stdout)
@@ -78,7 +78,7 @@ def test_record_is_shown_both_ways(file: Path) -> None:
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 def test_all_invalid_fields_are_reported_together(file: Path, lang: str) -> None:
-    written(file, **{"Дата рождения": "31.02.1985", "Пол": "Ж", "Статус": None})
+    write_record(file, **{"Дата рождения": "31.02.1985", "Пол": "Ж", "Статус": None})
     command = ["--lang", lang, "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
     result = CliRunner().invoke(app, command)
     assert result.exit_code == 1
@@ -90,7 +90,7 @@ def test_all_invalid_fields_are_reported_together(file: Path, lang: str) -> None
 
 
 def test_long_value_is_truncated_in_table_but_complete_in_record(file: Path) -> None:
-    written(file, Фамилия="Я" * 100_000)
+    write_record(file, Фамилия="Я" * 100_000)
     result = CliRunner().invoke(
         app, ["--lang", "en", "mapping", "try", "policy", str(file), "--from", "gosuslugi", *CONFIG]
     )

@@ -66,5 +66,5 @@ def test_change_that_may_affect_writes_needs_approval(new: dict[str, Any]) -> No
 def test_optional_field_in_one_system_needs_no_approval() -> None:
     device = {"name": "device", "emias": {"at": "device", "as": "text"}}
     assert widens(OLD, OLD | {"fields": [*OLD["fields"], device]})
-    for more in ({"required": True}, {"gosuslugi": {"at": "Прибор"}}):
-        assert not widens(OLD, OLD | {"fields": [*OLD["fields"], device | more]})
+    for overrides in ({"required": True}, {"gosuslugi": {"at": "Прибор"}}):
+        assert not widens(OLD, OLD | {"fields": [*OLD["fields"], device | overrides]})

@@ -34,7 +34,7 @@ def requirement_ids() -> list[str]:
 
 
 @cache
-def functions_of(file: str) -> set[str]:
+def function_names(file: str) -> set[str]:
     path = ROOT / "tests" / file
     if not path.exists():
         return set()
@@ -60,6 +60,6 @@ def test_assessment_evidence_exists(names: str) -> None:
         assert ("Пока: " in assessment["ru"], "Meanwhile: " in assessment["en"]) == (True, True)
     for name in assessment.get("tests", ["a/b.py::c"]):
         file, _, test = name.partition("::")
-        assert "tests" not in assessment or test in functions_of(file), f"there is no {name}"
+        assert "tests" not in assessment or test in function_names(file), f"there is no {name}"
     for lang, quote in assessment.get("says", {}).items():
         assert quote in (ROOT / "docs" / lang / assessment["page"]).read_text(encoding="utf-8")

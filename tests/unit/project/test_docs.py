@@ -50,7 +50,7 @@ CODE_PREFIXES = {
 ERROR_CATALOG = "src/medmost/i18n/reference/errors.yaml"
 
 
-def text_of(path: Path) -> str:
+def read_text(path: Path) -> str:
     return path.read_text(encoding="utf-8")
 
 
@@ -85,7 +85,7 @@ def options(command: Any) -> set[str]:
 def mentioned_commands() -> Iterator[tuple[Path, str]]:
     """Yield each `medmost …` command from the documentation's shell blocks and code spans."""
     for page in ALL_DOCUMENTS:
-        text = text_of(page)
+        text = read_text(page)
         for block in re.findall(r"```sh\n(.*?)```", text, re.DOTALL):
             for line in block.replace("\\\n", " ").splitlines():
                 if line.split("#")[0].strip().startswith("medmost "):
@@ -118,9 +118,9 @@ def error_codes() -> set[str]:
     """
     codes: set[str] = set()
     for path in (ROOT / "src").rglob("*.py"):
-        codes |= set(CODE.findall(text_of(path)))
+        codes |= set(CODE.findall(read_text(path)))
     codes |= {f"MM-NTF-{name.upper()}" for name in NOTIFICATIONS}
-    check = text_of(ROOT / "src/medmost/features/checks/connectivity.py")
+    check = read_text(ROOT / "src/medmost/features/checks/connectivity.py")
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'findings\.(?:say|add_error)\(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'"MM-SYS-[A-Z]+": \(\s*"([A-Z]+)"', check)}
     codes |= {f"MM-CHECK-{name}" for name in re.findall(r'code = "([A-Z]+)" if .* else "[A-Z]+"', check)}
@@ -128,7 +128,7 @@ def error_codes() -> set[str]:
 
 
 def test_every_error_code_is_in_the_catalog() -> None:
-    text = text_of(ROOT / ERROR_CATALOG)
+    text = read_text(ROOT / ERROR_CATALOG)
     listed = re.findall(r"^ +(MM-[A-Z-]+):$", text, re.MULTILINE)
     assert sorted(listed) == sorted(error_codes()), (
         f"List each code once in {ERROR_CATALOG}, then run `.venv/bin/python docs/build.py`."
@@ -143,7 +143,7 @@ def test_every_error_code_is_in_the_catalog() -> None:
 def test_mentioned_error_codes_exist() -> None:
     known = error_codes()
     for page in ALL_DOCUMENTS:
-        assert set(CODE.findall(text_of(page))) <= known | CODE_PREFIXES, page
+        assert set(CODE.findall(read_text(page))) <= known | CODE_PREFIXES, page
 
 
 # ---------------------------------------------------------------- simulator
@@ -152,12 +152,12 @@ def test_simulator_page_lists_flags(lang: str, capsys: pytest.CaptureFixture[str
     with pytest.raises(SystemExit):
         settings_of(["--help"])
     flags = set(re.findall(r"--[a-z-]+", capsys.readouterr().out)) - {"--help"}
-    page = text_of(DOCS / lang / "stand.md")
+    page = read_text(DOCS / lang / "stand.md")
     assert set(re.findall(r"^\| `(--[a-z-]+)`", page, re.MULTILINE)) == flags
 
 
 def test_developer_page_lists_the_simulators_faults() -> None:
-    effects = text_of(DOCS / "dev/simulator.md").partition("| Effect | Behavior |")[2]
+    effects = read_text(DOCS / "dev/simulator.md").partition("| Effect | Behavior |")[2]
     rows = re.findall(r"^\| `([a-z0-9-]+)` \|.*\|(.*)\|$", effects, re.MULTILINE)
     documented = {effect: set(re.findall(r"`([a-z_]+)`", parameters)) for effect, parameters in rows}
     assert documented == {name: set(effect.parameters) for name, effect in faults.EFFECTS.items()}
@@ -172,7 +172,7 @@ def test_generated_pages_are_up_to_date() -> None:
 
 
 def headings(path: Path) -> list[str]:
-    return re.findall(r"^(#+) ", without_code(text_of(path)), re.MULTILINE)
+    return re.findall(r"^(#+) ", without_code(read_text(path)), re.MULTILINE)
 
 
 def test_both_languages_have_the_same_structure() -> None:
@@ -183,14 +183,14 @@ def test_both_languages_have_the_same_structure() -> None:
 def anchors(path: Path) -> set[str]:
     return {
         slugify_unicode(title, "-")
-        for title in re.findall(r"^#+ (.+)$", without_code(text_of(path)), re.MULTILINE)
+        for title in re.findall(r"^#+ (.+)$", without_code(read_text(path)), re.MULTILINE)
     }
 
 
 def test_every_relative_link_resolves() -> None:
     broken = []
     for page in ALL_DOCUMENTS:
-        for target in re.findall(r"\]\(([^)]+)\)", without_code(text_of(page))):
+        for target in re.findall(r"\]\(([^)]+)\)", without_code(read_text(page))):
             if re.match(r"[a-z]+:", target):
                 continue
             name, _, anchor = target.partition("#")
@@ -203,16 +203,16 @@ def test_every_relative_link_resolves() -> None:
 def test_every_screenshot_is_taken_by_a_browser_test() -> None:
     """Check that `make pictures` regenerates every screenshot and that a page uses each of them."""
     tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("test_*.py"))
-    taken = set(re.findall(r'await picture\(\w+, "([^"]+)"\)', tests))
+    screenshots = set(re.findall(r'await picture\(\w+, "([^"]+)"\)', tests))
     referenced = {
         name for page in PAGES for name in re.findall(r"images/([\w-]+)\.png", page.read_text("utf-8"))
     }
-    assert {path.stem for path in (DOCS / "images").glob("*.png")} == taken == referenced
+    assert {path.stem for path in (DOCS / "images").glob("*.png")} == screenshots == referenced
 
 
 def test_changelog_release_is_at_most_one_page() -> None:
     """Limit each release to a summary for users. To add an entry, extend or merge existing ones."""
-    releases = re.split(r"^## ", text_of(ROOT / "CHANGELOG.md"), flags=re.MULTILINE)[1:]
+    releases = re.split(r"^## ", read_text(ROOT / "CHANGELOG.md"), flags=re.MULTILINE)[1:]
     for release in releases:
         lines = [line for line in release.splitlines() if line.startswith("- ")]
         assert len(lines) <= 60, release.partition("\n")[0]
@@ -222,7 +222,7 @@ def test_changelog_release_is_at_most_one_page() -> None:
 
 @pytest.mark.parametrize(("readme", "lang"), [("README.md", "en"), ("README.ru.md", "ru")])
 def test_readme_links_to_every_page(readme: str, lang: str) -> None:
-    text = text_of(ROOT / readme)
+    text = read_text(ROOT / readme)
     pages = [*DOCS.glob(f"{lang}/*.md"), *DOCS.glob("dev/*.md")]
     missing = [str(page.relative_to(ROOT)) for page in pages if f"({page.relative_to(ROOT)})" not in text]
     assert missing == [], f"Add these pages to the table in {readme}."
@@ -234,8 +234,8 @@ def test_manual_has_no_history_or_test_names(lang: str) -> None:
         r"(?<![\d.])0\.\d+\.\d+(?![\d.]*\d)|\btest_\w+|\btests/"
         r"|\b(?:earlier|previous) releases\b|\bsince (?:release|version)\b|\bnow (?:has|uses|supports)\b"
     )
-    found = {page.name: re.findall(pattern, text_of(page)) for page in DOCS.glob(f"{lang}/*.md")}
-    assert {name: hits for name, hits in found.items() if hits} == {}, (
+    matches = {page.name: re.findall(pattern, read_text(page)) for page in DOCS.glob(f"{lang}/*.md")}
+    assert {name: hits for name, hits in matches.items() if hits} == {}, (
         "Move history to CHANGELOG.md, and test names to docs/dev/."
     )
 
@@ -245,7 +245,7 @@ def test_each_figure_is_on_one_page() -> None:
     pages_by_figure: dict[str, set[str]] = {}
     for page in [*DOCS.glob("en/*.md"), *DOCS.glob("dev/*.md")]:
         prose = re.sub(
-            r"Python [\d.]+|`[^`]*`|\]\([^)]*\)|(?m:^\| [\d.,– ]+ \|)", "", without_code(text_of(page))
+            r"Python [\d.]+|`[^`]*`|\]\([^)]*\)|(?m:^\| [\d.,– ]+ \|)", "", without_code(read_text(page))
         )
         for figure in re.findall(r"(?<![\w.,-])(?:\d{1,3}(?:,\d{3})+|\d+\.\d\d)(?![\w-]|[.,]\d)", prose):
             if len(re.sub(r"\D", "", figure).strip("0")) > (2 if "." in figure else 1):
@@ -261,7 +261,7 @@ def test_paragraphs_are_short(lang: str) -> None:
     long = [
         f"{page.name}: {paragraph[:60]}"
         for page in DOCS.glob(f"{lang}/*.md")
-        for paragraph in re.split(r"\n\n|\n(?=\||- |\d+\. )", without_code(text_of(page)))
+        for paragraph in re.split(r"\n\n|\n(?=\||- |\d+\. )", without_code(read_text(page)))
         if len(paragraph.split()) > 80 and not paragraph.startswith("|")
     ]
     assert long == [], "Split or shorten these paragraphs to 80 words."
@@ -275,7 +275,7 @@ def test_every_page_is_in_the_contents() -> None:
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
 def test_console_page_uses_the_menu_labels(lang: str) -> None:
-    page = text_of(ROOT / f"docs/{lang}/console.md")
+    page = read_text(ROOT / f"docs/{lang}/console.md")
     for path, label in ((path, label) for _, pages in GROUPS for path, label, _ in pages if path != "/help"):
         name = label.text("en") if lang == "en" else f"«{label.text('ru')}»"
         assert f"\n| {name}, `{path}`" in page
@@ -284,6 +284,6 @@ def test_console_page_uses_the_menu_labels(lang: str) -> None:
 def test_performance_tables_have_markers_in_both_languages() -> None:
     """Check for the markers between which `make performance` writes its tables."""
     for page in (DOCS / lang / "performance.md" for lang in ("ru", "en")):
-        text = text_of(page)
+        text = read_text(page)
         for table in ("own", "copy", "unchanged", "migration", "growth", "workers"):
             assert re.search(rf"<!-- {table} -->\n\|.*<!-- /{table} -->", text, re.DOTALL), (page, table)

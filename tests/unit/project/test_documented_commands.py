@@ -23,7 +23,7 @@ EXAMPLES = dict.fromkeys(("ID", "IDS", "N", "PAIR", "NUMBER", "НОМЕР", "RUN
 """Sample values for placeholders whose values the program validates."""
 
 
-def typed(page: Path) -> list[str]:
+def shell_lines(page: Path) -> list[str]:
     """Return the lines of the page's shell blocks."""
     return [
         line
@@ -113,7 +113,7 @@ def invalid_lines(lines: list[str], *, complete: bool) -> dict[str, str]:
 
 @pytest.mark.parametrize("page", PAGES, ids=[str(page.relative_to(ROOT)) for page in PAGES])
 def test_documented_commands_are_accepted(page: Path) -> None:
-    assert invalid_lines(typed(page), complete=True) == {}
+    assert invalid_lines(shell_lines(page), complete=True) == {}
     assert invalid_lines(inline_commands(page), complete=False) == {}
 
 
@@ -135,5 +135,5 @@ def test_invalid_command_is_detected(line: str) -> None:
 
 
 def test_commands_are_extracted_from_the_documentation() -> None:
-    assert sum(len(list(calls(line))) for page in PAGES for line in typed(page)) > 60
+    assert sum(len(list(calls(line))) for page in PAGES for line in shell_lines(page)) > 60
     assert sum(len(inline_commands(page)) for page in PAGES) > 300

@@ -13,7 +13,7 @@ import pytest
 
 from chaos.proxy import Proxy
 from medmost.queue.contract import SCHEMA_VERSION, _Envelope
-from support.leak_check import KnownPeople, Stream
+from support.leak_check import PersonalData, Stream
 from support.ports import free_port
 
 ANNA = {
@@ -22,7 +22,7 @@ ANNA = {
     "phone": "+79991765432",
     "email": "a.vorobyova@klyuv.example",
 }
-PEOPLE = KnownPeople([ANNA])
+KNOWN_PEOPLE = PersonalData([ANNA])
 
 
 @pytest.mark.parametrize(
@@ -39,8 +39,8 @@ PEOPLE = KnownPeople([ANNA])
 )
 def test_personal_data_is_detected_in_common_formats(text: str) -> None:
     data = os.urandom(5000) + b" " + text.encode() + b" " + os.urandom(5000)
-    assert len(PEOPLE.found_in(data)) == 1
-    assert PEOPLE.found_in(os.urandom(100_000)) == set()
+    assert len(KNOWN_PEOPLE.found_in(data)) == 1
+    assert KNOWN_PEOPLE.found_in(os.urandom(100_000)) == set()
 
 
 def test_leak_is_detected_in_every_file_type(tmp_path: Path) -> None:
@@ -56,13 +56,13 @@ def test_leak_is_detected_in_every_file_type(tmp_path: Path) -> None:
         state.commit()
         with closing(sqlite3.connect(tmp_path / "copy.db")) as copy:
             state.backup(copy)
-        found = PEOPLE.found_under(tmp_path)
-    assert set(found) == {"medmost.log", "duckdb_temp_storage", "state.db-wal", "copy.db"}
+        leaks = KNOWN_PEOPLE.found_under(tmp_path)
+    assert set(leaks) == {"medmost.log", "duckdb_temp_storage", "state.db-wal", "copy.db"}
 
 
 async def test_leak_is_detected_in_broker_traffic() -> None:
     """Detect a number even if it is split across two network reads."""
-    stream, port = Stream(PEOPLE), free_port()
+    stream, port = Stream(KNOWN_PEOPLE), free_port()
 
     async def discard(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read()
@@ -70,7 +70,7 @@ async def test_leak_is_detected_in_broker_traffic() -> None:
 
     server = await asyncio.start_server(discard, "127.0.0.1", 0)
     async with server, Proxy(at=port, to=server.sockets[0].getsockname()[1]) as proxy:
-        proxy.hear = stream.hear
+        proxy.on_data = stream.feed
         _, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.write(msgspec.json.encode(_Envelope(SCHEMA_VERSION, [17, 10**9])))
         await writer.drain()

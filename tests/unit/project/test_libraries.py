@@ -30,15 +30,15 @@ def test_documented_deadlines_match_the_enforced_ones(lang: str, heading: str) -
 
 @pytest.mark.parametrize("severity", ["critical", "high", "medium", "low"])
 def test_vulnerability_may_stay_open_only_until_its_deadline(severity: str) -> None:
-    promise = libraries.promise_of(ROOT)
-    for days, on_time in ((promise.days[severity], True), (promise.days[severity] + 1, False)):
-        with_vulnerability = Promise(promise.days, [open_vulnerability(severity, days)])
+    policy = libraries.promise_of(ROOT)
+    for days, on_time in ((policy.days[severity], True), (policy.days[severity] + 1, False)):
+        with_vulnerability = Promise(policy.days, [open_vulnerability(severity, days)])
         assert (libraries.late(with_vulnerability, [("flask", "GHSA-1")], TODAY) == []) is on_time
 
 
 def test_unrecorded_vulnerability_blocks_a_release() -> None:
-    promise = Promise(libraries.promise_of(ROOT).days, [open_vulnerability("low", 0)])
-    (line,) = libraries.late(promise, [("flask", "GHSA-1"), ("flask", "GHSA-2")], TODAY)
+    policy = Promise(libraries.promise_of(ROOT).days, [open_vulnerability("low", 0)])
+    (line,) = libraries.late(policy, [("flask", "GHSA-1"), ("flask", "GHSA-2")], TODAY)
     assert line.startswith("flask GHSA-2: ")
 
 

@@ -41,10 +41,14 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def imports(wheel: Path) -> dict[str, set[str]]:
     """Return the modules that each Python file of the wheel imports."""
     with zipfile.ZipFile(wheel) as packed:
-        return {name: set(imported(packed.read(name))) for name in packed.namelist() if name.endswith(".py")}
+        return {
+            name: set(imported_modules(packed.read(name)))
+            for name in packed.namelist()
+            if name.endswith(".py")
+        }
 
 
-def imported(source: bytes) -> Iterator[str]:
+def imported_modules(source: bytes) -> Iterator[str]:
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
@@ -87,9 +91,9 @@ def test_production_lock_file_has_the_tested_versions_and_no_build_tools(wheel: 
 def test_production_package_works_without_the_excluded_code(
     wheel: Path, imports: dict[str, set[str]], tmp_path: Path
 ) -> None:
-    folder = tmp_path / "venv"
-    run(UV, "venv", "--quiet", "--python", sys.executable, folder, cwd=tmp_path)
-    install = (UV, "pip", "install", "--quiet", "--python", folder / "bin/python")
+    directory = tmp_path / "venv"
+    run(UV, "venv", "--quiet", "--python", sys.executable, directory, cwd=tmp_path)
+    install = (UV, "pip", "install", "--quiet", "--python", directory / "bin/python")
     run(*install, "--require-hashes", "-r", ROOT / "requirements-production.txt", cwd=tmp_path)
     run(*install, "--no-deps", wheel, cwd=tmp_path)
     modules = sorted(
@@ -98,6 +102,6 @@ def test_production_package_works_without_the_excluded_code(
         if "migrations/versions" not in path and not path.endswith(("/env.py", "/__main__.py"))
     )
     text = f"import importlib\nfor name in {modules!r}: importlib.import_module(name)\n"
-    run(folder / "bin/python", "-W", "ignore", "-c", text, cwd=folder)
+    run(directory / "bin/python", "-W", "ignore", "-c", text, cwd=directory)
     assert not [name for names in imports.values() for name in names if name.startswith(EXCLUDED_PACKAGES)]
-    run(folder / "bin/medmost", "init", folder / "config", cwd=folder)
+    run(directory / "bin/medmost", "init", directory / "config", cwd=directory)

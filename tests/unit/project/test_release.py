@@ -35,7 +35,7 @@ def test_release_notes_contain_only_that_version() -> None:
 
 
 @pytest.mark.parametrize(
-    ("changelog", "version", "why"),
+    ("changelog", "version", "reason"),
     [
         (CHANGELOG, "3.0.0", "has no entry for 3.0.0"),
         (
@@ -45,8 +45,8 @@ def test_release_notes_contain_only_that_version() -> None:
         ),
     ],
 )
-def test_release_requires_a_finished_changelog(changelog: str, version: str, why: str) -> None:
-    with pytest.raises(release.NotReady, match=why):
+def test_release_requires_a_finished_changelog(changelog: str, version: str, reason: str) -> None:
+    with pytest.raises(release.NotReady, match=reason):
         release.changes_of(version, changelog)
 
 

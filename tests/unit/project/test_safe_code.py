@@ -124,7 +124,7 @@ def test_no_command_runs_through_a_shell() -> None:
 
 
 def test_no_unsafe_deserializer_is_used() -> None:
-    assert {path.name: found for path in SOURCES if (found := names_in(path) & UNSAFE_DESERIALIZERS)} == {}
+    assert {path.name: unsafe for path in SOURCES if (unsafe := names_in(path) & UNSAFE_DESERIALIZERS)} == {}
     assert [
         location
         for location, name, _ in calls()

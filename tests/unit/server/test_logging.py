@@ -36,14 +36,14 @@ HARMLESS = [
 
 
 @pytest.fixture(autouse=True)
-def _own_logging():
+def _restore_logging():
     """Restore the logging configuration after the test."""
-    root, ours = logging.getLogger(), logging.getLogger("medmost")
-    before = root.handlers[:], root.level, ours.level
+    root, medmost_logger = logging.getLogger(), logging.getLogger("medmost")
+    before = root.handlers[:], root.level, medmost_logger.level
     yield
     root.handlers[:] = before[0]
     root.setLevel(before[1])
-    ours.setLevel(before[2])
+    medmost_logger.setLevel(before[2])
     structlog.reset_defaults()
 
 
@@ -53,7 +53,7 @@ def test_personal_form_is_made_unreadable(text: str, personal: str) -> None:
 
 
 @pytest.mark.parametrize("text", HARMLESS)
-def test_harmless_text_is_left_alone(text: str) -> None:
+def test_harmless_text_is_unchanged(text: str) -> None:
     assert mask(text) == text
 
 
@@ -89,15 +89,15 @@ def test_json_line_carries_correlation(capsys: pytest.CaptureFixture[str]) -> No
     assert "correlation_id" not in second
 
 
-def test_trouble_made_on_purpose_is_no_news(capsys: pytest.CaptureFixture[str]) -> None:
+def test_expected_error_is_not_logged(capsys: pytest.CaptureFixture[str]) -> None:
     configure(json=True)
     log = structlog.get_logger("medmost.test")
     with correlation(expected="MM-ACPT-CUT"):
         log.warning("poll stopped", code="MM-ACPT-CUT")
         log.warning("poll stopped", code="MM-SYS-PAGE")
     log.warning("poll stopped", code="MM-ACPT-CUT")
-    told = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
-    assert [(one["code"], "expected" in one) for one in told] == [
+    entries = [json.loads(line) for line in capsys.readouterr().err.splitlines()]
+    assert [(entry["code"], "expected" in entry) for entry in entries] == [
         ("MM-SYS-PAGE", False),
         ("MM-ACPT-CUT", False),
     ]
@@ -119,7 +119,7 @@ def test_exception_comes_without_locals(capsys: pytest.CaptureFixture[str]) -> N
     assert "Иванова" not in json.dumps(line, ensure_ascii=False)
 
 
-def test_library_logs_pass_the_same_net(capsys: pytest.CaptureFixture[str]) -> None:
+def test_library_logs_are_masked(capsys: pytest.CaptureFixture[str]) -> None:
     configure(json=True)
     logging.getLogger("aiohttp.client").warning("cannot reach %s", "https://emias/?snils=11223344595")
     logging.getLogger("aiohttp.client").info("not shown")
@@ -127,7 +127,7 @@ def test_library_logs_pass_the_same_net(capsys: pytest.CaptureFixture[str]) -> N
     assert json.loads(line)["event"] == "cannot reach https://emias/?***"
 
 
-def test_library_exception_keeps_its_secrets(capsys: pytest.CaptureFixture[str]) -> None:
+def test_secrets_in_a_library_exception_are_masked(capsys: pytest.CaptureFixture[str]) -> None:
     configure(json=True)
     try:
         raise OSError("mailto://robot:hunter2@mail refused")

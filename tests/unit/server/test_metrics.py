@@ -30,7 +30,7 @@ def value(metrics: Metrics, name: str, **labels: str) -> float | None:
     return samples(metrics).get((f"medmost_{name}", frozenset(labels.items())))
 
 
-def test_what_happens_is_counted() -> None:
+def test_events_are_counted() -> None:
     metrics = Metrics(BUILTIN_KINDS)
     metrics.observed("emias", "visit", "detected", 500)
     metrics.observed("emias", "visit", "detected")
@@ -59,7 +59,7 @@ def test_status_becomes_gauges() -> None:
     assert value(metrics, "decided_conflicts") == 31
 
 
-def test_number_no_longer_known_disappears() -> None:
+def test_gauge_without_a_value_is_removed() -> None:
     metrics = Metrics(BUILTIN_KINDS)
     metrics.set_status(STATUS)
     metrics.set_status({"systems": {"emias": {"reachable": False, "breaker": "open", "token_seconds": None}}})

@@ -26,8 +26,8 @@ async def run(folder: Path, *steps: str, on_server: bool = True) -> None:
     config: Any = SimpleNamespace(folder=folder, state=SimpleNamespace(on_server=on_server))
     remaining, terminated = list(steps), asyncio.Event()
 
-    def fail_at(place: str) -> None:
-        if remaining and remaining[0].startswith(place):
+    def fail_at(location: str) -> None:
+        if remaining and remaining[0].startswith(location):
             raise Unusable(f"MM-STATE-{remaining.pop(0).split()[1]}", "", "")
 
     @asynccontextmanager

@@ -16,12 +16,12 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.backends.sqlite_backup import back_up
 from medmost.store.transaction import Transaction
-from support.memory.app import empty_state
+from support.memory.app import empty_database
 
 
 @pytest.fixture
 async def database(tmp_path: Path) -> AsyncIterator[SqliteDatabase]:
-    (tmp_path / "state.db").write_bytes(empty_state())
+    (tmp_path / "state.db").write_bytes(empty_database())
     opened = await SqliteDatabase(tmp_path / "state.db").open()
     await opened.write(lambda tx: settings.set_setting(tx, "value", "committed"))
     yield opened

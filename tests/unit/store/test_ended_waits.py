@@ -12,7 +12,7 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.records import deliveries, wakeups
 
-MANY = 2 * wakeups.BATCH_SIZE + 1
+DELIVERY_COUNT = 2 * wakeups.BATCH_SIZE + 1
 PAIR = (
     "INSERT INTO pair (id, kind, key_live, bucket, state, behind, row_version, g_version, g_presence, "
     "e_version, e_presence) VALUES (?, 'policy', 0, 0, 'behind', 'emias', 1, 1, 'here', 0, 'never')"
@@ -24,10 +24,10 @@ DELIVERY = (
 
 
 def insert_deliveries(tx: Any) -> None:
-    tx.executemany(PAIR, [(number,) for number in range(1, MANY + 3)])
-    tx.executemany(DELIVERY, [(number, "emias", "held_field") for number in range(1, MANY + 1)])
-    tx.execute(DELIVERY, (MANY + 1, "gosuslugi", "held_field"))
-    tx.execute(DELIVERY, (MANY + 2, "emias", "stage"))
+    tx.executemany(PAIR, [(number,) for number in range(1, DELIVERY_COUNT + 3)])
+    tx.executemany(DELIVERY, [(number, "emias", "held_field") for number in range(1, DELIVERY_COUNT + 1)])
+    tx.execute(DELIVERY, (DELIVERY_COUNT + 1, "gosuslugi", "held_field"))
+    tx.execute(DELIVERY, (DELIVERY_COUNT + 2, "emias", "stage"))
 
 
 def due(tx: Any) -> int:
@@ -48,7 +48,7 @@ async def test_release_allows_interleaved_writes_and_survives_restart(tmp_path: 
         while await database.write(wakeups.release_next_batch):
             steps += 1
         assert steps == 2
-        assert await database.read(due) == MANY
+        assert await database.read(due) == DELIVERY_COUNT
         remaining = await database.read(
             lambda tx: tx.execute("SELECT side, reason FROM delivery WHERE state = 'waiting'").fetchall()
         )
@@ -72,6 +72,6 @@ async def test_rolled_back_batch_is_repeated(tmp_path: Path) -> None:
         assert await database.read(due) == wakeups.BATCH_SIZE
         while await database.write(wakeups.release_next_batch):
             continue
-        assert await database.read(due) == MANY
+        assert await database.read(due) == DELIVERY_COUNT
     finally:
         await database.close()

@@ -54,16 +54,16 @@ def append_as_earlier_release(tx: sqlite3.Connection, at: float, entry: dict[str
 
 
 def test_filters_find_entries_of_both_releases_in_order(tx: sqlite3.Connection) -> None:
-    wanted = {"act": "link.add", "actor": "operator", "correlation": "0a"}
+    criteria = {"act": "link.add", "actor": "operator", "correlation": "0a"}
     for at in (2001.0, 2004.0):
-        append_as_earlier_release(tx, at, wanted)
+        append_as_earlier_release(tx, at, criteria)
         append_as_earlier_release(tx, at + 0.5, {"act": "other", "actor": "medmost", "correlation": "0b"})
-        journal.append(tx, "main", at + 1, wanted, [])
+        journal.append(tx, "main", at + 1, criteria, [])
         journal.append(tx, "main", at + 1.5, {"act": "other", "actor": "medmost", "correlation": "0b"}, [])
     for filters in ({"act": "link.add"}, {"actor": "operator"}, {"way": "0a"}, {"by_people": True}):
         for limit in (2, 3, 9):
-            found = [json.loads(entry)["at"] for entry in journal.newest(tx, limit=limit, **filters)]
-            assert found == [2005, 2004, 2002, 2001][:limit], filters
+            timestamps = [json.loads(entry)["at"] for entry in journal.newest(tx, limit=limit, **filters)]
+            assert timestamps == [2005, 2004, 2002, 2001][:limit], filters
     journal.append(tx, "main", 2010.0, {"act": "claim", "ways": {"1": "0c", "2": "0d"}}, [1, 2])
     assert len(journal.newest(tx, way="0d")) == 1
     journal.append(tx, "main", 2011.0, {"act": "last"}, [])
@@ -160,9 +160,9 @@ def test_swapped_entries_are_detected(tx: sqlite3.Connection, seq: int) -> None:
     assert journal.verify(tx, CIPHER)
 
 
-@pytest.mark.parametrize("left", range(6))
-def test_truncation_is_detected(tx: sqlite3.Connection, left: int) -> None:
-    tx.execute("DELETE FROM journal WHERE writer = 'main' AND seq > ?", (left,))
+@pytest.mark.parametrize("remaining", range(6))
+def test_truncation_is_detected(tx: sqlite3.Connection, remaining: int) -> None:
+    tx.execute("DELETE FROM journal WHERE writer = 'main' AND seq > ?", (remaining,))
     assert journal.verify(tx, CIPHER)
 
 

@@ -21,7 +21,7 @@ from medmost.store.controls import brakes
 from medmost.store.records import broker_marks, deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.outbound.claim import claim
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields} | {"snils": None}
 KNOWN = 250
@@ -35,8 +35,8 @@ NUMBERS = (
 class Steps:
     """A counter of the SQLite virtual machine steps on the writer connection."""
 
-    def __init__(self, here: Town) -> None:
-        self.taken, writer = 0, here.database._writer  # type: ignore[attr-defined]  # SQLite only
+    def __init__(self, env: MemoryEnv) -> None:
+        self.taken, writer = 0, env.database._writer  # type: ignore[attr-defined]  # SQLite only
         writer.set_progress_handler(self._count, 10)
 
     def _count(self) -> None:
@@ -52,58 +52,58 @@ def document(number: str) -> Doc:
     return load_mappings()["policy"].write(Side.EMIAS, {**POLICY, "policy_number": number}, None)
 
 
-async def known_policies(here: Town) -> list[str]:
-    refs = [here.emias.put("policy", document(f"7756410834{number:06d}")) for number in range(KNOWN)]
-    await here.settles()
-    assert await here.states("policy") == {"level": KNOWN}
+async def known_policies(env: MemoryEnv) -> list[str]:
+    refs = [env.emias.put("policy", document(f"7756410834{number:06d}")) for number in range(KNOWN)]
+    await env.synchronize()
+    assert await env.states("policy") == {"level": KNOWN}
     return refs
 
 
 def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
     """Add unrelated pairs by copying the existing ones with new IDs and keys."""
     names = [row[1] for row in connection.execute("PRAGMA table_info(pair)")]
-    own = {
+    expressions = {
         "id": "id + number * 1000", "key_index": "randomblob(32)", "patient_index": "randomblob(32)",
         "g_ref": "number || g_ref", "e_ref": "number || e_ref",
     }  # fmt: skip
-    chosen = ", ".join(own.get(name, name) for name in names)
+    values = ", ".join(expressions.get(name, name) for name in names)
     connection.execute(
-        f"{NUMBERS} INSERT INTO pair ({', '.join(names)}) SELECT {chosen} FROM numbers, (SELECT * FROM pair)",  # noqa: S608  # columns
+        f"{NUMBERS} INSERT INTO pair ({', '.join(names)}) SELECT {values} FROM numbers, (SELECT * FROM pair)",  # noqa: S608  # columns
         (number // KNOWN,),
     )
     for column, side in (("g_ref", "gosuslugi"), ("e_ref", "emias")):
-        every = f"SELECT kind, '{side}', {column}, id FROM pair"  # noqa: S608  # constants
-        connection.execute(f"INSERT OR IGNORE INTO alias (kind, side, ref, pair) {every}")
+        select = f"SELECT kind, '{side}', {column}, id FROM pair"  # noqa: S608  # constants
+        connection.execute(f"INSERT OR IGNORE INTO alias (kind, side, ref, pair) {select}")
 
 
 Count = Callable[[Callable[[], Awaitable[Any]]], Awaitable[int]]
 """A function that runs some work and returns its cost."""
 
 
-async def cost_of_passes(here: Town, refs: list[str], count: Count) -> dict[str, int]:
+async def cost_of_passes(env: MemoryEnv, refs: list[str], count: Count) -> dict[str, int]:
     """Measure polling with no changes, changed records and a new record, and measure the deliveries."""
-    found = {"unchanged": await count(lambda: here.engine.poll_once(["policy"]))}
+    costs = {"unchanged": await count(lambda: env.engine.poll_once(["policy"]))}
     for number, ref in enumerate(refs):
-        here.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
-    found["changed"] = await count(lambda: here.engine.poll_once(["policy"]))
-    await here.database.write(lambda tx: brakes.release(tx, brakes.standing(tx), "ivanov", 0.0))
-    found["sent"] = await count(here.engine.run_until_idle)
-    assert await here.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
-    here.emias.put("policy", document("7756410834999999"))
-    return found | {"new": await count(lambda: here.engine.poll_once(["policy"]))}
+        env.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
+    costs["changed"] = await count(lambda: env.engine.poll_once(["policy"]))
+    await env.database.write(lambda tx: brakes.release(tx, brakes.standing(tx), "ivanov", 0.0))
+    costs["sent"] = await count(env.engine.run_until_idle)
+    assert await env.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
+    env.emias.put("policy", document("7756410834999999"))
+    return costs | {"new": await count(lambda: env.engine.poll_once(["policy"]))}
 
 
 async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> None:
     costs = []
     for copies in (0, 20_000):
-        (folder := tmp_path / str(copies)).mkdir()
-        async with town(folder) as here:
-            refs = await known_policies(here)
+        (directory := tmp_path / str(copies)).mkdir()
+        async with memory_env(directory) as env:
+            refs = await known_policies(env)
             if copies:
-                await here.database.write(lambda tx: copy_pairs(tx, copies))  # noqa: B023  # runs immediately
-            costs.append(await cost_of_passes(here, refs, Steps(here).of))
+                await env.database.write(lambda tx: copy_pairs(tx, copies))  # noqa: B023  # runs immediately
+            costs.append(await cost_of_passes(env, refs, Steps(env).of))
     small, large = costs
-    assert {what: round(large[what] / small[what], 1) for what in small} == dict.fromkeys(small, 1.0)
+    assert {name: round(large[name] / small[name], 1) for name in small} == dict.fromkeys(small, 1.0)
 
 
 @pytest.mark.parametrize(
@@ -117,28 +117,28 @@ async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> No
     ],
 )
 async def test_page_cost_is_independent_of_list_length(tmp_path: Path, page: Any) -> None:
-    async with town(tmp_path) as here:
-        await known_policies(here)
-        steps = Steps(here)
-        short = await steps.of(lambda: here.database.write(page))
-        await here.database.write(lambda tx: copy_pairs(tx, 10_000))
-        long = await steps.of(lambda: here.database.write(page))
-        assert len(await here.database.read(page)) == 10
-        assert long <= short + 20
+    async with memory_env(tmp_path) as env:
+        await known_policies(env)
+        steps = Steps(env)
+        short_cost = await steps.of(lambda: env.database.write(page))
+        await env.database.write(lambda tx: copy_pairs(tx, 10_000))
+        long = await steps.of(lambda: env.database.write(page))
+        assert len(await env.database.read(page)) == 10
+        assert long <= short_cost + 20
 
 
 # ---------------------------------------------------------------- claims
-async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, list[int]]:
+async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int, list[int]]:
     """Return the cost of a claim with `waiting` extra due deliveries, and the pairs that it decrypts.
 
     If `held` is set, a safety stop holds all deliveries and only the last ones are approved.
     """
-    folder.mkdir()
-    async with town(folder) as here:
-        refs = await known_policies(here)
+    directory.mkdir()
+    async with memory_env(directory) as env:
+        refs = await known_policies(env)
         for number, ref in enumerate(refs[:100]):
-            here.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
-        await here.engine.poll_once(["policy"])
+            env.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
+        await env.engine.poll_once(["policy"])
 
         def crowd(tx: Transaction) -> None:
             if held:
@@ -146,15 +146,15 @@ async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, l
                 tx.execute("UPDATE delivery SET let_through = ' 1 '")
             before_or_after = -waiting - 1 if held else tx.execute("SELECT MAX(id) FROM pair").fetchone()[0]
             names = [row[1] for row in tx.execute("PRAGMA table_info(delivery)")]
-            own = {"pair": f"number + {before_or_after}", "let_through": "''"}
-            chosen = ", ".join(own.get(name, name) for name in names)
-            every = f"SELECT {chosen} FROM numbers, (SELECT * FROM delivery LIMIT 1)"  # noqa: S608  # columns
-            tx.execute(f"{NUMBERS} INSERT INTO delivery ({', '.join(names)}) {every}", (waiting,))
+            expressions = {"pair": f"number + {before_or_after}", "let_through": "''"}
+            values = ", ".join(expressions.get(name, name) for name in names)
+            select = f"SELECT {values} FROM numbers, (SELECT * FROM delivery LIMIT 1)"  # noqa: S608  # columns
+            tx.execute(f"{NUMBERS} INSERT INTO delivery ({', '.join(names)}) {select}", (waiting,))
 
-        await here.database.write(crowd)
-        every = await here.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
-        here.context.behind.take(id_ for (id_,) in every)  # empty the cache, as after a restart
-        steps, opened = Steps(here), list[int]()
+        await env.database.write(crowd)
+        select = await env.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
+        env.context.behind.take(id_ for (id_,) in select)  # empty the cache, as after a restart
+        steps, opened = Steps(env), list[int]()
         open_body = Cipher.open
 
         def count(cipher: Cipher, table: str, row: int, patient: bytes | None, body: bytes) -> bytes:
@@ -163,23 +163,23 @@ async def steps_of_claim(folder: Path, waiting: int, held: bool) -> tuple[int, l
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(Cipher, "open", count)
-            taken = await steps.of(
-                lambda: here.database.write(lambda tx: claim(tx, here.context, Side.GOSUSLUGI, CLAIMED))
+            claim_cost = await steps.of(
+                lambda: env.database.write(lambda tx: claim(tx, env.context, Side.GOSUSLUGI, CLAIMED))
             )
-        return taken, sorted(set(opened))
+        return claim_cost, sorted(set(opened))
 
 
 @pytest.mark.parametrize("held", [False, True])
 async def test_claim_reads_and_decrypts_only_claimed_pairs(tmp_path: Path, held: bool) -> None:
-    few, _ = await steps_of_claim(tmp_path / "few", 1, held)
-    many, opened = await steps_of_claim(tmp_path / "many", 100_000, held)
+    small_cost, _ = await steps_of_claim(tmp_path / "few", 1, held)
+    large_cost, opened = await steps_of_claim(tmp_path / "many", 100_000, held)
     assert len(opened) == CLAIMED
-    assert round(many / few, 1) == 1.0
+    assert round(large_cost / small_cost, 1) == 1.0
 
 
 @pytest.mark.parametrize("state", ["due", "waiting"])
 @pytest.mark.parametrize(
-    "look",
+    "query",
     [
         lambda tx: deliveries.wake(tx, 10.0).rowcount,
         deliveries.next_wake,
@@ -189,16 +189,16 @@ async def test_claim_reads_and_decrypts_only_claimed_pairs(tmp_path: Path, held:
         lambda tx: broker_marks.claim_pairs(tx, "emias", [1, 2], until=20.0),
     ],
 )
-async def test_delivery_query_cost_is_independent_of_backlog(tmp_path: Path, look: Any, state: str) -> None:
+async def test_delivery_query_cost_is_independent_of_backlog(tmp_path: Path, query: Any, state: str) -> None:
     def add(tx: Transaction, number: int) -> None:
         names = "pair, side, kind, rank, state, token, not_before, attempts, first_at, reason, correlation"
         rows = f"number + {number}, 'emias', 'policy', 1, '{state}', 0, 11.0, 0, 1.0, '', ''"
         tx.execute(f"{NUMBERS} INSERT INTO delivery ({names}) SELECT {rows} FROM numbers", (number,))  # noqa: S608  # constants
 
-    async with town(tmp_path) as here:
-        steps = Steps(here)
-        await here.database.write(lambda tx: add(tx, 10))
-        few = await steps.of(lambda: here.database.write(look))
-        await here.database.write(lambda tx: add(tx, 20_000))
-        many = await steps.of(lambda: here.database.write(look))
-        assert many <= few + 50
+    async with memory_env(tmp_path) as env:
+        steps = Steps(env)
+        await env.database.write(lambda tx: add(tx, 10))
+        small_cost = await steps.of(lambda: env.database.write(query))
+        await env.database.write(lambda tx: add(tx, 20_000))
+        large_cost = await steps.of(lambda: env.database.write(query))
+        assert large_cost <= small_cost + 50

@@ -12,7 +12,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import stages
 from medmost.store.records import deliveries, overdue
 from medmost.store.transaction import Transaction
-from support.memory.app import town
+from support.memory.app import memory_env
 
 NOW = 10_000.0
 KINDS = ("visit", "result")
@@ -59,5 +59,5 @@ async def test_only_sendable_deliveries_count(
     database = None
     if backend == "postgresql":
         database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
-    async with town(tmp_path, database=database) as here:
+    async with memory_env(tmp_path, database=database) as here:
         await here.database.write(scenario)

@@ -6,7 +6,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import PendingPairCache
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from unit.sync.pairs.test_replanning import example, level, state, work
+from unit.sync.pairs.test_replanning import example, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 
@@ -16,51 +16,51 @@ def next_work(work: UnitOfWork) -> UnitOfWork:
 
 
 def left_behind(work: UnitOfWork) -> PairRow:
-    row = level(work)
+    row = synced_pair(work)
     work.commit()  # a new policy is loaded again to review its links, which takes it from the cache
     work = next_work(work)
-    row = loaded(work, row)
+    row = load_row(work, row)
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
     work.commit()
     return row
 
 
-def loaded(work: UnitOfWork, row: PairRow) -> PairRow:
+def load_row(work: UnitOfWork, row: PairRow) -> PairRow:
     work.load([row.pair.id])
     return work.rows[row.pair.id]
 
 
 def test_outdated_pair_is_not_decrypted_again(work: UnitOfWork) -> None:
     row = left_behind(work)
-    assert loaded(next_work(work), row) is row
-    assert loaded(next_work(work), row) is not row, "two units of work must not share a pair"
+    assert load_row(next_work(work), row) is row
+    assert load_row(next_work(work), row) is not row, "two units of work must not share a pair"
 
 
 def test_pair_in_sync_is_read_from_database(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     work.commit()
-    assert loaded(next_work(work), row) is not row
+    assert load_row(next_work(work), row) is not row
 
 
 def test_rolled_back_change_is_not_served_from_cache(work: UnitOfWork) -> None:
     row = left_behind(work)
     work.tx.execute("SAVEPOINT attempt")
     second = next_work(work)
-    loaded(second, row).pair.emias.now = example("policy", phone="+79990000002")
+    load_row(second, row).pair.emias.now = example("policy", phone="+79990000002")
     replan(second, row)
     second.commit()
     work.tx.execute("ROLLBACK TO attempt")
-    found = loaded(next_work(work), row).pair.emias.now
-    assert found is not None
-    assert found["phone"] == "+79990000001"
+    current = load_row(next_work(work), row).pair.emias.now
+    assert current is not None
+    assert current["phone"] == "+79990000001"
 
 
 def test_cache_retains_most_recent_pairs(work: UnitOfWork) -> None:
     behind, row = PendingPairCache(), left_behind(work)
-    many = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MAX_SIZE + 2)]
-    behind.keep(many)
-    assert behind.take(range(3)) == {2: many[2]}
-    many[5].behind = ""
-    behind.keep([many[5]])
+    rows = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MAX_SIZE + 2)]
+    behind.keep(rows)
+    assert behind.take(range(3)) == {2: rows[2]}
+    rows[5].behind = ""
+    behind.keep([rows[5]])
     assert behind.take([5]) == {}

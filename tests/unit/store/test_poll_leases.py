@@ -13,7 +13,7 @@ from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Database
 from medmost.store.leader import LEASE_SECONDS, Leader, Leaders
 from medmost.store.poll_leases import PollLeases
-from support.memory.app import HandClock, town
+from support.memory.app import ManualClock, memory_env
 
 KINDS = ("policy", "slot", "visit", "result")
 
@@ -23,36 +23,36 @@ async def database(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncItera
     server = None
     if request.param == "postgresql":
         server = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
-    async with town(tmp_path, database=server) as here:
+    async with memory_env(tmp_path, database=server) as here:
         yield here.database
 
 
-async def acquired(leases: PollLeases) -> list[str]:
+async def acquire_all(leases: PollLeases) -> list[str]:
     return [kind for kind in KINDS if await leases.acquire(kind)]
 
 
 async def test_workers_share_the_kinds_of_one_system(database: Database) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     first, second = (Leaders(clock, name, database) for name in ("first", "second"))
     first_leases, second_leases = (PollLeases(leaders, "emias", KINDS) for leaders in (first, second))
-    assert (await acquired(first_leases), await acquired(second_leases)) == ([*KINDS], [])
+    assert (await acquire_all(first_leases), await acquire_all(second_leases)) == ([*KINDS], [])
     first.polling = second.polling = 2
     await first_leases.release_surplus(busy={"result"})
-    assert await acquired(second_leases) == ["slot", "visit"]
-    assert await acquired(first_leases) == ["policy", "result"]
+    assert await acquire_all(second_leases) == ["slot", "visit"]
+    assert await acquire_all(first_leases) == ["policy", "result"]
     clock.at += LEASE_SECONDS + 1
     second.polling = 1
-    assert (await acquired(second_leases), await acquired(first_leases)) == ([*KINDS], [])
+    assert (await acquire_all(second_leases), await acquire_all(first_leases)) == ([*KINDS], [])
 
 
 async def test_older_worker_and_newer_worker_never_poll_together(database: Database) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     older, newer = Leader(clock, "older", database, "poll.emias"), Leaders(clock, "newer", database)
     leases = PollLeases(newer, "emias", KINDS)
     assert await older.leads()
-    assert await acquired(leases) == []
+    assert await acquire_all(leases) == []
     clock.at += LEASE_SECONDS + 1
-    assert await acquired(leases) == [*KINDS]
+    assert await acquire_all(leases) == [*KINDS]
     assert not await database.write(older.holds)
     for _ in range(3):
         clock.at += LEASE_SECONDS - 1
@@ -65,11 +65,11 @@ async def test_older_worker_and_newer_worker_never_poll_together(database: Datab
 async def test_polling_workers_are_counted(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "shared", True)
     monkeypatch.setattr("medmost.store.leader.RENEW_INTERVAL_SECONDS", 0.01)
-    workers, stop = [Leaders(HandClock(), name, database) for name in ("a", "b", "c")], asyncio.Event()
-    keep = partial(Leaders.keep, stop=stop, delivers=True)
+    workers, stop = [Leaders(ManualClock(), name, database) for name in ("a", "b", "c")], asyncio.Event()
+    run_leaders = partial(Leaders.keep, stop=stop, delivers=True)
     async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
         for worker in workers:
-            tasks.create_task(keep(worker, polls=worker.holder != "c"))
+            tasks.create_task(run_leaders(worker, polls=worker.holder != "c"))
         while (workers[0].delivering, workers[0].polling) != (3, 2):
             await asyncio.sleep(0.01)
         stop.set()

@@ -11,7 +11,7 @@ from medmost.store.controls.bulk_proposals import Bulk
 from medmost.store.leader import Leadership
 from medmost.store.retention import DAY
 from medmost.sync.engine.housekeeping import run_housekeeping
-from support.memory.app import town
+from support.memory.app import memory_env
 
 
 class Always(Leadership):
@@ -20,9 +20,9 @@ class Always(Leadership):
 
 
 async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        cipher, now, keep = here.context.cipher, here.context.clock.now(), here.context.keep
-        days = {name: int(getattr(keep, name)) for name in ("journal", "decided", "proposals", "judged")}
+    async with memory_env(tmp_path) as env:
+        cipher, now, periods = env.context.cipher, env.context.clock.now(), env.context.keep
+        days = {name: int(getattr(periods, name)) for name in ("journal", "decided", "proposals", "judged")}
 
         def fill(tx: Any) -> None:
             for age in (1, 20, 40, 200, 400):
@@ -38,25 +38,25 @@ async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
                         "UPDATE bulk SET decided_at = ? WHERE state = 'done' AND decided_at IS NULL", (at,)
                     )
 
-        await here.database.write(fill)
+        await env.database.write(fill)
 
         def review(tx: Any) -> dict[str, tuple[int, int]]:
             return {item.name: (item.rows, item.over) for item in retention.review(tx, days, now)}
 
-        before = await here.database.read(review)
+        before = await env.database.read(review)
         assert set(before) == {item.name for item in retention.CATEGORIES}
         assert (before["webhook_ids"], before["ended_proposals"]) == ((5, 3), (10, 1))
-        assert await here.database.read(review) == before  # a dry run deletes nothing
-        await run_housekeeping(here.context, here.database, Always())
-        after = await here.database.read(review)
+        assert await env.database.read(review) == before  # a dry run deletes nothing
+        await run_housekeeping(env.context, env.database, Always())
+        after = await env.database.read(review)
         assert (after["webhook_ids"], after["ended_proposals"]) == ((2, 0), (9, 0))
         days["proposals"] = 100
-        assert (await here.database.read(review))["ended_proposals"] == (9, 1)
+        assert (await env.database.read(review))["ended_proposals"] == (9, 1)
 
 
 async def test_registered_document_files_are_retained_for_25_years(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        now = here.context.clock.now()
+    async with memory_env(tmp_path) as env:
+        now = env.context.clock.now()
         known = [
             ("registered", 24 * 365), ("registered", 26 * 365),
             ("refused", 300), ("refused", 400), ("signed", 400), ("unsigned", 400),
@@ -70,8 +70,8 @@ async def test_registered_document_files_are_retained_for_25_years(tmp_path: Pat
                     (str(number), state, now - age * DAY, now - age * DAY, b""),
                 )
 
-        await here.database.write(fill)
-        await run_housekeeping(here.context, here.database, Always())
+        await env.database.write(fill)
+        await run_housekeeping(env.context, env.database, Always())
         query = "SELECT uid FROM document ORDER BY uid"
-        remaining = await here.database.read(lambda tx: tx.execute(query).fetchall())
+        remaining = await env.database.read(lambda tx: tx.execute(query).fetchall())
         assert [int(uid) for (uid,) in remaining] == [0, 2, 4, 5]

@@ -36,11 +36,11 @@ def test_new_database_gets_all_tables(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["2026?", "50%", "a%20b", "№ 1 #2"])
 def test_directory_name_may_contain_special_characters(tmp_path: Path, name: str) -> None:
     """If the path were parsed as a URL, part of it would be dropped and the wrong file created."""
-    folder = tmp_path / name
-    folder.mkdir()
-    upgrade.upgrade(folder / "state.db")
-    assert upgrade.revision(folder / "state.db") == upgrade.newest()
-    assert list(tmp_path.iterdir()) == [folder]
+    directory = tmp_path / name
+    directory.mkdir()
+    upgrade.upgrade(directory / "state.db")
+    assert upgrade.revision(directory / "state.db") == upgrade.newest()
+    assert list(tmp_path.iterdir()) == [directory]
 
 
 def test_newer_database_is_rejected_unchanged(tmp_path: Path) -> None:

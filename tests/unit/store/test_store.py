@@ -28,13 +28,13 @@ def test_migrations_match_table_definitions(tmp_path: Path) -> None:
         assert compare_metadata(context, metadata) == []
         inspector = sa.inspect(connection)
         for table in metadata.sorted_tables:
-            made = {column["name"]: column for column in inspector.get_columns(table.name)}
-            assert set(made) == set(table.columns.keys())
+            existing = {column["name"]: column for column in inspector.get_columns(table.name)}
+            assert set(existing) == set(table.columns.keys())
             assert inspector.get_pk_constraint(table.name)["constrained_columns"] == [
                 c.name for c in table.primary_key
             ]
             for column in table.columns:
-                assert made[column.name]["nullable"] is column.nullable or column.primary_key
+                assert existing[column.name]["nullable"] is column.nullable or column.primary_key
             indexes = {item["name"]: item for item in inspector.get_indexes(table.name)}
             assert set(indexes) == {index.name for index in table.indexes}
             for index in table.indexes:
@@ -42,9 +42,9 @@ def test_migrations_match_table_definitions(tmp_path: Path) -> None:
                 assert (actual_index["column_names"], bool(actual_index["unique"])) == (
                     [column.name for column in index.columns], bool(index.unique),
                 )  # fmt: skip
-                where = index.dialect_options["sqlite"]["where"]
+                condition = index.dialect_options["sqlite"]["where"]
                 actual_where = actual_index.get("dialect_options", {}).get("sqlite_where")
-                assert (None if where is None else str(where)) == (
+                assert (None if condition is None else str(condition)) == (
                     None if actual_where is None else str(actual_where)
                 )
     engine.dispose()
@@ -72,8 +72,8 @@ def test_upgrade_from_release_preserves_counts(tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / "state.db")) as state, state:
         insert(state, "pair", kind="policy", state="level")
         insert(state, "conflict", kind="policy", state="open")
-        for side, standing in (("emias", "due"), ("gosuslugi", "dead")):
-            insert(state, "delivery", kind="policy", side=side, state=standing)
+        for side, status in (("emias", "due"), ("gosuslugi", "dead")):
+            insert(state, "delivery", kind="policy", side=side, state=status)
     upgrade.upgrade(tmp_path / "state.db", keep_copy=False)
     with closing(sqlite3.connect(tmp_path / "state.db")) as state:
         assert counts.by_kind(state, "pair") == {"policy": {"level": 1}}
@@ -87,5 +87,5 @@ def insert(database: sqlite3.Connection, table: str, **values: str) -> None:
     """Insert a row with the value 1 in every other required column."""
     columns = [row for row in database.execute(f"PRAGMA table_info({table})") if row[3] and row[4] is None]
     row = dict.fromkeys((column[1] for column in columns), 1) | values
-    names, marks = ", ".join(row), ", ".join("?" * len(row))
-    database.execute(f"INSERT INTO {table} ({names}) VALUES ({marks})", list(row.values()))  # noqa: S608  # trusted names
+    names, placeholders = ", ".join(row), ", ".join("?" * len(row))
+    database.execute(f"INSERT INTO {table} ({names}) VALUES ({placeholders})", list(row.values()))  # noqa: S608  # trusted names

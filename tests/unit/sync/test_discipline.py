@@ -16,7 +16,7 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
 from medmost.systems.contract import Write
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
@@ -29,19 +29,19 @@ def policy(number: int) -> dict[str, Any]:
     )
 
 
-async def rows(here: Town) -> list[tuple[str, str]]:
+async def rows(env: MemoryEnv) -> list[tuple[str, str]]:
     query = "SELECT state, reason FROM delivery ORDER BY pair"
-    return await here.database.read(lambda tx: tx.execute(query).fetchall())
+    return await env.database.read(lambda tx: tx.execute(query).fetchall())
 
 
 async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
     """Two writes of one record are never in flight, despite frequent edits and slow or lost responses."""
-    async with town(tmp_path) as here:
-        refs = [here.emias.put("policy", policy(number)) for number in range(5)]
-        await here.settles()
+    async with memory_env(tmp_path) as env:
+        refs = [env.emias.put("policy", policy(number)) for number in range(5)]
+        await env.synchronize()
         in_flight: Counter[str] = Counter()
         peak: Counter[str] = Counter()
-        original = here.gosuslugi.write
+        original = env.gosuslugi.write
 
         async def slow(write: Write) -> Any:
             name = str(write.ref)
@@ -54,13 +54,13 @@ async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
             finally:
                 in_flight[name] -= 1
 
-        here.gosuslugi.write = slow  # type: ignore[method-assign]  # same signature, with a delay
-        deliverer = here.engine.deliverers[G]
+        env.gosuslugi.write = slow  # type: ignore[method-assign]  # same signature, with a delay
+        deliverer = env.engine.deliverers[G]
         for turn in range(12):
             for ref in refs:
-                here.emias.edit("policy", ref, phone=f"+7916000{turn:02}{refs.index(ref):02}")
-            here.gosuslugi.loses_answers(turn % 2)
-            await here.engine.poll_once()
+                env.emias.edit("policy", ref, phone=f"+7916000{turn:02}{refs.index(ref):02}")
+            env.gosuslugi.drop_responses(turn % 2)
+            await env.engine.poll_once()
             await deliverer._run_once()
         await deliverer.drain()
         assert len(peak) == 5
@@ -68,147 +68,145 @@ async def test_one_write_per_record_and_side(tmp_path: Path) -> None:
 
 
 async def test_children_resume_when_parent_is_created(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         child = example | {"oid": "1.2.643.5.1.13.13.12.2.77.9999.0.1", "parent_oid": example["oid"]}
         known: set[str] = set()
         oid = "OID"
-        here.gosuslugi.refuses(
+        env.gosuslugi.reject_writes(
             "organization", "unknown_reference", "Нет головной организации",
             lambda doc: (doc[oid] if doc[oid] == example["oid"] else "head") not in known,
         )  # fmt: skip
-        here.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
-        here.emias.put(
-            "organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
-        )
-        await here.engine.poll_once()
-        deliverer = here.engine.deliverers[G]
+        env.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
+        env.emias.put("organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None))
+        await env.engine.poll_once()
+        deliverer = env.engine.deliverers[G]
         await deliverer.run_until_idle(0.1)
-        states = await rows(here)
-        assert here.gosuslugi.calls["write"] < 8  # no busy retries while waiting
+        states = await rows(env)
+        assert env.gosuslugi.calls["write"] < 8  # no busy retries while waiting
         assert [reason.partition(":")[0] for _, reason in states] == ["parent", "parent"]
         assert states[0][1].startswith("parent:")
         known.add(example["oid"])
 
         async def wait_for_parent() -> None:
-            while example["oid"] not in [here.gosuslugi.doc("organization", ref)[oid] for ref in refs()]:
+            while example["oid"] not in [env.gosuslugi.doc("organization", ref)[oid] for ref in refs()]:
                 await deliverer.run_until_idle(0.1)
 
         def refs() -> list[str]:
-            return here.gosuslugi.refs("organization")
+            return env.gosuslugi.refs("organization")
 
         async with asyncio.timeout(20):
             await wait_for_parent()
             known.add("head")
-            while await here.states("organization") != {"level": 2}:
+            while await env.states("organization") != {"level": 2}:
                 await deliverer.run_until_idle(0.1)
 
 
 async def test_children_of_rejected_parent_wait_for_it(tmp_path: Path) -> None:
     """Fixing the parent unblocks its children, because none of them is rejected permanently."""
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         child = example | {"oid": "1.2.643.5.1.13.13.12.2.77.9999.0.1", "parent_oid": example["oid"]}
 
         def head(doc: dict[str, Any]) -> bool:
             return bool(doc["OID"] == example["oid"])
 
-        here.gosuslugi.refuses("organization", "invalid_field", "Адрес не найден", head)
-        here.gosuslugi.refuses(
+        env.gosuslugi.reject_writes("organization", "invalid_field", "Адрес не найден", head)
+        env.gosuslugi.reject_writes(
             "organization", "unknown_reference", "Нет головной организации", lambda doc: not head(doc)
         )
-        ref = here.emias.put(
+        ref = env.emias.put(
             "organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
         )
-        here.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
-        await here.engine.poll_once()
+        env.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
+        await env.engine.poll_once()
         for _ in range(20):
             clock.at += 60
-            while await here.engine.deliverers[G]._run_once():
+            while await env.engine.deliverers[G]._run_once():
                 pass
-        assert await here.states("organization") == {"refused": 1, "behind": 1}
-        here.gosuslugi.takes_everything()
-        here.emias.edit("organization", ref, defaultAddress="Москва, Лесная ул., д. 5")
-        await here.engine.poll_once()
-        while await here.engine.deliverers[G]._run_once():
+        assert await env.states("organization") == {"refused": 1, "behind": 1}
+        env.gosuslugi.accept_all_writes()
+        env.emias.edit("organization", ref, defaultAddress="Москва, Лесная ул., д. 5")
+        await env.engine.poll_once()
+        while await env.engine.deliverers[G]._run_once():
             pass
-        assert await here.states("organization") == {"level": 2}
+        assert await env.states("organization") == {"level": 2}
 
 
 async def test_delivery_needs_manual_retry_after_three_days(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         for number in range(2):
-            here.emias.put("policy", policy(number))
-        await here.engine.poll_once()
-        here.gosuslugi.goes_down()
-        deliverer = here.engine.deliverers[G]
+            env.emias.put("policy", policy(number))
+        await env.engine.poll_once()
+        env.gosuslugi.start_outage()
+        deliverer = env.engine.deliverers[G]
         for _ in range(12):
             clock.at += 6.6 * 3600
             while await deliverer._run_once():
                 pass
-        assert [state for state, _ in await rows(here)] == ["dead", "dead"]
-        here.gosuslugi.comes_back()
+        assert [state for state, _ in await rows(env)] == ["dead", "dead"]
+        env.gosuslugi.end_outage()
         clock.at += 3600
         while await deliverer._run_once():
             pass
-        assert here.gosuslugi.written() == []
-        dead = await here.database.read(
+        assert env.gosuslugi.written() == []
+        dead = await env.database.read(
             lambda tx: tx.execute("SELECT pair FROM delivery ORDER BY pair").fetchall()
         )
         app: Any = SimpleNamespace(
-            context=here.context,
-            database=here.database,
-            wakeup=here.engine.wakeup,
+            context=env.context,
+            database=env.database,
+            wakeup=env.engine.wakeup,
             engine=SimpleNamespace(running=True),
         )
         await operate(app, "dead.retry", {"ids": [f"{dead[1][0]}.gosuslugi"]})
         while await deliverer._run_once():
             pass
-        (only,) = here.gosuslugi.written()
-        assert here.gosuslugi.doc("policy", only.ref)["Номер полиса"] == "7756410834100001"
-        assert [state for state, _ in await rows(here)] == ["dead"]
-        assert (await here.database.read(deliveries.pending))["dead"] == 1
+        (only,) = env.gosuslugi.written()
+        assert env.gosuslugi.doc("policy", only.ref)["Номер полиса"] == "7756410834100001"
+        assert [state for state, _ in await rows(env)] == ["dead"]
+        assert (await env.database.read(deliveries.pending))["dead"] == 1
 
 
 async def test_existing_parent_is_not_waited_for(tmp_path: Path) -> None:
     """The visit was rejected just before its policy was created. A later policy update does not block it."""
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         fields = {rule.name: rule.example for rule in MAPPINGS["visit"].rule.fields}
         number = "7756410834100001"
-        ref = here.emias.put("policy", policy(1))
-        await here.settles()
-        await here.links(number)
-        here.gosuslugi.refuses("visit", "unknown_reference", "Нет такого полиса", lambda _: True)
-        here.emias.put("visit", MAPPINGS["visit"].write(E, fields | {"policy_number": number}, None))
-        here.emias.edit("policy", ref, phone="+79160000001")
-        await here.engine.poll_once()
+        ref = env.emias.put("policy", policy(1))
+        await env.synchronize()
+        await env.link(number)
+        env.gosuslugi.reject_writes("visit", "unknown_reference", "Нет такого полиса", lambda _: True)
+        env.emias.put("visit", MAPPINGS["visit"].write(E, fields | {"policy_number": number}, None))
+        env.emias.edit("policy", ref, phone="+79160000001")
+        await env.engine.poll_once()
         later = "UPDATE delivery SET state = 'waiting', not_before = not_before + 3000 WHERE kind = 'policy'"
-        await here.database.write(lambda tx: tx.execute(later).rowcount)
-        await here.engine.deliverers[G].run_until_idle(0.1)
-        assert await rows(here) == [("waiting", ""), ("waiting", "parent")]
+        await env.database.write(lambda tx: tx.execute(later).rowcount)
+        await env.engine.deliverers[G].run_until_idle(0.1)
+        assert await rows(env) == [("waiting", ""), ("waiting", "parent")]
 
 
 async def test_parent_found_by_poll_resumes_children(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         head = MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
-        here.emias.put("organization", head)
-        here.emias.put("policy", policy(1))
-        await here.engine.poll_once()
+        env.emias.put("organization", head)
+        env.emias.put("policy", policy(1))
+        await env.engine.poll_once()
         waits = (
             "UPDATE delivery SET state = 'waiting', not_before = not_before + 3000, "
             "reason = 'parent:' || (SELECT id FROM pair WHERE kind = 'organization')"
         )
-        await here.database.write(lambda tx: tx.execute(waits).rowcount)
-        here.gosuslugi.put(
+        await env.database.write(lambda tx: tx.execute(waits).rowcount)
+        env.gosuslugi.put(
             "organization", MAPPINGS["organization"].write(G, example | {"parent_oid": None}, None)
         )
-        await here.engine.poll_once()
-        assert await rows(here) == [("due", f"parent:{await organization_pair(here)}")]
+        await env.engine.poll_once()
+        assert await rows(env) == [("due", f"parent:{await organization_pair(env)}")]
 
 
-async def organization_pair(here: Town) -> int:
+async def organization_pair(env: MemoryEnv) -> int:
     query = "SELECT id FROM pair WHERE kind = 'organization'"
-    return int((await here.database.read(lambda tx: tx.execute(query).fetchone()))[0])
+    return int((await env.database.read(lambda tx: tx.execute(query).fetchone()))[0])

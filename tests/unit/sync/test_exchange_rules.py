@@ -1,7 +1,7 @@
 """The rules of docs/dev/rules.md, tested with the real engine and database and two in-memory systems.
 
-Workers are stepped manually. `begins` starts a request, `step` advances it to its next pause (before or
-after the call takes effect), and `settle` commits the results.
+Workers are stepped manually. `start_delivery` starts a request, `step` advances it to its next pause (before
+or after the call takes effect), and `settle` commits the results.
 """
 
 from __future__ import annotations
@@ -43,25 +43,25 @@ class Bench(World):
     def edit(self, side: Side, ref: str, name: str, value: str) -> None:
         self.systems[side].edit("policy", ref, **{NAMES[side][name]: value})
 
-    def shown(self, side: Side, ref: str | None = None) -> Doc:
+    def remote_doc(self, side: Side, ref: str | None = None) -> Doc:
         portal = self.systems[side]
         return portal.doc("policy", ref or portal.refs("policy")[0])
 
-    def sees(self, *sides: Side) -> None:
+    def poll_policies(self, *sides: Side) -> None:
         for side in sides or BOTH:
             self.finish(self.poll(side, "policy"))
 
-    def sees_all(self, kind: str) -> None:
+    def poll_both(self, kind: str) -> None:
         for side in BOTH:
             self.finish(self.poll(side, kind))
 
-    def hears(self, seen: Observation) -> None:
+    def receive(self, seen: Observation) -> None:
         """Ingest a single observation, regardless of its age."""
         self.database.write_sync(
             lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], act="test")
         )
 
-    def begins(self, side: Side) -> Task:
+    def start_delivery(self, side: Side) -> Task:
         """Start the only delivery that is due for `side` and run it to its first pause."""
         (task,) = self.deliver(side)
         self.step(task)
@@ -72,28 +72,28 @@ class Bench(World):
         while task.at is None or (task.at.call, task.at.before) != (call, before):
             assert self.step(task), f"ended before it reached {call}"
 
-    def ends(self, task: Task) -> None:
+    def complete(self, task: Task) -> None:
         self.finish(task)
         self.commit_results()
 
-    def settles(self, rounds: int = 30) -> None:
+    def synchronize(self, rounds: int = 30) -> None:
         for _ in range(rounds):
-            self.sees()
+            self.poll_policies()
             tasks = [task for side in BOTH for task in self.deliver(side)]
             for task in tasks:
-                self.ends(task)
+                self.complete(task)
             self.clock.at += 30.0
 
-    def level(self) -> tuple[str, str]:
+    def synced_policy(self) -> tuple[str, str]:
         """Create a synchronized policy and return its IDs in both systems."""
         self.enter(G)
-        self.settles(3)
+        self.synchronize(3)
         assert [row.state for row in self.rows()] == ["level"]
         return self.systems[G].refs("policy")[0], self.systems[E].refs("policy")[0]
 
     def rows(self) -> list[PairRow]:
-        found = self.database.read_sync(lambda tx: pairs.by_ids(tx, CIPHER, range(1, 20)))
-        return [row for row in found.values() if not row.pair.closed]
+        stored = self.database.read_sync(lambda tx: pairs.by_ids(tx, CIPHER, range(1, 20)))
+        return [row for row in stored.values() if not row.pair.closed]
 
     @property
     def row(self) -> PairRow:
@@ -138,18 +138,18 @@ def forgetful(built: Callable[..., Bench]) -> Bench:
 # ---------------------------------------------------------------- version order
 def test_older_version_never_replaces_newer(bench: Bench) -> None:
     """rule: newer-versions-only"""
-    g, _ = bench.level()
-    old = bench.systems[G].seen("policy", g)
+    g, _ = bench.synced_policy()
+    old = bench.systems[G].observation("policy", g)
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.hears(old)
+    bench.poll_policies(G)
+    bench.receive(old)
     assert (bench.row.pair.gosuslugi.now or {})["phone"] == "+79101111111"
 
 
 def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
-    g, _ = bench.level()
-    newer = msgspec.structs.replace(bench.systems[G].seen("policy", g), version=9, stamp=None)
-    bench.hears(newer)
+    g, _ = bench.synced_policy()
+    newer = msgspec.structs.replace(bench.systems[G].observation("policy", g), version=9, stamp=None)
+    bench.receive(newer)
     assert bench.row.pair.gosuslugi.version == 9
 
 
@@ -157,13 +157,13 @@ def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
 def test_record_is_found_by_origin_id(forgetful: Bench) -> None:
     """The origin ID identifies the pair even if the natural key has changed."""
     forgetful.enter(G)
-    forgetful.sees()
-    task = forgetful.begins(E)
+    forgetful.poll_policies()
+    task = forgetful.start_delivery(E)
     forgetful.to(task, "write", before=False)
     forgetful.drop(task, leaves=False)
     (ref,) = forgetful.systems[E].refs("policy")
     forgetful.edit(E, ref, "key", "7756410834100003")
-    forgetful.sees(E)
+    forgetful.poll_policies(E)
     assert forgetful.row.pair.emias.ref == ref
 
 
@@ -173,40 +173,40 @@ def test_record_is_found_by_sent_key(bench: Bench) -> None:
     See rule: one-pair-per-record.
     """
     g = bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.edit(G, g, "key", "7756410834100003")
-    bench.sees(G)
+    bench.poll_policies(G)
     e = bench.enter(E)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert bench.row.pair.emias.ref == e
-    bench.ends(task)
-    bench.settles()
+    bench.complete(task)
+    bench.synchronize()
     assert bench.creates(E) == []
 
 
 def test_new_record_replaces_deleted_record(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     bench.systems[E].remove("policy", e)
-    again = bench.enter(E)
-    bench.sees(E)
-    assert bench.row.pair.emias.ref == again
+    recreated = bench.enter(E)
+    bench.poll_policies(E)
+    assert bench.row.pair.emias.ref == recreated
 
 
 def test_second_record_with_same_origin_id_holds_pair(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    _, e = bench.level()
-    duplicate = msgspec.structs.replace(bench.systems[E].seen("policy", e), ref="another")
-    bench.hears(duplicate)
+    _, e = bench.synced_policy()
+    duplicate = msgspec.structs.replace(bench.systems[E].observation("policy", e), ref="another")
+    bench.receive(duplicate)
     assert bench.row.state == "ambiguous"
 
 
 def test_second_record_with_live_key_is_held(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    bench.level()
+    bench.synced_policy()
     bench.enter(G)
-    bench.settles(2)
+    bench.synchronize(2)
     assert sorted(row.state for row in bench.rows()) == ["ambiguous", "level"]
     assert len(bench.systems[E].refs("policy")) == 1
 
@@ -216,34 +216,34 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
 
     See rule: one-pair-per-record.
     """
-    known, _ = bench.level()
+    known, _ = bench.synced_policy()
     bench.edit(G, known, "phone", "+7(910)0000001")
     traced: list[list[str]] = []
 
-    def absorb(tx: sqlite3.Connection, ref: str) -> None:
+    def ingest(tx: sqlite3.Connection, ref: str) -> None:
         traced.append([])
         tx.set_trace_callback(traced[-1].append)
         ingest_mapped(
             tx,
             bench.context,
-            [bench.context.map_observation(bench.systems[G].seen("policy", ref))],
+            [bench.context.map_observation(bench.systems[G].observation("policy", ref))],
             act="poll",
         )
         tx.set_trace_callback(None)
 
     for ref in (known, bench.enter(G, "7756410834100001")):
-        bench.database.write_sync(partial(absorb, ref=ref))
+        bench.database.write_sync(partial(ingest, ref=ref))
     assert [any("key_index IN" in item for item in queries) for queries in traced] == [False, True]
 
 
 def test_key_collision_holds_both_pairs(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    bench.level()
+    bench.synced_policy()
     bench.enter(E, "7756410834100001")
-    bench.settles(3)
+    bench.synchronize(3)
     second = bench.systems[E].refs("policy")[1]
     bench.edit(E, second, "key", NUMBER)
-    bench.settles(2)
+    bench.synchronize(2)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
 
 
@@ -254,16 +254,16 @@ def test_halves_matched_during_unconfirmed_create_are_merged_if_unapplied(bench:
     """
     fields = bench.users.new_fields("policy", NUMBER)
     bench.systems[G].put("policy", bench.users.document("policy", G, fields))
-    bench.sees()
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.poll_policies()
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     wrong = fields | {"policy_number": "7756410834100001"}
     e = bench.systems[E].put("policy", bench.users.document("policy", E, wrong))
-    bench.sees(E)
+    bench.poll_policies(E)
     bench.edit(E, e, "key", NUMBER)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
-    bench.settles(4)
+    bench.synchronize(4)
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == (e, None)
     assert [bench.creates(side) for side in BOTH] == [[], []]
 
@@ -276,20 +276,20 @@ def test_visit_halves_are_merged_even_if_one_was_canceled(bench: Bench) -> None:
         portal.put(
             "visit", bench.context.mappings["visit"].write(side, fields, portal.doc("visit", ref)), ref
         )
-        bench.sees_all("visit")
+        bench.poll_both("visit")
 
     fields = bench.users.new_fields("visit", NUMBER)
     g = bench.systems[G].put("visit", bench.users.document("visit", G, fields))
-    bench.sees_all("visit")
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.poll_both("visit")
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     wrong = fields | {"starts_at": "2026-12-01T07:00:00+03:00"}
     e = bench.systems[E].put("visit", bench.users.document("visit", E, wrong))
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     edit(E, e, starts_at=fields["starts_at"])
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
     edit(G, g, status="cancelled")
-    bench.settles(4)
+    bench.synchronize(4)
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref, bench.row.pair.hold) == (g, e, None)
     assert [bench.systems[side].refs("visit") for side in BOTH] == [[g], [e]]
 
@@ -299,13 +299,15 @@ def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> N
     fields = bench.users.new_fields("visit", NUMBER)
     bench.systems[G].put("visit", bench.users.document("visit", G, fields))
     for _ in range(2):
-        bench.sees_all("visit")
+        bench.poll_both("visit")
         for task in [item for side in BOTH for item in bench.deliver(side)]:
-            bench.ends(task)
+            bench.complete(task)
     (previous,) = bench.systems[E].refs("visit")
     moved = bench.users.document("visit", E, fields | bench.users.time_slot()) | {"movedFrom": previous}
     later = bench.systems[E].put("visit", moved)
-    page = [bench.context.map_observation(bench.systems[E].seen("visit", ref)) for ref in (previous, later)]
+    page = [
+        bench.context.map_observation(bench.systems[E].observation("visit", ref)) for ref in (previous, later)
+    ]
     bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, act="poll"))
     assert bench.row.pair.emias.ref == later
 
@@ -313,10 +315,10 @@ def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> N
 def test_tombstone_of_unknown_record_is_stored(bench: Bench) -> None:
     """rule: tombstones-stay"""
     g = bench.enter(G)
-    old = bench.systems[G].seen("policy", g)
+    old = bench.systems[G].observation("policy", g)
     bench.systems[G].remove("policy", g)
-    bench.hears(bench.systems[G].seen("policy", g))
-    bench.hears(old)
+    bench.receive(bench.systems[G].observation("policy", g))
+    bench.receive(old)
     assert bench.rows() == []
 
 
@@ -326,13 +328,13 @@ def test_tombstone_with_origin_id_belongs_to_its_pair(forgetful: Bench) -> None:
     See rule: unanswered-until-seen.
     """
     forgetful.enter(G)
-    forgetful.sees()
-    task = forgetful.begins(E)
+    forgetful.poll_policies()
+    task = forgetful.start_delivery(E)
     forgetful.to(task, "write", before=False)
     forgetful.drop(task, leaves=False)
     (ref,) = forgetful.systems[E].refs("policy")
     forgetful.systems[E].remove("policy", ref)
-    forgetful.settles(4)
+    forgetful.synchronize(4)
     assert [forgetful.systems[side].refs("policy") for side in BOTH] == [[], []]
     assert forgetful.creates(E) == [ref]
 
@@ -346,23 +348,23 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
     """
     numbers = [f"775641083410000{last}" for last in range(3)]
     refs = [bench.enter(G, number) for number in numbers]
-    bench.settles(4)
-    met = {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()}
-    there = dict(met.values())
-    people = {e: bench.shown(E, e)["lastName"] for e in there.values()}
+    bench.synchronize(4)
+    refs_by_pair = {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()}
+    emias_refs = dict(refs_by_pair.values())
+    last_names = {e: bench.remote_doc(E, e)["lastName"] for e in emias_refs.values()}
     for ref, number in zip(refs, (*numbers[1:], numbers[0]), strict=True):
-        bench.edit(side, ref if side is G else str(there[ref]), "key", number)
-    bench.settles(12)
-    assert {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()} == met
-    assert {e: bench.shown(E, e)["lastName"] for e in there.values()} == people
+        bench.edit(side, ref if side is G else str(emias_refs[ref]), "key", number)
+    bench.synchronize(12)
+    assert {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()} == refs_by_pair
+    assert {e: bench.remote_doc(E, e)["lastName"] for e in emias_refs.values()} == last_names
     assert sorted(row.state for row in bench.rows()) == ["ambiguous", "ambiguous", "level"]
 
 
 def _deleted_policy(bench: Bench) -> tuple[str, str]:
     """Synchronize a record, then delete it so that it is gone from both systems."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.systems[G].remove("policy", g)
-    bench.settles(3)
+    bench.synchronize(3)
     assert (bench.rows(), bench.systems[E].refs("policy")) == ([], [])
     return g, e
 
@@ -377,7 +379,7 @@ def test_reused_id_starts_new_pair(bench: Bench) -> None:
     """Both records were deleted, and the ID returns with a newer version (rule: ended-pair-stays-closed)."""
     g, _ = _deleted_policy(bench)
     _reenter(bench, G, g)
-    bench.settles(3)
+    bench.synchronize(3)
     assert [(row.state, row.pair.gosuslugi.ref) for row in bench.rows()] == [("level", g)]
     assert len(bench.systems[E].refs("policy")) == 1
 
@@ -386,7 +388,7 @@ def test_both_reused_ids_form_one_new_pair(bench: Bench) -> None:
     refs = _deleted_policy(bench)
     for side, ref in zip(BOTH, refs, strict=True):
         _reenter(bench, side, ref)
-    bench.sees()
+    bench.poll_policies()
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref) == refs
 
 
@@ -394,9 +396,9 @@ def test_search_adopts_record_with_reused_id(bench: Bench) -> None:
     """The record was reentered, unobserved, with the closed pair's ID (rule: look-before-repeat)."""
     g, e = _deleted_policy(bench)
     _reenter(bench, G, g)
-    bench.sees(G)
+    bench.poll_policies(G)
     _reenter(bench, E, e)
-    bench.ends(bench.begins(E))
+    bench.complete(bench.start_delivery(E))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == (e, "here")
     assert bench.creates(E) == [e]
 
@@ -405,22 +407,22 @@ def test_response_may_return_previous_id(bench: Bench) -> None:
     """Some systems restore the deleted record when one with the same number is created."""
     g, e = _deleted_policy(bench)
     _reenter(bench, G, g)
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=True)
     bench.systems[E]._new_ref = lambda *_: e  # type: ignore[method-assign]  # reuse the ID
-    bench.ends(task)
+    bench.complete(task)
     assert (bench.row.state, bench.row.pair.emias.ref) == ("level", e)
 
 
 def test_deleted_record_is_not_restored(bench: Bench) -> None:
     """An old page, a repeated tombstone or a late webhook does not restore it (rule: tombstones-stay)."""
-    g, _ = bench.level()
-    alive = bench.systems[G].seen("policy", g)
+    g, _ = bench.synced_policy()
+    alive = bench.systems[G].observation("policy", g)
     bench.systems[G].remove("policy", g)
-    bench.settles(3)
-    for seen in (alive, bench.systems[G].seen("policy", g), alive):
-        bench.hears(seen)
+    bench.synchronize(3)
+    for observation in (alive, bench.systems[G].observation("policy", g), alive):
+        bench.receive(observation)
     stale = {"id": g, "version": alive.version, "record": alive.doc}
     bench.finish(bench.receive_webhook(Webhook("late", G, "policy", stale)))
     assert bench.rows() == []
@@ -430,16 +432,20 @@ def test_webhook_for_previous_id_triggers_read(bench: Bench) -> None:
     """The record in the webhook was reentered and then deleted again (rule: notice-says-where)."""
     g, _ = _deleted_policy(bench)
     _reenter(bench, G, g)
-    shown = {"id": g, "version": bench.systems[G].seen("policy", g).version, "record": bench.shown(G, g)}
+    payload = {
+        "id": g,
+        "version": bench.systems[G].observation("policy", g).version,
+        "record": bench.remote_doc(G, g),
+    }
     bench.systems[G].remove("policy", g)
-    bench.finish(bench.receive_webhook(Webhook("quick", G, "policy", shown)))
+    bench.finish(bench.receive_webhook(Webhook("quick", G, "policy", payload)))
     assert bench.rows() == []
 
 
 def test_webhook_for_unknown_record_triggers_read(bench: Bench) -> None:
     """The webhook body may be older than the current record (rule: notice-says-where)."""
     g = bench.enter(G)
-    stale = bench.systems[G].seen("policy", g).doc
+    stale = bench.systems[G].observation("policy", g).doc
     bench.systems[G].remove("policy", g)
     bench.finish(bench.receive_webhook(Webhook("one", G, "policy", {"id": g, "version": 1, "record": stale})))
     assert bench.rows() == []
@@ -447,13 +453,13 @@ def test_webhook_for_unknown_record_triggers_read(bench: Bench) -> None:
 
 # ---------------------------------------------------------------- the delivery row
 def test_delivery_exists_only_while_side_is_outdated(bench: Bench) -> None:
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     assert bench.due() == []
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
+    bench.poll_policies(G)
     assert bench.due() == [("emias", "due")]
     bench.edit(E, e, "phone", "+79101111111")
-    bench.sees(E)
+    bench.poll_policies(E)
     assert bench.due() == []
 
 
@@ -461,7 +467,7 @@ def test_delivery_exists_only_while_side_is_outdated(bench: Bench) -> None:
 def test_request_is_committed_before_it_is_sent(bench: Bench) -> None:
     """rule: recorded-before-sent"""
     bench.enter(G)
-    bench.sees()
+    bench.poll_policies()
     (task,) = bench.deliver(E)
     assert task.at is None
     bench.restart([1])
@@ -471,31 +477,31 @@ def test_request_is_committed_before_it_is_sent(bench: Bench) -> None:
 
 
 def test_at_most_one_request_per_pair_and_side(bench: Bench) -> None:
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.begins(E)
+    bench.poll_policies(G)
+    bench.start_delivery(E)
     bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.sees(G)
+    bench.poll_policies(G)
     assert bench.deliver(E) == []
 
 
 def test_worker_checks_lease_before_sending(bench: Bench) -> None:
     """The check also follows a slow search (rule: one-request-at-a-time)."""
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "find", before=False)
     bench.clock.at += bench.context.lease
-    bench.ends(task)
+    bench.complete(task)
     assert bench.systems[E].refs("policy") == []
 
 
 def test_request_never_outlives_its_lease(bench: Bench) -> None:
     """rule: one-request-at-a-time"""
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     assert task.request is not None
     assert task.request.lease_until + bench.context.deadline <= bench.clock.at + bench.context.lease
     sent = bench.row.pair.emias.sent
@@ -506,9 +512,9 @@ def test_request_never_outlives_its_lease(bench: Bench) -> None:
 def test_first_create_searches_for_existing_record(bench: Bench) -> None:
     """A record that a user has just entered is adopted, not duplicated (rule: look-before-repeat)."""
     bench.enter(G)
-    bench.sees()
+    bench.poll_policies()
     bench.enter(E)
-    bench.ends(bench.begins(E))
+    bench.complete(bench.start_delivery(E))
     assert bench.creates(E) == []
     assert bench.row.pair.emias.presence == "here"
 
@@ -516,151 +522,153 @@ def test_first_create_searches_for_existing_record(bench: Bench) -> None:
 # ---------------------------------------------------------------- responses
 def test_only_sent_values_update_baseline(bench: Bench) -> None:
     """The response does not hide a concurrent edit (rule: settle-per-field)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.sees(G)
-    bench.ends(task)
-    settled = bench.row.pair.gosuslugi.settled
-    assert settled is not None
-    assert settled["phone"] == "+79101111111"
-    bench.settles(2)
-    assert bench.shown(E, e)["phone"] == "+79102222222"
+    bench.poll_policies(G)
+    bench.complete(task)
+    baseline = bench.row.pair.gosuslugi.settled
+    assert baseline is not None
+    assert baseline["phone"] == "+79101111111"
+    bench.synchronize(2)
+    assert bench.remote_doc(E, e)["phone"] == "+79102222222"
 
 
 def test_each_side_retains_its_own_formatting(built: Callable[..., Bench]) -> None:
     """A system that uppercases all text does not cause an update loop."""
     bench = built(uppercases=True)
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     before = [len(bench.systems[side].effects) for side in BOTH]
-    bench.settles(3)
+    bench.synchronize(3)
     assert before == [len(bench.systems[side].effects) for side in BOTH]
     assert (
-        bench.shown(E, e)["lastName"] == bench.shown(G, g)["Фамилия"].upper() != bench.shown(G, g)["Фамилия"]
+        bench.remote_doc(E, e)["lastName"]
+        == bench.remote_doc(G, g)["Фамилия"].upper()
+        != bench.remote_doc(G, g)["Фамилия"]
     )
 
 
 def test_response_never_replaces_newer_version(bench: Bench) -> None:
     """rule: look-before-repeat"""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.edit(E, e, "name", "Иванова")
-    bench.sees(E)
-    bench.ends(task)
+    bench.poll_policies(E)
+    bench.complete(task)
     state = bench.row.pair.emias
     assert (state.version, (state.now or {})["last_name"]) == (3, "Иванова")
 
 
 def test_request_that_lost_its_lease_confirms_nothing(bench: Bench) -> None:
     """Its response is treated as an ordinary observation (rule: one-request-at-a-time)."""
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    slow = bench.begins(E)
+    bench.poll_policies(G)
+    slow = bench.start_delivery(E)
     bench.to(slow, "write", before=False)
     bench.clock.at += bench.context.lease + 1
     (quick,) = bench.deliver(E)
-    bench.ends(quick)
+    bench.complete(quick)
     assert bench.row.state == "level"
     bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.sees(G)
-    third = bench.begins(E)
-    bench.ends(slow)
+    bench.poll_policies(G)
+    third = bench.start_delivery(E)
+    bench.complete(slow)
     sent = bench.row.pair.emias.sent
     assert sent is not None
     assert sent.fields == {"phone": "+79102222222"}
-    bench.ends(third)
+    bench.complete(third)
     assert bench.row.state == "level"
 
 
 def test_echo_of_own_write_is_not_a_change(bench: Bench) -> None:
     """rule: newer-versions-only"""
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.settles(4)
+    bench.synchronize(4)
     assert [len(bench.systems[side].written()) for side in BOTH] == [0, 2]
 
 
 # ---------------------------------------------------------------- unconfirmed writes
 def test_lost_request_is_detected_and_retried(bench: Bench) -> None:
     """The version is unchanged, so the write is sent once more (rule: unanswered-until-seen)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.settles(4)
-    assert bench.shown(E, e)["phone"] == "+79101111111"
+    bench.synchronize(4)
+    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
     assert len(bench.systems[E].written()) == 2
 
 
 def test_write_with_lost_response_is_confirmed(bench: Bench) -> None:
     """The write is not repeated, and both baselines are updated."""
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.settles(4)
+    bench.synchronize(4)
     assert len(bench.systems[E].written()) == 2
     assert bench.row.state == "level"
 
 
 def test_unconfirmed_field_waits_for_read_back(bench: Bench) -> None:
     """The fields of an unconfirmed write are not merged (rule: unanswered-until-seen)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "name", "Иванова")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.edit(G, g, "name", "Петрова")
-    bench.sees(G)
+    bench.poll_policies(G)
     assert bench.open() == []
-    bench.settles(4)
-    assert bench.shown(E, e)["lastName"] == "Петрова"
+    bench.synchronize(4)
+    assert bench.remote_doc(E, e)["lastName"] == "Петрова"
 
 
 def test_third_value_after_unconfirmed_write_is_a_conflict(bench: Bench) -> None:
     """rule: unanswered-until-seen"""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "name", "Иванова")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.edit(E, e, "name", "Петрова")
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.settles(4)
+    bench.synchronize(4)
     assert bench.open() == ["last_name"]
-    assert [bench.shown(G, g)["Фамилия"], bench.shown(E, e)["lastName"]] == ["Иванова", "Петрова"]
+    assert [bench.remote_doc(G, g)["Фамилия"], bench.remote_doc(E, e)["lastName"]] == ["Иванова", "Петрова"]
 
 
 def test_abandoned_write_is_detected_if_applied_late(bench: Bench) -> None:
     """rule: late-write-is-no-change"""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "name", "Иванова")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 60
-    bench.ends(*bench.deliver(E))
+    bench.complete(*bench.deliver(E))
     assert bench.row.pair.emias.late == {"last_name": ["Иванова"]}
     bench.edit(G, g, "name", "Петрова")
     bench.edit(E, e, "name", "Иванова")  # simulate the late write
-    bench.settles(4)
+    bench.synchronize(4)
     assert bench.open() == []
-    assert bench.shown(E, e)["lastName"] == "Петрова"
+    assert bench.remote_doc(E, e)["lastName"] == "Петрова"
 
 
 def test_unconfirmed_create_is_repeated_exactly(forgetful: Bench) -> None:
@@ -669,22 +677,22 @@ def test_unconfirmed_create_is_repeated_exactly(forgetful: Bench) -> None:
     The change is sent afterward (rule: look-before-repeat).
     """
     g = forgetful.enter(G)
-    forgetful.sees()
-    task = forgetful.begins(E)
+    forgetful.poll_policies()
+    task = forgetful.start_delivery(E)
     first = task.request
     forgetful.to(task, "write", before=True)
     forgetful.step(task, Transient(*LOST))
     forgetful.commit_results()
     forgetful.edit(G, g, "phone", "+7(910)1111111")
-    forgetful.sees(G)
+    forgetful.poll_policies(G)
     forgetful.clock.at += 60
     (task,) = forgetful.deliver(E)
     assert first is not None
     assert task.request is not None
     assert (task.request.key, task.request.origin, task.request.doc) == (first.key, first.origin, first.doc)
-    forgetful.ends(task)
-    forgetful.settles(3)
-    assert forgetful.shown(E)["phone"] == "+79101111111"
+    forgetful.complete(task)
+    forgetful.synchronize(3)
+    assert forgetful.remote_doc(E)["phone"] == "+79101111111"
 
 
 def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench]) -> None:
@@ -694,8 +702,8 @@ def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench
     """
     bench = built(unique=True)
     g = bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=True)
     assert task.at is not None
     apply_late = task.at.arrive
@@ -703,42 +711,42 @@ def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 5
-    bench.systems[E].refuses("policy", times=1)
-    bench.ends(*bench.deliver(E))
+    bench.systems[E].reject_writes("policy", times=1)
+    bench.complete(*bench.deliver(E))
     bench.edit(G, g, "name", "Петрова")
-    bench.sees(G)
+    bench.poll_policies(G)
     apply_late()
-    bench.settles(4)
-    assert (bench.shown(G)["Фамилия"], bench.shown(E)["lastName"]) == ("Петрова", "Петрова")
+    bench.synchronize(4)
+    assert (bench.remote_doc(G)["Фамилия"], bench.remote_doc(E)["lastName"]) == ("Петрова", "Петрова")
     assert (len(bench.creates(E)), bench.open()) == (1, [])
 
 
 def test_retried_create_searches_first(forgetful: Bench) -> None:
     """rule: look-before-repeat"""
     forgetful.enter(G)
-    forgetful.sees()
-    task = forgetful.begins(E)
+    forgetful.poll_policies()
+    task = forgetful.start_delivery(E)
     forgetful.to(task, "write", before=False)
     forgetful.step(task, Transient(*LOST))
     forgetful.commit_results()
-    forgetful.settles(4)
+    forgetful.synchronize(4)
     assert len(forgetful.systems[E].refs("policy")) == 1
     assert forgetful.row.state == "level"
 
 
 def test_search_never_adopts_record_of_another_pair(bench: Bench) -> None:
     """A create waits until another pair's record releases the key (rule: one-pair-per-record)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "key", "7756410834100001")
-    bench.sees(G)
+    bench.poll_policies(G)
     bench.enter(G)
-    bench.sees(G)
+    bench.poll_policies(G)
     other = next(row.pair.id for row in bench.rows() if row.pair.gosuslugi.ref != g)
     for task in bench.deliver(E):
         if task.request and task.request.pair == other:
-            bench.ends(task)
+            bench.complete(task)
     assert bench.creates(E) == [e]
-    bench.settles(6)
+    bench.synchronize(6)
     refs = {row.pair.id: row.pair.emias.ref for row in bench.rows()}
     assert len(set(refs.values())) == len(refs)
 
@@ -749,14 +757,14 @@ def test_recreated_record_is_a_new_incarnation(bench: Bench) -> None:
     See rule: look-before-repeat.
     """
     bench.enter(G)
-    bench.settles(3)
+    bench.synchronize(3)
     (e,) = bench.systems[E].refs("policy")
     bench.systems[E].remove("policy", e)
     bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
-    bench.settles(2)
+    bench.synchronize(2)
     assert bench.open() == ["*"]
     bench.resolve_conflict(0, G)
-    bench.settles(3)
+    bench.synchronize(3)
     marks = {item.origin for item in bench.systems[E]._of("policy").values()}
     assert len(marks) == 2
     assert bench.row.state == "level"
@@ -765,12 +773,12 @@ def test_recreated_record_is_a_new_incarnation(bench: Bench) -> None:
 def test_observed_record_is_not_created_again(forgetful: Bench) -> None:
     """rule: unanswered-until-seen"""
     forgetful.enter(G)
-    forgetful.sees()
-    task = forgetful.begins(E)
+    forgetful.poll_policies()
+    task = forgetful.start_delivery(E)
     forgetful.to(task, "write", before=False)
     forgetful.drop(task, leaves=False)
-    forgetful.sees(E)
-    forgetful.settles(4)
+    forgetful.poll_policies(E)
+    forgetful.synchronize(4)
     assert len(forgetful.creates(E)) == 1
     assert forgetful.row.state == "level"
 
@@ -780,8 +788,8 @@ def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench
     portal, mapping = forgetful.systems[E], forgetful.context.mappings["visit"]
     fields = forgetful.users.new_fields("visit", NUMBER)
     forgetful.systems[G].put("visit", forgetful.users.document("visit", G, fields))
-    forgetful.sees_all("visit")
-    task = forgetful.begins(E)
+    forgetful.poll_both("visit")
+    task = forgetful.start_delivery(E)
     forgetful.to(task, "write", before=False)
     forgetful.step(task, Transient(*LOST))
     forgetful.commit_results()
@@ -790,7 +798,7 @@ def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench
     for _ in range(3):
         forgetful.clock.at += 60
         for waiting in [*forgetful.deliver(E), *forgetful.deliver(G)]:
-            forgetful.ends(waiting)
+            forgetful.complete(waiting)
     assert portal.refs("visit") == [ref]
     assert [row.state for row in forgetful.rows()] == ["level"]
 
@@ -799,68 +807,68 @@ def test_replayed_create_may_return_current_record(built: Callable[..., Bench]) 
     """The replayed response contains a user's edit, which must not be lost (rule: unanswered-until-seen)."""
     bench = built(replays_current_state=True)
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     (e,) = bench.systems[E].refs("policy")
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.edit(E, e, "phone", "+79103333333")
     bench.edit(E, e, "name", "Петрова")
-    bench.settles(5)
-    assert bench.shown(G)["Фамилия"] == "Петрова" or bench.open() == ["last_name"]
-    assert bench.shown(E, e)["lastName"] == "Петрова"
+    bench.synchronize(5)
+    assert bench.remote_doc(G)["Фамилия"] == "Петрова" or bench.open() == ["last_name"]
+    assert bench.remote_doc(E, e)["lastName"] == "Петрова"
 
 
 # ---------------------------------------------------------------- stale, rejected and accepted writes
 def test_stale_write_is_read_and_merged_again(bench: Bench) -> None:
     """rule: newer-versions-only"""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
+    bench.poll_policies(G)
     bench.edit(E, e, "name", "Петрова")
-    bench.ends(bench.begins(E))
-    bench.settles(2)
-    assert bench.shown(E, e)["phone"] == "+79101111111"
-    assert bench.shown(G, g)["Фамилия"] == "Петрова"
+    bench.complete(bench.start_delivery(E))
+    bench.synchronize(2)
+    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
+    assert bench.remote_doc(G, g)["Фамилия"] == "Петрова"
 
 
 def test_rejected_create_searches_again(built: Callable[..., Bench]) -> None:
     """A user entered the record between the search and the write (rule: look-before-repeat)."""
     bench = built(unique=True)
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=True)
     e = bench.enter(E)
-    bench.ends(task)
+    bench.complete(task)
     assert bench.row.pair.emias.ref == e
     assert bench.row.state != "refused"
 
 
 def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
     g = bench.enter(G)
-    bench.systems[E].refuses("policy", "SIM_INVALID_FIELD", "нет")
-    bench.settles(3)
+    bench.systems[E].reject_writes("policy", "SIM_INVALID_FIELD", "нет")
+    bench.synchronize(3)
     assert bench.row.state == "refused"
     assert bench.due() == []
-    bench.systems[E].takes_everything()
-    bench.settles(2)
+    bench.systems[E].accept_all_writes()
+    bench.synchronize(2)
     assert bench.row.state == "refused"
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.settles(3)
+    bench.synchronize(3)
     assert bench.row.state == "level"
 
 
 def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> None:
     bench = built(async_writes=True)
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.ends(bench.begins(E))
+    bench.poll_policies(G)
+    bench.complete(bench.start_delivery(E))
     assert bench.due() == [("emias", "awaiting_answer")]
     bench.pending.jobs.pop().apply()
-    bench.sees(E)
+    bench.poll_policies(E)
     assert bench.due() == []
     assert bench.row.state == "level"
 
@@ -868,87 +876,87 @@ def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> 
 def test_accepted_write_may_already_be_observed(built: Callable[..., Bench]) -> None:
     """rule: look-before-repeat"""
     bench = built(async_writes=True)
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.pending.jobs.pop().apply()
-    bench.sees(E)
-    bench.ends(task)
+    bench.poll_policies(E)
+    bench.complete(task)
     assert bench.due() == []
     assert bench.row.state == "level"
 
 
 def test_accepted_write_that_is_never_applied_is_retried(built: Callable[..., Bench]) -> None:
     bench = built(async_writes=True)
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.ends(bench.begins(E))
+    bench.poll_policies(G)
+    bench.complete(bench.start_delivery(E))
     bench.pending.jobs.clear()
     bench.clock.at += 3601
-    bench.ends(*bench.deliver(E))
-    bench.ends(*bench.deliver(E))
+    bench.complete(*bench.deliver(E))
+    bench.complete(*bench.deliver(E))
     bench.pending.jobs.pop().apply()
-    bench.sees(E)
-    assert bench.shown(E, e)["phone"] == "+79101111111"
+    bench.poll_policies(E)
+    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
 
 
 # ---------------------------------------------------------------- deletes and operator decisions
 def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
     """The source reappears during the delete, so the copy is recreated (rule: own-delete-is-nobodys)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.systems[G].remove("policy", g)
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "delete", before=False)
     bench.enter(G)
-    bench.sees(G)
-    bench.ends(task)
-    bench.settles(3)
+    bench.poll_policies(G)
+    bench.complete(task)
+    bench.synchronize(3)
     assert bench.open() == []
     assert bench.creates(E) == [e, bench.systems[E].refs("policy")[0]]
 
 
 def test_concurrent_delete_and_edit_conflict(bench: Bench) -> None:
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.systems[G].remove("policy", g)
     bench.edit(E, e, "name", "Петрова")
-    bench.settles(3)
+    bench.synchronize(3)
     assert bench.open() == ["*"]
     assert bench.systems[E].refs("policy") == [e]
 
 
 def test_later_change_cancels_decision(bench: Bench) -> None:
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "name", "Иванова")
     bench.edit(E, e, "name", "Петрова")
-    bench.settles(2)
+    bench.synchronize(2)
     assert bench.open() == ["last_name"]
     bench.resolve_conflict(0, G)
     bench.edit(E, e, "name", "Сидорова")
-    bench.settles(3)
-    assert bench.shown(G, g)["Фамилия"] == "Сидорова"
+    bench.synchronize(3)
+    assert bench.remote_doc(G, g)["Фамилия"] == "Сидорова"
     assert bench.open() == []
 
 
 def test_absence_is_never_a_delete(bench: Bench) -> None:
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 60
     removed = bench.systems[E]._of("policy").pop(e)
-    bench.ends(*bench.deliver(E))
+    bench.complete(*bench.deliver(E))
     assert bench.row.pair.emias.presence == "here"
     assert bench.systems[G].refs("policy") == [g]
     bench.systems[E]._of("policy")[e] = removed
     bench.clock.at += 60
-    bench.settles(3)
-    assert bench.shown(E, e)["phone"] == "+79101111111"
+    bench.synchronize(3)
+    assert bench.remote_doc(E, e)["phone"] == "+79101111111"
 
 
 def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -957,14 +965,14 @@ def test_rejection_is_reported_after_transaction_retry(bench: Bench, monkeypatch
     def cut_off(work: UnitOfWork, **entry: object) -> None:
         raise CutOffError
 
-    ref, _ = bench.level()
+    ref, _ = bench.synced_policy()
     bench.edit(G, ref, "phone", "+7(999)1112233")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.step(task, Refused("MM-SYS-REFUSED", "не принят", "refused", said="PHONE", reason="taken"))
     results = list(bench.results)
-    with monkeypatch.context() as once:
-        once.setattr(UnitOfWork, "commit", cut_off)
+    with monkeypatch.context() as patch:
+        patch.setattr(UnitOfWork, "commit", cut_off)
         with pytest.raises(CutOffError):
             bench.commit_results()
     bench.results = results

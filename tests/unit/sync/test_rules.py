@@ -15,8 +15,8 @@ from support.paths import ROOT
 
 SOURCES = [
     path
-    for folder in ("src", "tests", "benchmarks", "tools")
-    for path in sorted((ROOT / folder).rglob("*"))
+    for directory in ("src", "tests", "benchmarks", "tools")
+    for path in sorted((ROOT / directory).rglob("*"))
     if path.suffix in (".py", ".yaml") and "help" not in path.parts
 ]
 CITED = re.compile(r"\brule: ([a-z]+(?:-[a-z]+)+)")

@@ -15,15 +15,15 @@ from medmost.store.records import deliveries
 from medmost.sync.engine.channel_changes import reset_channel, verify_channels
 from medmost.systems.channels import ChannelRouter, NoChannel
 from medmost.systems.contract import Write
-from support.memory.app import HandClock, Town, mappings, town
-from support.memory.records import OWN
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
+from support.memory.records import METADATA_FIELDS
 from support.memory.systems import both_systems
-from support.memory.visits import ANNA, anna_arrives, pass_minutes, visit
+from support.memory.visits import ANNA, pass_minutes, register_anna, visit
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-def channelled(*kinds: str) -> dict[Side, Any]:
+def with_routers(*kinds: str) -> dict[Side, Any]:
     systems = both_systems()
     return {G: ChannelRouter(systems[G], {kind: NoChannel() for kind in kinds}), E: systems[E]}
 
@@ -35,29 +35,29 @@ def policy(number: str = ANNA) -> dict[str, Any]:
     return mappings()["policy"].write(E, person, None)
 
 
-async def recognise(here: Town, **channels: str) -> None:
-    await here.database.write(lambda tx: verify_channels(tx, here.context, channels))
+async def verify(env: MemoryEnv, **channels: str) -> None:
+    await env.database.write(lambda tx: verify_channels(tx, env.context, channels))
 
 
-async def stop(here: Town, kind: str, stage: str = "stopped") -> None:
-    await here.database.write(lambda tx: stages.set_stage(tx, kind, stage))
+async def stop(env: MemoryEnv, kind: str, stage: str = "stopped") -> None:
+    await env.database.write(lambda tx: stages.set_stage(tx, kind, stage))
 
 
 # The `none` channel.
 async def test_kind_without_channel_is_read_from_emias_and_counts_as_synced(tmp_path: Path) -> None:
-    systems = channelled("policy")
-    async with town(tmp_path, systems=systems, channels={"policy": "none"}) as env:
+    systems = with_routers("policy")
+    async with memory_env(tmp_path, systems=systems, channels={"policy": "none"}) as env:
         env.emias.put("policy", policy())
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 1}
         assert systems[G].system.refs("policy") == []
         assert not any((await env.database.read(deliveries.pending)).values())
 
 
 async def test_record_without_channel_is_not_audit_finding(tmp_path: Path) -> None:
-    async with town(tmp_path, systems=channelled("policy"), channels={"policy": "none"}) as env:
+    async with memory_env(tmp_path, systems=with_routers("policy"), channels={"policy": "none"}) as env:
         env.emias.put("policy", policy())
-        await env.settles()
+        await env.synchronize()
         report = await audit(
             env.context, env.database, env.systems, ["policy"], lambda *_: None, pauses=(0.0, 0.0)
         )
@@ -65,98 +65,98 @@ async def test_record_without_channel_is_not_audit_finding(tmp_path: Path) -> No
 
 
 async def test_other_kinds_use_exchange_channel(tmp_path: Path) -> None:
-    systems = channelled("schedule")
-    async with town(tmp_path, systems=systems, channels={"schedule": "none"}) as env:
+    systems = with_routers("schedule")
+    async with memory_env(tmp_path, systems=systems, channels={"schedule": "none"}) as env:
         env.emias.put("policy", policy())
-        await env.settles()
+        await env.synchronize()
         assert len(systems[G].system.refs("policy")) == 1
 
 
 async def test_write_without_channel_is_rejected() -> None:
     write = Write(kind="policy", ref=None, doc={}, base=None, expected=-1, key="k", origin=None)
     with pytest.raises(Refused, match="MM-CHANNEL-NONE"):
-        await channelled("policy")[G].write(write)
+        await with_routers("policy")[G].write(write)
 
 
 def test_webhook_for_kind_outside_exchange_is_ignored() -> None:
-    system = channelled("policy")[G]
-    record = {OWN[G]["ref"]: "1", OWN[G]["version"]: 1}
+    system = with_routers("policy")[G]
+    record = {METADATA_FIELDS[G]["ref"]: "1", METADATA_FIELDS[G]["version"]: 1}
     assert system.from_webhook("visit", record) is not None
     assert system.from_webhook("policy", record) is None
 
 
 # A side that only medmost writes to.
-@pytest.mark.parametrize(("ours", "asked"), [((), True), ((G,), False)])
+@pytest.mark.parametrize(("medmost_sides", "expects_review"), [((), True), ((G,), False)])
 async def test_alternating_values_conflict_only_if_others_can_write(
-    tmp_path: Path, ours: tuple[Side, ...], asked: bool
+    tmp_path: Path, medmost_sides: tuple[Side, ...], expects_review: bool
 ) -> None:
-    async with town(tmp_path) as env:
-        env.context.mappings["policy"] = mappings()["policy"].with_kind(ours=ours)
+    async with memory_env(tmp_path) as env:
+        env.context.mappings["policy"] = mappings()["policy"].with_kind(ours=medmost_sides)
         ref = env.emias.put("policy", policy())
-        await env.settles()
-        (at_gosuslugi,) = env.gosuslugi.refs("policy")
+        await env.synchronize()
+        (gosuslugi_ref,) = env.gosuslugi.refs("policy")
         states: set[str] = set()
         for _ in range(6):
             env.emias.edit("policy", ref, phone="+79100000001")
-            await env.settles()
+            await env.synchronize()
             states |= set(await env.states("policy"))
-            env.gosuslugi.edit("policy", at_gosuslugi, Телефон="+79100000003")
-            await env.settles()
-        assert ("conflict" in states) == asked
+            env.gosuslugi.edit("policy", gosuslugi_ref, Телефон="+79100000003")
+            await env.synchronize()
+        assert ("conflict" in states) == expects_review
 
 
 # Changing the channel.
 async def test_channel_of_paired_records_cannot_change_implicitly(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
+    async with memory_env(tmp_path) as env:
         env.emias.put("policy", policy())
-        await env.settles()
+        await env.synchronize()
         with pytest.raises(Fatal, match=r"MM-CHANNEL-CHANGED.*medmost channel forget policy"):
-            await recognise(env, policy="none")
-        await recognise(env)
+            await verify(env, policy="none")
+        await verify(env)
 
 
 async def test_channel_of_unused_kind_can_change(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
-        await recognise(env, policy="none")
-        await recognise(env)
+    async with memory_env(tmp_path) as env:
+        await verify(env, policy="none")
+        await verify(env)
 
 
 async def test_purged_side_is_treated_as_never_ingested(tmp_path: Path) -> None:
     systems = both_systems()
-    async with town(tmp_path, systems=systems) as env:
+    async with memory_env(tmp_path, systems=systems) as env:
         env.emias.put("policy", policy())
         env.gosuslugi.put("organization", _clinic())
-        await env.settles()
+        await env.synchronize()
         with pytest.raises(Fatal, match="MM-CHANNEL-BUSY"):
             await reset_channel(env.context, env.database, "policy", "ann")
         await stop(env, "policy")
         assert await reset_channel(env.context, env.database, "policy", "ann") == 1
-        await recognise(env, policy="none")
+        await verify(env, policy="none")
         assert await env.states("policy") == {"behind": 1}
         assert len(env.gosuslugi.refs("policy")) == 1
-    again = {G: ChannelRouter(systems[G], {"policy": NoChannel()}), E: systems[E]}
-    async with town(tmp_path, systems=again, channels={"policy": "none"}) as env:
-        await env.settles()
+    routers = {G: ChannelRouter(systems[G], {"policy": NoChannel()}), E: systems[E]}
+    async with memory_env(tmp_path, systems=routers, channels={"policy": "none"}) as env:
+        await env.synchronize()
         assert await env.states("policy") == {"level": 1}
 
 
 async def test_records_are_matched_again_after_channel_reset(tmp_path: Path) -> None:
     systems = both_systems()
-    async with town(tmp_path, systems=systems) as env:
+    async with memory_env(tmp_path, systems=systems) as env:
         env.emias.put("policy", policy())
-        await env.settles()
+        await env.synchronize()
         await stop(env, "policy")
         await reset_channel(env.context, env.database, "policy", "ann")
         await stop(env, "policy", "full")
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 1}
         assert [len(env.systems[side].refs("policy")) for side in BOTH] == [1, 1]
 
 
 async def test_pair_only_in_gosuslugi_is_purged_completely(tmp_path: Path) -> None:
-    async with town(tmp_path, stage="observe") as env:
+    async with memory_env(tmp_path, stage="observe") as env:
         env.gosuslugi.put("organization", _clinic())
-        await env.settles()
+        await env.synchronize()
         await stop(env, "organization")
         assert await reset_channel(env.context, env.database, "organization", "ann") == 1
         assert await env.states("organization") == {}
@@ -170,10 +170,10 @@ def _clinic() -> dict[str, Any]:
 # Creates whose source record is no longer active.
 async def test_unconfirmed_create_is_not_retried_for_rejected_visit(tmp_path: Path) -> None:
     """The request was lost and the booking was then rejected, so a retry would block the slot."""
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as env:
-        await anna_arrives(env)
-        env.emias.loses_requests(1)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await register_anna(env)
+        env.emias.drop_requests(1)
         ref = env.gosuslugi.put("visit", visit(G, ANNA))
         await env.engine.poll_once(["visit"])
         await env.engine.deliverers[E]._run_once()

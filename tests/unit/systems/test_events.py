@@ -42,15 +42,15 @@ ORDER = "2354270898"
 NOW = datetime(2026, 11, 23, 8, 0, tzinfo=UTC).timestamp()
 
 
-class Line:
+class FakeTransport:
     """A transport that returns predefined responses in order and records the requests."""
 
-    def __init__(self, *answers: bytes) -> None:
-        self.answers, self.sent = list(answers), list[etree._Element]()
+    def __init__(self, *responses: bytes) -> None:
+        self.responses, self.sent = list(responses), list[etree._Element]()
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
         self.sent.append(etree.fromstring(request.body or b"").find("{*}Body")[0])
-        response = self.answers.pop(0)
+        response = self.responses.pop(0)
         return HttpResponse(500 if b"Fault" in response else 200, {}, response)
 
     async def close(self) -> None:
@@ -62,20 +62,22 @@ def fault(name: str) -> bytes:
     return build_envelope(f"<s:Fault><faultcode>s:Server</faultcode><detail>{detail}</detail></s:Fault>")
 
 
-def taken() -> bytes:
+def accepted_response() -> bytes:
     return build_envelope(f'<t:SendRequestResponse xmlns:t="{BASE}/1.3"/>')
 
 
-def events(tmp_path: Path, line: Line, refused: set[str] = frozenset(), **settings: Any) -> StatusEvents:
+def events(
+    tmp_path: Path, transport: FakeTransport, rejected: set[str] = frozenset(), **settings: Any
+) -> StatusEvents:
     key, certificate = ecdsa_files(tmp_path)
     signer = make_signer("ecdsa", str(key), str(certificate), (), ())
     full_settings = Smev3Settings(**{"url": "https://smev.example/ws", "env": "SVCDEV", **settings})
     exchange = Smev3(
-        full_settings, SoapClient(Side.GOSUSLUGI, full_settings.url, line, 5.0), signer, Templates()
+        full_settings, SoapClient(Side.GOSUSLUGI, full_settings.url, transport, 5.0), signer, Templates()
     )
 
     async def known(messages: Any) -> set[str]:
-        return refused & set(messages)
+        return rejected & set(messages)
 
     return StatusEvents(full_settings, exchange, Templates(), load_event_codes(), known, lambda: NOW)
 
@@ -86,20 +88,24 @@ def name_in(message: etree._Element) -> str:
 
 @official
 async def test_messages_match_official_schema(tmp_path: Path) -> None:
-    line = Line(taken(), build_envelope(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'), taken())
-    sender = events(tmp_path, line, mnemonic="CLINIC")
+    transport = FakeTransport(
+        accepted_response(),
+        build_envelope(f'<t:GetResponseResponse xmlns:t="{BASE}/1.3"/>'),
+        accepted_response(),
+    )
+    sender = events(tmp_path, transport, mnemonic="CLINIC")
     await sender.tell(ORDER, ROW)
     assert await sender.next_response() is None
     await sender.acknowledge(Smev3Response("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
     schema = etree.XMLSchema(etree.parse(FOLDER / "smev-message-exchange-types-1.3.xsd"))
-    for message in line.sent:
+    for message in transport.sent:
         assert schema.validate(message), schema.error_log
 
 
 async def test_event_contains_request_status(tmp_path: Path) -> None:
-    line = Line(taken())
-    await events(tmp_path, line).tell(ORDER, ROW)
-    event = next(line.sent[0].iter("{*}eventServiceRequest"))
+    transport = FakeTransport(accepted_response())
+    await events(tmp_path, transport).tell(ORDER, ROW)
+    event = next(transport.sent[0].iter("{*}eventServiceRequest"))
     values = {etree.QName(element).localname: element.text for element in event.iter() if not len(element)}
     assert values == {
         "orderId": ORDER, "eventDate": "2026-11-23T10:00:07+03:00", "eventComment": "Готово", "techCode": "3",
@@ -109,12 +115,12 @@ async def test_event_contains_request_status(tmp_path: Path) -> None:
 
 
 async def test_signature_covers_signed_content(tmp_path: Path) -> None:
-    line = Line(taken())
-    await events(tmp_path, line).tell(ORDER, ROW)
-    (message,) = line.sent
-    named = next(element for element in message.iter() if element.get("Id") == "SIGNED")
+    transport = FakeTransport(accepted_response())
+    await events(tmp_path, transport).tell(ORDER, ROW)
+    (message,) = transport.sent
+    signed_element = next(element for element in message.iter() if element.get("Id") == "SIGNED")
     digest = base64.b64decode(next(message.iter(f"{DS}DigestValue")).text)
-    assert digest == hashlib.sha256(signed_form(named)).digest()
+    assert digest == hashlib.sha256(signed_form(signed_element)).digest()
     certificate = x509.load_der_x509_certificate(
         base64.b64decode(next(message.iter(f"{DS}X509Certificate")).text)
     )
@@ -129,8 +135,8 @@ def test_signed_form_ignores_prefixes_and_line_breaks() -> None:
     prefixed = '<a:x xmlns:a="urn:a" xmlns:b="urn:b" b:n="1" m="2">\n  <b:y>т </b:y>\n  <a:z/></a:x>'
     other = '<x xmlns="urn:a" m="2" q:n="1" xmlns:q="urn:b" xmlns:unused="urn:c"><q:y>т </q:y><z></z></x>'
     forms = {signed_form(etree.fromstring(text)) for text in (prefixed, other)}
-    inside = "<ns2:y>т </ns2:y><ns1:z></ns1:z>"
-    form = f'<ns1:x xmlns:ns1="urn:a" xmlns:ns2="urn:b" ns2:n="1" m="2">{inside}</ns1:x>'
+    inner_xml = "<ns2:y>т </ns2:y><ns1:z></ns1:z>"
+    form = f'<ns1:x xmlns:ns1="urn:a" xmlns:ns2="urn:b" ns2:n="1" m="2">{inner_xml}</ns1:x>'
     assert forms == {form.encode()}
 
 
@@ -145,26 +151,26 @@ def test_message_id_encodes_order_number(order: str) -> None:
 
 
 async def test_resent_event_keeps_its_id(tmp_path: Path) -> None:
-    line = Line(taken(), fault("MessageIsAlreadySent"))
-    sender = events(tmp_path, line)
+    transport = FakeTransport(accepted_response(), fault("MessageIsAlreadySent"))
+    sender = events(tmp_path, transport)
     await sender.tell(ORDER, ROW)
     await sender.tell(ORDER, ROW)
-    assert len({name_in(sent_message) for sent_message in line.sent}) == 1
+    assert len({name_in(sent_message) for sent_message in transport.sent}) == 1
 
 
 async def test_rejected_event_is_resent_with_new_id(tmp_path: Path) -> None:
-    refused, line = set[str](), Line(taken(), taken())
-    sender = events(tmp_path, line, refused)
+    rejected, transport = set[str](), FakeTransport(accepted_response(), accepted_response())
+    sender = events(tmp_path, transport, rejected)
     await sender.tell(ORDER, ROW)
-    refused.add(name_in(line.sent[0]))
+    rejected.add(name_in(transport.sent[0]))
     await sender.tell(ORDER, ROW)
-    assert len({name_in(sent_message) for sent_message in line.sent}) == 2
+    assert len({name_in(sent_message) for sent_message in transport.sent}) == 2
 
 
 async def test_old_status_gets_current_message_id(tmp_path: Path) -> None:
-    line = Line(fault("StaleMessageId"), taken())
-    await events(tmp_path, line).tell(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
-    first, second = (UUID(name_in(sent_message)).time // 10_000_000 for sent_message in line.sent)
+    transport = FakeTransport(fault("StaleMessageId"), accepted_response())
+    await events(tmp_path, transport).tell(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
+    first, second = (UUID(name_in(sent_message)).time // 10_000_000 for sent_message in transport.sent)
     assert second - first > 300 * 86_400
 
 
@@ -179,42 +185,42 @@ async def test_old_status_gets_current_message_id(tmp_path: Path) -> None:
 )
 async def test_faults_are_classified(tmp_path: Path, name: str, error: type, code: str) -> None:
     with pytest.raises(error) as raised:
-        await events(tmp_path, Line(fault(name))).tell(ORDER, ROW)
+        await events(tmp_path, FakeTransport(fault(name))).tell(ORDER, ROW)
     assert raised.value.code == code
 
 
 async def test_status_without_code_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Refused, match="MM-SMEV-STATUS"):
-        await events(tmp_path, Line()).tell(ORDER, ROW | {"statusId": 99})
+        await events(tmp_path, FakeTransport()).tell(ORDER, ROW | {"statusId": 99})
 
 
 def response(content: str) -> bytes:
     response_data = f"<t:MessageID>a-1</t:MessageID><t:To>-</t:To>{content}"
-    inside = (
+    inner_xml = (
         "<t:OriginalMessageId>m-1</t:OriginalMessageId>"
         f"<t:SenderProvidedResponseData>{response_data}</t:SenderProvidedResponseData>"
         "<t:MessageMetadata><t:MessageId>a-1</t:MessageId></t:MessageMetadata>"
     )
     spaces = f'xmlns:t="{BASE}/1.3" xmlns:b="{BASE}/basic/1.3"'
-    response_message = f"<t:ResponseMessage><t:Response>{inside}</t:Response></t:ResponseMessage>"
+    response_message = f"<t:ResponseMessage><t:Response>{inner_xml}</t:Response></t:ResponseMessage>"
     return build_envelope(f"<t:GetResponseResponse {spaces}>{response_message}</t:GetResponseResponse>")
 
 
-def content(code: str, words: str) -> str:
-    payload = f"<v><code>{code}</code><message>{words}</message></v>"
+def content(code: str, text: str) -> str:
+    payload = f"<v><code>{code}</code><message>{text}</message></v>"
     return f"<b:MessagePrimaryContent>{payload}</b:MessagePrimaryContent>"
 
 
 def status(category: str) -> str:
-    inside = f"<t:StatusCategory>{category}</t:StatusCategory>"
-    return f"<t:AsyncProcessingStatus>{inside}</t:AsyncProcessingStatus>"
+    inner_xml = f"<t:StatusCategory>{category}</t:StatusCategory>"
+    return f"<t:AsyncProcessingStatus>{inner_xml}</t:AsyncProcessingStatus>"
 
 
 REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
 
 
 @pytest.mark.parametrize(
-    ("said", "refusal"),
+    ("body", "rejection"),
     [
         (content("0", "OK"), ""),
         (content("7", "Нет"), "Нет"),
@@ -223,6 +229,6 @@ REASON = "<t:RejectionReasonDescription>Сбой</t:RejectionReasonDescription>"
         (status("underProcessing"), ""),
     ],
 )
-async def test_responses_are_parsed(tmp_path: Path, said: str, refusal: str) -> None:
-    found = await events(tmp_path, Line(response(said))).next_response()
-    assert found == Smev3Response("a-1", "m-1", refusal)
+async def test_responses_are_parsed(tmp_path: Path, body: str, rejection: str) -> None:
+    parsed = await events(tmp_path, FakeTransport(response(body))).next_response()
+    assert parsed == Smev3Response("a-1", "m-1", rejection)

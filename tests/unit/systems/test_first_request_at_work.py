@@ -11,23 +11,23 @@ from medmost.domain.record import Side
 from medmost.store.records import deliveries
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.error_mapping import error_for_status
-from support.memory.app import HandClock, Town, mappings, town
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 POLICY = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
 
 
-def is_still_at_work(here: Town, times: int) -> None:
+def fail_as_in_progress(env: MemoryEnv, times: int) -> None:
     """Make the next `times` writes to EMIAS fail because the first request is still in progress."""
 
-    def answer() -> None:
+    def fail() -> None:
         if times > 1:
-            is_still_at_work(here, times - 1)
+            fail_as_in_progress(env, times - 1)
         raise error_for_status(
             E, 409, shipped("emias").errors.complaint(409, {"error": {"code": "REQUEST_IN_PROGRESS"}}), None
         )
 
-    here.emias.meanwhile("write", answer)
+    env.emias.before_call("write", fail)
 
 
 @pytest.mark.parametrize("side", [G, E])
@@ -37,33 +37,33 @@ def test_locked_record_is_transient_error(side: Side) -> None:
     assert (error.code, error.retry_after) == ("MM-SYS-WAIT", 60.0)
 
 
-async def delivers(here: Town, clock: HandClock, seconds: int) -> None:
+async def delivers(env: MemoryEnv, clock: ManualClock, seconds: int) -> None:
     for _ in range(seconds):
-        while await here.engine.deliverers[E]._run_once():
+        while await env.engine.deliverers[E]._run_once():
             pass
         clock.at += 1.0
 
 
 async def test_create_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as env:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
-        env.emias.loses_requests()
-        is_still_at_work(env, 3)
+        env.emias.drop_requests()
+        fail_as_in_progress(env, 3)
         await env.engine.poll_once()
         await delivers(env, clock, 60)
-        await env.settles()
+        await env.synchronize()
         assert await env.states("policy") == {"level": 1}
         assert len({effect.key for effect in env.emias.written()}) == len(env.emias.refs("policy")) == 1
 
 
 async def test_update_is_retried_until_first_request_finishes(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as env:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         ref = env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
-        await env.settles()
+        await env.synchronize()
         env.gosuslugi.edit("policy", ref, Телефон="+7(910)7654321")
-        is_still_at_work(env, 2)
+        fail_as_in_progress(env, 2)
         await env.engine.poll_once()
         await delivers(env, clock, 60)
         assert await env.states("policy") == {"level": 1}
@@ -71,10 +71,10 @@ async def test_update_is_retried_until_first_request_finishes(tmp_path: Path) ->
 
 
 async def test_persistent_409_is_held_for_review(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as env:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         env.gosuslugi.put("policy", mappings()["policy"].write(G, POLICY, None))
-        is_still_at_work(env, 1000)
+        fail_as_in_progress(env, 1000)
         await env.engine.poll_once()
         await delivers(env, clock, 180)
         assert await env.states("policy") == {"refused": 1}

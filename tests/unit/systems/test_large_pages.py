@@ -30,15 +30,15 @@ from medmost.systems.settings import EmiasSettings
 from support.memory.fhir_clinic import MAPPINGS, Clinic, directory
 
 LIMIT = 100_000
-ASK = {"since": "{since}", "size": "{size}"}
+QUERY = {"since": "{since}", "size": "{size}"}
 STYLES: dict[str, dict[str, Any]] = {
     "token": {
-        "ask": ASK,
+        "ask": QUERY,
         "next": {"at": "{token}", "size": "{size}"},
         "pages": {"by": "token", "at": "next"},
     },
-    "link": {"ask": ASK, "pages": {"by": "link", "at": "link"}},
-    "number": {"ask": ASK | {"page": "{page}"}, "pages": {"by": "border"}},
+    "link": {"ask": QUERY, "pages": {"by": "link", "at": "link"}},
+    "number": {"ask": QUERY | {"page": "{page}"}, "pages": {"by": "border"}},
 }
 
 
@@ -89,16 +89,20 @@ async def serving(style: str, extras: list[bytes], *, endless: bool = False) -> 
             await system.close()
 
 
-async def listed(system: System, kind: str = "policy") -> dict[str, Observation]:
+async def list_records(system: System, kind: str = "policy") -> dict[str, Observation]:
     with only_heads_of(no_records):
-        return {one.ref: one async for page in system.changes(kind, None) for one in page.observations}
+        return {
+            observation.ref: observation
+            async for page in system.changes(kind, None)
+            for observation in page.observations
+        }
 
 
 @pytest.mark.parametrize("style", STYLES)
 async def test_large_page_is_requested_in_halves(style: str) -> None:
     extras = [orjson.dumps("x" * (30_000 if 10 <= number < 20 else 1)) for number in range(50)]
     async with serving(style, extras) as system:
-        records = await listed(system)
+        records = await list_records(system)
         assert system.health().reachable
     assert [orjson.dumps((records[str(n)].doc or {})["extra"]) for n in range(50)] == extras
 
@@ -118,7 +122,7 @@ async def test_large_page_is_requested_in_halves(style: str) -> None:
 )
 async def test_bad_record_becomes_a_placeholder(style: str, extra: bytes, reason: str) -> None:
     async with serving(style, [b"0", extra, b"2"]) as system:
-        docs = {ref: record.doc or {} for ref, record in (await listed(system)).items()}
+        docs = {ref: record.doc or {} for ref, record in (await list_records(system)).items()}
         single = await system.read("policy", "1")
     assert (docs["0"]["extra"], docs["2"]["extra"], "extra" in docs["1"]) == (0, 2, False)
     assert docs["1"][HELD][0] == reason
@@ -131,7 +135,7 @@ async def test_endless_empty_pages_end_with_an_error(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr("medmost.systems.adapter.paging.guards.MAX_EMPTY_PAGES", 20)
     async with serving("token", [], endless=True) as system:
         with pytest.raises(Transient, match="more than 20 empty pages"):
-            await listed(system)
+            await list_records(system)
 
 
 VALUES = st.recursive(
@@ -148,7 +152,7 @@ def test_filter_preserves_valid_json_in_any_chunks(value: Any, depth: int, step:
     assert records.result() == text
 
 
-def limited(handle: Callable[[HttpRequest], HttpResponse]) -> Callable[[HttpRequest], HttpResponse]:
+def size_limited(handle: Callable[[HttpRequest], HttpResponse]) -> Callable[[HttpRequest], HttpResponse]:
     def respond(request: HttpRequest) -> HttpResponse:
         if len((response := handle(request)).body) > LIMIT:
             raise ResponseTooLarge(len(response.body))
@@ -160,8 +164,8 @@ def limited(handle: Callable[[HttpRequest], HttpResponse]) -> Callable[[HttpRequ
 async def test_large_fhir_bundle_is_requested_in_halves(monkeypatch: pytest.MonkeyPatch) -> None:
     clinics = [directory()[0] | {"id": str(n), "alias": ["x" * 30_000]} for n in range(10)]
     clinic = Clinic(*clinics)
-    monkeypatch.setattr(clinic.server, "_handle", limited(clinic.server._handle))
-    assert len(await listed(clinic.system, "organization")) == 10
+    monkeypatch.setattr(clinic.server, "_handle", size_limited(clinic.server._handle))
+    assert len(await list_records(clinic.system, "organization")) == 10
 
 
 async def test_deep_fhir_resource_is_held() -> None:
@@ -169,6 +173,6 @@ async def test_deep_fhir_resource_is_held() -> None:
     for _ in range(60):
         extension = [{"url": "urn:example", "extension": extension}]
     clinic = Clinic(directory()[0] | {"extension": extension})
-    (record,) = (await listed(clinic.system, "organization")).values()
+    (record,) = (await list_records(clinic.system, "organization")).values()
     reading = MAPPINGS["organization"].read(Side.EMIAS, record.doc or {})
     assert [problem.reason for problem in reading.problems] == ["too_deep"]

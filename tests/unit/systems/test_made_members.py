@@ -17,14 +17,14 @@ SIGNS = {"cancelled": "cancelled_at", "arrived": {"here": True}, "booked": {}}
 
 
 @pytest.fixture
-def made() -> CompositeFields:
+def adapter() -> CompositeFields:
     times = {"start": DividedTime(date="day", time="hour")}
     system = msgspec.structs.replace(shipped("emias"), times=times, signs={"status": SIGNS})
     return CompositeFields(Side.EMIAS, system)
 
 
 @pytest.mark.parametrize(
-    ("doc", "shown"),
+    ("doc", "expected"),
     [
         ({"day": "2026-12-24", "hour": "10:00:00"}, {"start": "2026-12-24 10:00:00", "status": "booked"}),
         ({"day": "2026-12-24", "hour": "9:30:00"}, {"start": "2026-12-24 09:30:00", "status": "booked"}),
@@ -34,20 +34,20 @@ def made() -> CompositeFields:
     ],
 )
 def test_members_are_read_as_one_value(
-    made: CompositeFields, doc: dict[str, Any], shown: dict[str, str]
+    adapter: CompositeFields, doc: dict[str, Any], expected: dict[str, str]
 ) -> None:
-    assert dict(made.shown(doc)) == shown
+    assert dict(adapter.shown(doc)) == expected
 
 
-def test_value_is_written_to_its_members(made: CompositeFields) -> None:
+def test_value_is_written_to_its_members(adapter: CompositeFields) -> None:
     doc: dict[str, Any] = {}
-    made.put(doc, "start", "2026-12-24 10:00:00")
-    made.put(doc, "status", "arrived")
+    adapter.put(doc, "start", "2026-12-24 10:00:00")
+    adapter.put(doc, "status", "arrived")
     assert doc == {"day": "2026-12-24", "hour": "10:00:00", "here": True}
-    made.put(doc, "start", None)
+    adapter.put(doc, "start", None)
     assert doc == {"here": True}
 
 
-def test_read_only_status_is_rejected(made: CompositeFields) -> None:
+def test_read_only_status_is_rejected(adapter: CompositeFields) -> None:
     with pytest.raises(Refused, match="not_writable"):
-        made.put({}, "status", "cancelled")
+        adapter.put({}, "status", "cancelled")

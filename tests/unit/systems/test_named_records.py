@@ -65,15 +65,19 @@ class Calendar:
                 {} if "patient_id" in sent else {"patient_id": rows[ref]["patient_id"]}
             )
         if ref:
-            payload: Any = self.shown(table, ref)
+            payload: Any = self.serialize(table, ref)
         else:
-            wanted = query.get("patient", [None])[0]
-            found = [delivery for delivery in rows if wanted in (None, rows[delivery].get("patient_id"))]
-            payload = [] if query.get("page", ["0"]) != ["0"] else [self.shown(table, one) for one in found]
+            patient = query.get("patient", [None])[0]
+            matches = [delivery for delivery in rows if patient in (None, rows[delivery].get("patient_id"))]
+            payload = (
+                []
+                if query.get("page", ["0"]) != ["0"]
+                else [self.serialize(table, match) for match in matches]
+            )
         headers = {"Date": "Thu, 24 Dec 2026 10:00:00 GMT", "Content-Type": "application/json"}
         return HttpResponse(200, headers, json.dumps(payload).encode())
 
-    def shown(self, table: str, ref: str) -> dict[str, Any]:
+    def serialize(self, table: str, ref: str) -> dict[str, Any]:
         row = dict(self.tables[table][ref])
         if "patient_id" in row:
             row["patient"] = {"links": {"self": f"http://127.0.0.1:9/patients/{row.pop('patient_id')}"}}
@@ -151,8 +155,8 @@ async def test_update_leaves_reference_unchanged(system: DescribedSystem, calend
 
 
 async def test_search_by_get_uses_id(system: DescribedSystem) -> None:
-    found = await system.find("visit", natural={"medmost": {"patient": "7700"}})
-    assert [one.ref for one in found] == ["7"]
+    matches = await system.find("visit", natural={"medmost": {"patient": "7700"}})
+    assert [match.ref for match in matches] == ["7"]
     assert await system.find("visit", natural={"medmost": {"patient": "7701"}}) == []
 
 

@@ -42,19 +42,19 @@ def rows(number: int) -> list[dict[str, Any]]:
     return [{"id": str(index), "редакция": 1, "orderId": index} for index in range(number)]
 
 
-def answered(status: int, code: str) -> MedmostError:
+def error_for(status: int, code: str) -> MedmostError:
     return error_for_status(G, status, shipped("gosuslugi").errors.complaint(status, {"code": code}), None)
 
 
 ERRORS = [
-    answered(500, "internal_error"),
-    answered(401, "not_your_order"),
-    answered(403, "order_access"),
-    answered(403, "access_denied_service"),
-    answered(403, "some_new_reason"),
-    answered(403, "limitation_exception"),
-    answered(409, "limitation_exception"),
-    answered(410, "archived"),
+    error_for(500, "internal_error"),
+    error_for(401, "not_your_order"),
+    error_for(403, "order_access"),
+    error_for(403, "access_denied_service"),
+    error_for(403, "some_new_reason"),
+    error_for(403, "limitation_exception"),
+    error_for(409, "limitation_exception"),
+    error_for(410, "archived"),
     lost_response_error(G, "timeout"),
 ]
 
@@ -68,13 +68,15 @@ async def test_one_failing_order_does_not_block_others(error: MedmostError) -> N
 
 async def test_sole_failing_order_is_deferred_on_second_attempt() -> None:
     """The first failure could be an outage of the entire order API."""
-    api = orders({0: answered(500, "internal_error")})
+    api = orders({0: error_for(500, "internal_error")})
     with pytest.raises(Transient):
         await api.completed(rows(1), 0.0)
     assert without_order(await api.completed(rows(1), 0.0)) == ["0"]
 
 
-@pytest.mark.parametrize("error", [answered(500, "internal_error"), unreachable_error(G, "refused")], ids=str)
+@pytest.mark.parametrize(
+    "error", [error_for(500, "internal_error"), unreachable_error(G, "refused")], ids=str
+)
 async def test_order_api_outage_stops_polling_cycle(error: MedmostError) -> None:
     api = orders(dict.fromkeys(range(MAX_MISSING_ORDERS + 1), error))
     for _ in range(3):

@@ -18,7 +18,7 @@ from medmost.mapping import load_mappings
 from medmost.systems.adapter.definition.language import Errors
 from medmost.systems.adapter.definition.load import shipped, shipped_names
 from medmost.systems.error_mapping import RemoteError, error_for_status
-from support.memory.app import HandClock, Town, mappings, town
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MEANINGS = set(get_args(Meaning))
@@ -35,37 +35,39 @@ def texts_in(value: Any) -> Iterator[str]:
             yield from texts_in(member)
 
 
-def words_of_systems() -> tuple[set[str], set[str]]:
+def system_specific_strings() -> tuple[set[str], set[str]]:
     """Return the strings and the URL prefixes that may appear only in system files.
 
     The strings are error codes and envelope paths. Ordinary words such as `version` are excluded, because
     they cannot be attributed to a system.
     """
-    words: set[str] = set()
+    strings: set[str] = set()
     addresses: set[str] = set()
     for name in shipped_names():
         file = msgspec.to_builtins(shipped(name))
         codes = texts_in(file["errors"]["means"])
-        places = [
+        paths = [
             file["errors"]["code"],
             file["errors"]["reason"],
             *map(file.get, ("record", "answer", "tombstones")),
         ]
-        listed = [file["list"].get(word) for word in ("ask", "items", "pages", "clock", "next")]
+        listed = [file["list"].get(keyword) for keyword in ("ask", "items", "pages", "clock", "next")]
         parameter_names = [name for part in listed if isinstance(part, dict) for name in part]
-        path_parts = [part for path in texts_in([places, listed]) for part in (path, *path.split("."))]
-        words |= {word for word in (*codes, *path_parts, *parameter_names) if not PLAIN.fullmatch(word)}
+        path_parts = [part for path in texts_in([paths, listed]) for part in (path, *path.split("."))]
+        strings |= {
+            keyword for keyword in (*codes, *path_parts, *parameter_names) if not PLAIN.fullmatch(keyword)
+        }
         at = [file["records"], file["login"].get("at"), *texts_in(file.get("webhooks"))]
         addresses |= {address.partition("{")[0] for address in texts_in(at)}
-    return words - MEANINGS, {address for address in addresses if len(address) > 1}
+    return strings - MEANINGS, {address for address in addresses if len(address) > 1}
 
 
 PLAIN = re.compile(r"[a-z]+|[A-Z]+|[а-я]{1,5}|time .*|.*[{}].*")
 """Matches ordinary words and the keywords of system files."""
-WORDS, ADDRESSES = words_of_systems()
+SYSTEM_STRINGS, ADDRESSES = system_specific_strings()
 
 
-def found_in(source: str) -> list[str]:
+def find_system_strings(source: str) -> list[str]:
     """Return the system-specific strings in a module's literals, ignoring docstrings."""
     tree = ast.parse(source)
     # Docstrings, including attribute docstrings.
@@ -75,12 +77,16 @@ def found_in(source: str) -> list[str]:
         for node in ast.walk(tree)
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in plain
     ]
-    found = [text for text in texts if text in WORDS or any(part in WORDS for part in text.split("."))]
-    return found + [text for text in texts if any(address in text for address in ADDRESSES)]
+    matches = [
+        text
+        for text in texts
+        if text in SYSTEM_STRINGS or any(part in SYSTEM_STRINGS for part in text.split("."))
+    ]
+    return matches + [text for text in texts if any(address in text for address in ADDRESSES)]
 
 
 @pytest.mark.parametrize(
-    "floor",
+    "package",
     [
         "sync",
         "domain",
@@ -88,15 +94,15 @@ def found_in(source: str) -> list[str]:
         *(f"features/{name}" for name in "access acceptance checks stages double_entry".split()),
     ],
 )
-def test_engine_contains_no_system_specific_strings(floor: str) -> None:
-    found = {}
+def test_engine_contains_no_system_specific_strings(package: str) -> None:
+    violations = {}
     # `api.py` contains medmost's own routes, which look like those of a remote system.
-    paths = [path for path in sorted((SOURCE / floor).rglob("*.py")) if path.name != "api.py"]
+    paths = [path for path in sorted((SOURCE / package).rglob("*.py")) if path.name != "api.py"]
     assert paths
     for path in paths:
-        if words := found_in(path.read_text(encoding="utf-8")):
-            found[path.name] = words
-    assert found == {}
+        if matches := find_system_strings(path.read_text(encoding="utf-8")):
+            violations[path.name] = matches
+    assert violations == {}
 
 
 @pytest.mark.parametrize(
@@ -116,12 +122,14 @@ def test_engine_contains_no_system_specific_strings(floor: str) -> None:
     ],
 )
 def test_planted_system_specific_string_is_detected(planted: str) -> None:
-    assert found_in(planted) != []
+    assert find_system_strings(planted) != []
 
 
 def test_ordinary_words_and_comments_are_allowed() -> None:
     assert (
-        found_in('"""As `updatedAt` says."""\nversion = doc["version"]  # updatedAt\nraise Gone("deleted")\n')
+        find_system_strings(
+            '"""As `updatedAt` says."""\nversion = doc["version"]  # updatedAt\nraise Gone("deleted")\n'
+        )
         == []
     )
 
@@ -150,7 +158,7 @@ def test_code_takes_precedence_over_message_and_status() -> None:
 
 
 @pytest.mark.parametrize(
-    ("side", "status", "body", "means"),
+    ("side", "status", "body", "meaning"),
     [
         (E, 422, {"error": {"code": "SIM_UNKNOWN_REFERENCE"}}, "unknown_parent"),
         (E, 409, {"error": {"code": "SIM_SLOT_TAKEN"}}, "slot_taken"),
@@ -160,11 +168,11 @@ def test_code_takes_precedence_over_message_and_status() -> None:
         (G, 409, {"code": "something_new"}, None),
     ],
 )
-def test_rejection_includes_its_meaning(side: Side, status: int, body: Any, means: str | None) -> None:
+def test_rejection_includes_its_meaning(side: Side, status: int, body: Any, meaning: str | None) -> None:
     complain = shipped("emias").errors.complaint if side is E else shipped("gosuslugi").errors.complaint
     error: MedmostError = error_for_status(side, status, complain(status, body), None)
     assert isinstance(error, Refused)
-    assert error.means == means
+    assert error.means == meaning
 
 
 # The engine with unlisted error codes.
@@ -172,34 +180,34 @@ def foreign(means: Meaning) -> Refused:
     return Refused("MM-SYS-REFUSED", "отказ", "refused", said="E-4711", reason="Время отдано", means=means)
 
 
-def refuses_writes(here: Town, side: Side, error: Refused, times: int) -> None:
+def reject_writes(env: MemoryEnv, side: Side, error: Refused, times: int) -> None:
     """Make the next `times` writes to `side` fail with `error`."""
 
-    def answer() -> None:
+    def fail() -> None:
         if times > 1:
-            refuses_writes(here, side, error, times - 1)
+            reject_writes(env, side, error, times - 1)
         raise error
 
-    here.systems[side].meanwhile("write", answer)
+    env.systems[side].before_call("write", fail)
 
 
-async def booked(here: Town, side: Side) -> str:
+async def book_visit(env: MemoryEnv, side: Side) -> str:
     """Book a visit for a linked patient on `side` and return its ref."""
     policy = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
     fields = {rule.name: rule.example for rule in mappings()["visit"].rule.fields}
     states = {"status": "booked", "cancel_reason": None, "policy_number": policy["policy_number"]}
-    here.emias.put("policy", mappings()["policy"].write(E, policy, None))
-    await here.settles()
-    await here.links(policy["policy_number"])
-    return here.systems[side].put("visit", mappings()["visit"].write(side, fields | states, None))
+    env.emias.put("policy", mappings()["policy"].write(E, policy, None))
+    await env.synchronize()
+    await env.link(policy["policy_number"])
+    return env.systems[side].put("visit", mappings()["visit"].write(side, fields | states, None))
 
 
 async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
     """The visit is rejected immediately, without waiting for the slot or retrying."""
-    async with town(tmp_path) as env:
-        ref = await booked(env, G)
-        refuses_writes(env, E, foreign("slot_taken"), 1)
-        await env.settles()
+    async with memory_env(tmp_path) as env:
+        ref = await book_visit(env, G)
+        reject_writes(env, E, foreign("slot_taken"), 1)
+        await env.synchronize()
         portal_visit = env.gosuslugi.doc("visit", ref)
         assert (portal_visit["Статус записи"], portal_visit["Причина отмены"]) == (
             "Отклонена",
@@ -209,10 +217,10 @@ async def test_slot_taken_in_emias_rejects_visit(tmp_path: Path) -> None:
 
 
 async def test_slot_taken_in_gosuslugi_is_retried(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as env:
-        ref = await booked(env, E)
-        refuses_writes(env, G, foreign("slot_taken"), 3)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        ref = await book_visit(env, E)
+        reject_writes(env, G, foreign("slot_taken"), 3)
         await env.engine.poll_once()
         for _ in range(30):
             while await env.engine.deliverers[G]._run_once():

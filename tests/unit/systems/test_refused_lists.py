@@ -22,40 +22,40 @@ from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from support.memory.app import HandClock, town
-from support.memory.faults import refusal
+from support.memory.app import ManualClock, memory_env
+from support.memory.faults import rejection
 
 E = Side.EMIAS
 NOW = datetime(2026, 11, 23, 7, tzinfo=UTC)
-REFUSALS = [
-    refusal("NO_SUCH_COLLECTION", "Нет такого раздела"),
+REJECTIONS = [
+    rejection("NO_SUCH_COLLECTION", "Нет такого раздела"),
     Stale("MM-SYS-STALE", "запись уже изменилась", "the record has moved on"),
     Fatal("MM-SYS-DENIED", "доступ закрыт", "access is denied"),
 ]
 
 
 # The engine.
-@pytest.mark.parametrize("error", REFUSALS, ids=lambda error: type(error).__name__)
+@pytest.mark.parametrize("error", REJECTIONS, ids=lambda error: type(error).__name__)
 async def test_rejected_list_ends_only_one_polling_cycle(tmp_path: Path, error: MedmostError) -> None:
-    async with town(tmp_path) as env:
-        env.emias.refuses_list("policy", error)
+    async with memory_env(tmp_path) as env:
+        env.emias.reject_list("policy", error)
         env.emias.put("organization", {"oid": "1.2.643.5.1.13.13.12.2.77.10425"})
         stop = asyncio.Event()
-        running = asyncio.create_task(env.engine.run(stop))
+        engine_task = asyncio.create_task(env.engine.run(stop))
         async with asyncio.timeout(20):
             while not await env.states("organization"):
                 await asyncio.sleep(0.02)
-        assert not running.done()
+        assert not engine_task.done()
         stop.set()
-        await running
+        await engine_task
 
 
 async def test_rejected_list_is_reported_until_readable(tmp_path: Path) -> None:
-    async with town(tmp_path) as env:
-        env.emias.refuses_list("policy", REFUSALS[0])
+    async with memory_env(tmp_path) as env:
+        env.emias.reject_list("policy", REJECTIONS[0])
         passed = await env.engine.poll_once(["policy"])
-        assert passed[E, "policy"].error is REFUSALS[0]
-        env.emias.refuses_list("policy", None)
+        assert passed[E, "policy"].error is REJECTIONS[0]
+        env.emias.reject_list("policy", None)
         await env.engine.poll_once(["policy"])
         events = await env.database.read(lambda tx: event_log.events_after(tx, 0))
         assert [event[2] for event in events] == ["page", "page-ok"]
@@ -63,14 +63,14 @@ async def test_rejected_list_is_reported_until_readable(tmp_path: Path) -> None:
 
 async def test_one_failing_list_is_not_outage(tmp_path: Path) -> None:
     """Other requests succeed, so no outage is reported and the list is not polled in a loop."""
-    async with town(tmp_path) as env:
-        env.emias.refuses_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
+    async with memory_env(tmp_path) as env:
+        env.emias.reject_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
         stop = asyncio.Event()
-        running = asyncio.create_task(env.engine.run(stop))
+        engine_task = asyncio.create_task(env.engine.run(stop))
         await asyncio.sleep(4.5)  # two cycles of the outage check
         calls = env.emias.calls["page"]
         stop.set()
-        await running
+        await engine_task
         events = await env.database.read(lambda tx: event_log.events_after(tx, 0))
         assert "unreachable" not in [event[2] for event in events]
         assert calls <= len(env.context.mappings) + 1
@@ -78,34 +78,34 @@ async def test_one_failing_list_is_not_outage(tmp_path: Path) -> None:
 
 async def test_unreadable_record_is_retried_with_backoff(tmp_path: Path) -> None:
     """The delay doubles after each failure, up to ten minutes."""
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as env:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         poller = env.engine.pollers[E]
 
         def fail() -> None:
             raise Transient("MM-SYS-DOWN", "ошибка", "it failed")
 
-        rests = []
+        pauses = []
         for _ in range(9):
-            env.emias.meanwhile("read", fail)
+            env.emias.before_call("read", fail)
             with pytest.raises(Transient):
                 await poller.backlog([("policy", "p-1"), ("policy", "p-2")])
             started_at = clock.at
             while poller.resting.now():
                 clock.at += 5.0
-            rests.append(clock.at - started_at)
-        assert rests == [5, 10, 20, 40, 80, 160, 320, 600, 600]
+            pauses.append(clock.at - started_at)
+        assert pauses == [5, 10, 20, 40, 80, 160, 320, 600, 600]
         await poller.backlog([("policy", "p-1")])
         assert not poller.resting.now()
 
 
 # EMIAS page tokens.
 class Pages:
-    """An EMIAS stub with two pages of one policy each, which rejects the tokens selected by `refuses`."""
+    """An EMIAS stub with two pages of one policy each, which rejects the tokens selected by `rejects`."""
 
-    def __init__(self, status: int, body: Any, refuses: Callable[[str], bool]) -> None:
-        self._refusal = HttpResponse(status, {"Content-Type": "application/json"}, orjson.dumps(body))
-        self.refuses = refuses
+    def __init__(self, status: int, body: Any, should_reject: Callable[[str], bool]) -> None:
+        self._rejection = HttpResponse(status, {"Content-Type": "application/json"}, orjson.dumps(body))
+        self.rejects = should_reject
         self.tokens: list[str | None] = []
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:
@@ -113,8 +113,8 @@ class Pages:
             return self._json({"access_token": "t", "expires_in": 3600})
         token = parse_qs(urlsplit(request.url).query).get("pageToken", [None])[0]
         self.tokens.append(token)
-        if token is not None and self.refuses(token):
-            return self._refusal
+        if token is not None and self.rejects(token):
+            return self._rejection
         number = 1 if token is None else 2
         row = {"id": f"p-{number}", "version": 1, "updatedAt": (NOW - timedelta(days=3 - number)).isoformat()}
         after = f"after-{len(self.tokens)}" if number == 1 else None
@@ -211,7 +211,7 @@ async def test_rejected_page_number_restarts_from_first_page() -> None:
     async def fetch(since: datetime | None, page: int, size: int) -> Listing:
         requested_pages.append(page)
         if page:
-            raise refusal("page_out_of_range", "Нет такой страницы")
+            raise rejection("page_out_of_range", "Нет такой страницы")
         return Listing([(NOW, "p-1", 1, {"id": "p-1"})], size, None, NOW)
 
     stored_cursor = Position(border=NOW, started=NOW, page=3, row="p-9", size=5)

@@ -25,7 +25,7 @@ from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 from medmost.systems.settings import EmiasSettings
-from support.memory.app import town
+from support.memory.app import memory_env
 from support.memory.systems import MemorySystem
 
 FILE = """
@@ -65,7 +65,7 @@ class RestServer:
             | {"saved": (NOW + timedelta(milliseconds=70 * n + 5)).isoformat()}
             for n in range(count)
         }
-        self.understands_since, self.writes = understands_since, 0
+        self.supports_since, self.writes = understands_since, 0
         self.nulls = "clear"
 
     async def close(self) -> None: ...
@@ -90,7 +90,7 @@ class RestServer:
             for row in sorted(self.rows.values(), key=lambda row: row["saved"])
             if datetime.fromisoformat(row["saved"]) >= since
             and query.get("number", row["policyNumber"]) == row["policyNumber"]
-            and (self.understands_since or "since" not in query)
+            and (self.supports_since or "since" not in query)
         ]
         return self._respond(200, {"rows": rows[int(query.get("page", 0)) * 10 :][:10]})
 
@@ -98,17 +98,17 @@ class RestServer:
         return HttpResponse(status, {"Date": "Mon, 23 Nov 2026 07:00:30 GMT"}, orjson.dumps(body))
 
 
-def connected(folder: Path, server: RestServer, text: str = FILE) -> DescribedSystem:
-    (folder / "clinic.yaml").write_text(text, encoding="utf-8")
+def connect(directory: Path, server: RestServer, text: str = FILE) -> DescribedSystem:
+    (directory / "clinic.yaml").write_text(text, encoding="utf-8")
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
     settings = EmiasSettings(base_url="http://clinic.invalid", collections={"policy": "policies"}, **empty)  # type: ignore[arg-type]  # all are strings
     return connect_emias(
-        settings, MemoryVault(), MachineClock(), server, system=load_system(folder / "clinic.yaml")
+        settings, MemoryVault(), MachineClock(), server, system=load_system(directory / "clinic.yaml")
     )
 
 
 async def test_list_with_milliseconds_is_read_completely(tmp_path: Path) -> None:
-    system = connected(tmp_path, RestServer(45))
+    system = connect(tmp_path, RestServer(45))
     assert len({row.ref async for page in system.changes("policy", None) for row in page.observations}) == 45
 
 
@@ -118,15 +118,15 @@ async def test_list_with_milliseconds_is_read_completely(tmp_path: Path) -> None
 async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, nulls: str, state: str) -> None:
     server, gosuslugi = RestServer(1), MemorySystem(Side.GOSUSLUGI)
     server.nulls = nulls
-    clinic = connected(tmp_path, server)
+    clinic = connect(tmp_path, server)
     options: Any = {
         "overlay": KindFolders(kept=frozenset({"policy"})),
         "systems": {Side.GOSUSLUGI: gosuslugi, Side.EMIAS: clinic},
     }
-    async with town(tmp_path, **options) as app:
-        await app.settles()
+    async with memory_env(tmp_path, **options) as app:
+        await app.synchronize()
         gosuslugi.edit("policy", gosuslugi.refs("policy")[0], Телефон=None)
-        await app.settles()
+        await app.synchronize()
         assert await app.states("policy") == {state: 1}
     assert (server.writes, server.rows["0"]["phone"] is None) == (2, state == "level")
 
@@ -134,21 +134,21 @@ async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, nulls: str, 
 async def test_errors_by_field_are_reported(tmp_path: Path) -> None:
     write = Write(kind="policy", ref=None, doc=PERSON, base=None, expected=-1, key="k", origin=None)
     with pytest.raises(Refused) as caught:
-        await connected(tmp_path, RestServer(0)).write(write)
+        await connect(tmp_path, RestServer(0)).write(write)
     assert (caught.value.reason, caught.value.field) == ("phone: Too long.; insurer.code: Unknown.", "phone")
 
 
-@pytest.mark.parametrize("understands_since", [True, False])
+@pytest.mark.parametrize("supports_since", [True, False])
 async def test_trial_detects_a_second_page_that_is_wrongly_empty(
-    tmp_path: Path, understands_since: bool
+    tmp_path: Path, supports_since: bool
 ) -> None:
-    system = connected(tmp_path, RestServer(25, understands_since=understands_since))
+    system = connect(tmp_path, RestServer(25, understands_since=supports_since))
     trial = SystemTrial(
         system, load_mappings()["policy"], file=load_system(tmp_path / "clinic.yaml"), now=NOW
     )
     await trial.read_only()
     assert ["{since}" in step.why for step in trial.steps if step.broken] == (
-        [] if understands_since else [True]
+        [] if supports_since else [True]
     )
 
 
@@ -175,11 +175,11 @@ def test_system_check_applies_the_rules_of_mapping_check(
 
 
 async def test_settings_may_change_until_the_first_poll(tmp_path: Path) -> None:
-    async with town(tmp_path) as app:
+    async with memory_env(tmp_path) as app:
 
         async def stops(fingerprint: str) -> bool:
             return await app.database.write(lambda tx: verify_rules(tx, app.context, {"emias": fingerprint}))
 
         assert [await stops("a"), await stops("b")] == [False, False]
-        await app.settles()
+        await app.synchronize()
         assert [await stops("b"), await stops("c")] == [False, True]

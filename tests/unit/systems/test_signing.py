@@ -24,8 +24,8 @@ from support.signing_keys import ecdsa_files
 MESSAGE = b"11111111-1111-4111-8111-111111111111"
 
 
-def _openssl(*words: str, data: bytes | None = None) -> subprocess.CompletedProcess[bytes]:
-    return subprocess.run(["openssl", *words], input=data, capture_output=True, check=False, timeout=60)
+def _openssl(*arguments: str, data: bytes | None = None) -> subprocess.CompletedProcess[bytes]:
+    return subprocess.run(["openssl", *arguments], input=data, capture_output=True, check=False, timeout=60)
 
 
 def _gost_works() -> bool:
@@ -61,7 +61,7 @@ def ecdsa(tmp_path: Path) -> tuple[Path, Path]:
     return ecdsa_files(tmp_path)
 
 
-def _verified(tmp_path: Path, cms: bytes, message: bytes, certificate: Path, engine: tuple[str, ...]) -> bool:
+def _is_valid(tmp_path: Path, cms: bytes, message: bytes, certificate: Path, engine: tuple[str, ...]) -> bool:
     (tmp_path / "sig.der").write_bytes(cms)
     (tmp_path / "msg").write_bytes(message)
     check = ("-verify", "-binary", "-inform", "DER", "-in", str(tmp_path / "sig.der"), "-purpose", "any")
@@ -74,15 +74,15 @@ def _verified(tmp_path: Path, cms: bytes, message: bytes, certificate: Path, eng
 async def test_gost_cms_verifies_over_the_same_bytes(gost, tmp_path, as_text) -> None:
     signer_files = [path.read_text() if as_text else str(path) for path in gost]
     cms = await make_signer("openssl-gost", *signer_files).sign_cms(MESSAGE)
-    assert _verified(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
-    assert not _verified(tmp_path, cms, MESSAGE + b"x", gost[1], ("-engine", "gost"))
+    assert _is_valid(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
+    assert not _is_valid(tmp_path, cms, MESSAGE + b"x", gost[1], ("-engine", "gost"))
 
 
 async def test_ecdsa_cms_verifies_and_warns(ecdsa, tmp_path) -> None:
     signer = make_signer("ecdsa", *map(str, ecdsa))
     cms = await signer.sign_cms(MESSAGE)
-    assert _verified(tmp_path, cms, MESSAGE, ecdsa[1], ())
-    assert not _verified(tmp_path, cms, MESSAGE + b"x", ecdsa[1], ())
+    assert _is_valid(tmp_path, cms, MESSAGE, ecdsa[1], ())
+    assert not _is_valid(tmp_path, cms, MESSAGE + b"x", ecdsa[1], ())
     assert "ГОСТ" in (signer.warning or "")
     assert "GOST" in (signer.warning_en or "")
     assert signer.certificate_days() == 30
@@ -116,11 +116,11 @@ async def test_key_is_never_on_the_command_line(gost, monkeypatch) -> None:
     received: list[tuple[str, ...]] = []
     run = signing._run
 
-    async def watched(command, data, files):
+    async def recording_run(command, data, files):
         received.append(tuple(command))
         return await run(command, data, files)
 
-    monkeypatch.setattr(signing, "_run", watched)
+    monkeypatch.setattr(signing, "_run", recording_run)
     await make_signer("openssl-gost", *map(str, gost)).sign_cms(MESSAGE)
     line = " ".join(received[0])
     assert "BEGIN" not in line
@@ -142,10 +142,10 @@ def test_unusable_signer_is_rejected_at_startup(kind, key, certificate) -> None:
 
 
 # Common file formats.
-def _forms(folder: Path, key: Path, certificate: Path) -> dict[str, Path]:
+def _forms(directory: Path, key: Path, certificate: Path) -> dict[str, Path]:
     """Write the certificate and the key in the formats that CAs and editors produce."""
     files = {
-        name: folder / name for name in ("cer", "p7b", "p7b-text", "base64", "mark", "key", "key-base64")
+        name: directory / name for name in ("cer", "p7b", "p7b-text", "base64", "mark", "key", "key-base64")
     }
     assert (
         _openssl("x509", "-in", str(certificate), "-outform", "DER", "-out", str(files["cer"])).returncode
@@ -167,26 +167,26 @@ def _forms(folder: Path, key: Path, certificate: Path) -> dict[str, Path]:
 
 async def test_every_common_file_format_can_sign(ecdsa, tmp_path) -> None:
     forms = _forms(tmp_path, *ecdsa)
-    wanted = await make_signer("ecdsa", *map(str, ecdsa)).certificate_hash()
+    expected = await make_signer("ecdsa", *map(str, ecdsa)).certificate_hash()
     for certificate in ("cer", "p7b", "p7b-text", "base64", "mark"):
         for key in ("key", "key-base64"):
             signer = make_signer("ecdsa", str(forms[key]), str(forms[certificate]))
-            assert await signer.certificate_hash() == wanted
-            assert _verified(tmp_path, await signer.sign_cms(MESSAGE), MESSAGE, ecdsa[1], ())
+            assert await signer.certificate_hash() == expected
+            assert _is_valid(tmp_path, await signer.sign_cms(MESSAGE), MESSAGE, ecdsa[1], ())
 
 
 @pytest.mark.gost
 async def test_gost_signs_without_memfd_create(gost, tmp_path, monkeypatch) -> None:
     monkeypatch.delattr("os.memfd_create", raising=False)
     cms = await make_signer("openssl-gost", *map(str, gost)).sign_cms(MESSAGE)
-    assert _verified(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
+    assert _is_valid(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
 
 
 @pytest.mark.gost
 async def test_gost_signs_with_binary_files(gost, tmp_path) -> None:
     forms = _forms(tmp_path, *gost)
     cms = await make_signer("openssl-gost", str(forms["key"]), str(forms["p7b"])).sign_cms(MESSAGE)
-    assert _verified(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
+    assert _is_valid(tmp_path, cms, MESSAGE, gost[1], ("-engine", "gost"))
 
 
 @pytest.mark.parametrize(
@@ -194,7 +194,7 @@ async def test_gost_signs_with_binary_files(gost, tmp_path) -> None:
 )
 def test_leaf_certificate_is_found_in_chain(tmp_path, clinic) -> None:
     """The CA's certificate may come first in the file. A long name must not cause a warning."""
-    centre, owner = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
+    ca_key, owner = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
     now, chain = datetime.now(UTC), b""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", UserWarning)  # caused by creating the long name
@@ -202,9 +202,9 @@ def test_leaf_certificate_is_found_in_chain(tmp_path, clinic) -> None:
             x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name, _validate=False)])
             for name in ("Centre", clinic)
         ]
-    for name, key in zip(names, (centre, owner), strict=True):
-        more = (key.public_key(), x509.random_serial_number(), now, now + timedelta(days=30))
-        issued = x509.CertificateBuilder(names[0], name, *more).sign(centre, hashes.SHA256())
+    for name, key in zip(names, (ca_key, owner), strict=True):
+        common_args = (key.public_key(), x509.random_serial_number(), now, now + timedelta(days=30))
+        issued = x509.CertificateBuilder(names[0], name, *common_args).sign(ca_key, hashes.SHA256())
         chain += issued.public_bytes(serialization.Encoding.PEM)
     (tmp_path / "chain.pem").write_bytes(chain)
     assert read_certificate(str(tmp_path / "chain.pem")).public_key() == owner.public_key()
@@ -214,20 +214,20 @@ def test_invalid_files_are_reported_with_remedy(ecdsa, tmp_path) -> None:
     key, certificate = map(str, ecdsa)
     locked = tmp_path / "locked.pem"
     assert _openssl("pkcs8", "-topk8", "-in", key, "-out", str(locked), "-passout", "pass:x").returncode == 0
-    nothing = tmp_path / "header.key"
-    nothing.write_bytes(b"0\x0anothing")
-    for signer_files, named, remedy in (
+    header_only = tmp_path / "header.key"
+    header_only.write_bytes(b"0\x0anothing")
+    for signer_files, faulty_file, remedy in (
         ((certificate, key), key, "swapped"),
         ((certificate, certificate), certificate, "swapped"),
         ((str(locked), certificate), str(locked), "openssl pkey"),
-        ((str(nothing), certificate), str(nothing), 'signer = "command"'),
-        ((key, str(nothing)), str(nothing), "PEM"),
+        ((str(header_only), certificate), str(header_only), 'signer = "command"'),
+        ((key, str(header_only)), str(header_only), "PEM"),
         ((key, str(tmp_path / "gone.cer")), "gone.cer", "cannot be read"),
     ):
-        with pytest.raises(Fatal) as refused:
+        with pytest.raises(Fatal) as exc_info:
             make_signer("ecdsa", *signer_files)
-        assert named in refused.value.en
-        assert remedy in refused.value.en
+        assert faulty_file in exc_info.value.en
+        assert remedy in exc_info.value.en
 
 
 # GOST without the OpenSSL engine.
@@ -251,10 +251,10 @@ async def test_gost_is_verified_without_engine(tmp_path, monkeypatch, curve) -> 
     assert _openssl("req", *request, "-out", str(certificate)).returncode == 0
     signature = _openssl(*signing.GOST_DIGEST[1:], "-sign", str(key), data=MESSAGE).stdout
     der = _openssl("x509", "-in", str(certificate), "-outform", "DER").stdout
-    wanted = _openssl(*signing.GOST_DIGEST[1:], "-r", data=der).stdout.split()[0].decode().upper()
+    expected = _openssl(*signing.GOST_DIGEST[1:], "-r", data=der).stdout.split()[0].decode().upper()
 
     monkeypatch.setenv("OPENSSL_ENGINES", str(tmp_path))
     signer = make_signer("command", "", str(certificate), ("cat",))
-    assert await signer.certificate_hash() == wanted
+    assert await signer.certificate_hash() == expected
     assert await _verify(GOST, certificate.read_bytes(), MESSAGE, signature)
     assert not await _verify(GOST, certificate.read_bytes(), MESSAGE + b"x", signature)

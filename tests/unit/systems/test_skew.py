@@ -17,7 +17,7 @@ from medmost.sync.pairs.context import Context
 STAMP = datetime(2026, 11, 23, 12, tzinfo=UTC)
 
 
-def _seen(context: Context, kind: str) -> datetime | None:
+def _observed_timestamp(context: Context, kind: str) -> datetime | None:
     observation = Observation(side=Side.EMIAS, kind=kind, ref="1", version=1, doc={}, stamp=STAMP)
     return context.map_observation(observation).observation.stamp
 
@@ -25,9 +25,9 @@ def _seen(context: Context, kind: str) -> datetime | None:
 @pytest.mark.parametrize("kind", ["visit", "policy"])
 def test_timestamps_are_adjusted_to_local_clock(kind: str) -> None:
     context = Context(mappings=load_mappings(), cipher=Cipher(bytes(32)), skews={Side.EMIAS: 90.0})
-    assert _seen(context, kind) == STAMP - timedelta(seconds=90)
+    assert _observed_timestamp(context, kind) == STAMP - timedelta(seconds=90)
 
 
 def test_subsecond_skew_is_ignored() -> None:
     context = Context(mappings=load_mappings(), cipher=Cipher(bytes(32)), skews={Side.EMIAS: 0.6})
-    assert _seen(context, "visit") == STAMP
+    assert _observed_timestamp(context, "visit") == STAMP

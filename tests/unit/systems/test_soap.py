@@ -30,7 +30,7 @@ from support.signing_keys import ecdsa_files
 
 DS = "{http://www.w3.org/2000/09/xmldsig#}"
 ID = "{http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd}Id"
-ASKED = (
+REQUEST = (
     '<e:GetPatientInfoRequest xmlns:e="http://www.rt-eu.ru/med/er/v2_0"><!-- a note '
     "--><e:Patient_Data><e:SNILS> 112 "
     "</e:SNILS></e:Patient_Data><Post_Id>1</Post_Id><Post><Post_Id>2</Post_Id></Post></e:GetPatientInfoRequest>"
@@ -43,7 +43,7 @@ ADDRESSING = Addressing(
 
 @pytest.mark.parametrize("version", ["1.1", "1.2"])
 def test_elements_are_found_by_local_names(version: str) -> None:
-    message = read_message(build_envelope(ASKED, version, relates_to="m-1"))
+    message = read_message(build_envelope(REQUEST, version, relates_to="m-1"))
     assert (message.version, message.name) == (version, "GetPatientInfoRequest")
     assert message.namespace == "http://www.rt-eu.ru/med/er/v2_0"
     assert (message.text("Patient_Data/SNILS"), message.text("Patient_Data/Phone")) == ("112", "")
@@ -52,7 +52,7 @@ def test_elements_are_found_by_local_names(version: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("raw", "wrong"),
+    ("raw", "message"),
     [
         (b"", "not well-formed XML"),
         (b"<nonsense", "not well-formed XML"),
@@ -64,14 +64,14 @@ def test_elements_are_found_by_local_names(version: str) -> None:
         ),
     ],
 )
-def test_invalid_envelope_is_rejected(raw: bytes, wrong: str) -> None:
-    with pytest.raises(InvalidEnvelope, match=wrong):
+def test_invalid_envelope_is_rejected(raw: bytes, message: str) -> None:
+    with pytest.raises(InvalidEnvelope, match=message):
         read_message(raw)
 
 
-@pytest.mark.parametrize(("version", "place"), [("1.1", "faultstring"), ("1.2", "Reason/Text")])
-def test_fault_uses_format_of_soap_version(version: str, place: str) -> None:
-    assert read_message(fault("a < b", version)).text(place) == "a < b"
+@pytest.mark.parametrize(("version", "path"), [("1.1", "faultstring"), ("1.2", "Reason/Text")])
+def test_fault_uses_format_of_soap_version(version: str, path: str) -> None:
+    assert read_message(fault("a < b", version)).text(path) == "a < b"
 
 
 def test_configured_template_overrides_built_in_template(tmp_path: Path) -> None:
@@ -87,15 +87,15 @@ async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: 
     root = etree.fromstring(
         await build_signed_envelope(Templates(), Markup("<a>ё</a>"), ADDRESSING, signer, at)
     )
-    named = {element.get(ID): element for element in root.iter() if element.get(ID)}
+    by_id = {element.get(ID): element for element in root.iter() if element.get(ID)}
     references = list(root.iter(f"{DS}Reference"))
-    assert [named[reference.get("URI")[1:]].tag.rpartition("}")[2] for reference in references] == [
+    assert [by_id[reference.get("URI")[1:]].tag.rpartition("}")[2] for reference in references] == [
         "Body", "Timestamp", "MessageID", "ReplyTo", "To", "Action",
     ]  # fmt: skip
     for reference in references:
-        digest = hashlib.sha256(canonical(named[reference.get("URI")[1:]])).digest()
+        digest = hashlib.sha256(canonical(by_id[reference.get("URI")[1:]])).digest()
         assert base64.b64decode(reference.findtext(f"{DS}DigestValue")) == digest
-    certificate = x509.load_der_x509_certificate(base64.b64decode(named["X509-1"].text))
+    certificate = x509.load_der_x509_certificate(base64.b64decode(by_id["X509-1"].text))
     value = base64.b64decode(root.findtext(f".//{DS}SignatureValue"))
     key = certificate.public_key()
     assert isinstance(key, EllipticCurvePublicKey)

@@ -49,11 +49,11 @@ class Rsa:
     def __post_init__(self) -> None:
         self.key = rsa.generate_private_key(65537, 2048)
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "ips")])
-        about = x509.CertificateBuilder(name, name, self.key.public_key(), 1, NOW, NOW + timedelta(days=9))
-        self.made = about.sign(self.key, hashes.SHA256())
+        builder = x509.CertificateBuilder(name, name, self.key.public_key(), 1, NOW, NOW + timedelta(days=9))
+        self.x509_certificate = builder.sign(self.key, hashes.SHA256())
 
     def certificate(self) -> bytes:
-        return self.made.public_bytes(serialization.Encoding.DER)
+        return self.x509_certificate.public_bytes(serialization.Encoding.DER)
 
     def digest(self, data: bytes) -> bytes:
         return hashlib.sha1(data, usedforsecurity=False).digest()
@@ -62,9 +62,9 @@ class Rsa:
         return self.key.sign(data, padding.PKCS1v15(), self.hash)
 
 
-def signers(folder: Path) -> dict[str, Any]:
+def signers(directory: Path) -> dict[str, Any]:
     return {
-        "ecdsa": make_signer("ecdsa", *map(str, ecdsa_files(folder))),
+        "ecdsa": make_signer("ecdsa", *map(str, ecdsa_files(directory))),
         "rsa-sha1": Rsa("http://www.w3.org/2000/09/xmldsig#rsa-sha1", hashes.SHA1()),  # noqa: S303
         "rsa-sha256": Rsa("http://www.w3.org/2001/04/xmldsig-more#rsa-sha256", hashes.SHA256()),
     }
@@ -97,7 +97,7 @@ async def test_gost_signature_is_accepted_in_both_byte_orders(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(
-    ("change", "why"),
+    ("change", "reason"),
     [
         ((b"3f2b", b"3f2c"), "changed"),
         ((b"b7c2<", b"b7c3<"), "changed"),
@@ -105,10 +105,10 @@ async def test_gost_signature_is_accepted_in_both_byte_orders(tmp_path: Path) ->
         ((b'<s:Body wsu:Id="body">', b"<s:Body><e/></s:Body><s:Body wsu:Id=\"body\">"), "not signed"),
     ],
 )  # fmt: skip
-async def test_modified_message_is_rejected(tmp_path: Path, change: tuple[bytes, bytes], why: str) -> None:
+async def test_modified_message_is_rejected(tmp_path: Path, change: tuple[bytes, bytes], reason: str) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = (await message(signer)).replace(*change)
-    with pytest.raises(SignatureError, match=why):
+    with pytest.raises(SignatureError, match=reason):
         check_signature(read_message(raw), [signer.certificate()], NOW)
 
 

@@ -36,14 +36,14 @@ class NoSystem:
     """A class that implements none of the connector's methods."""
 
 
-def written(folder: Path, text: str) -> Path:
-    path = folder / "soap.yaml"
+def write_system_file(directory: Path, text: str) -> Path:
+    path = directory / "soap.yaml"
     path.write_text(text, encoding="utf-8")
     return path
 
 
 async def test_class_is_instantiated_for_each_side(tmp_path: Path) -> None:
-    file = load_system(written(tmp_path, FILE))
+    file = load_system(write_system_file(tmp_path, FILE))
     assert file.title.en == "Old clinic"
     emias = EmiasSettings(
         base_url="http://127.0.0.1:1", webhook_secret="", client_id="", client_secret="", api_key=""
@@ -51,8 +51,8 @@ async def test_class_is_instantiated_for_each_side(tmp_path: Path) -> None:
     gosuslugi = GosuslugiSettings(
         base_url="http://127.0.0.1:2", webhook_secret="", api_key="", certificate=""
     )
-    ends = await connect(gosuslugi, emias, MemoryVault(), files=dict.fromkeys(Side, file))
-    assert [end.address for end in ends.values() if isinstance(end, OldClinic)] == [
+    systems = await connect(gosuslugi, emias, MemoryVault(), files=dict.fromkeys(Side, file))
+    assert [system.address for system in systems.values() if isinstance(system, OldClinic)] == [
         "http://127.0.0.1:2",
         "http://127.0.0.1:1",
     ]
@@ -60,7 +60,7 @@ async def test_class_is_instantiated_for_each_side(tmp_path: Path) -> None:
 
 def test_configuration_accepts_class_and_its_kinds(tmp_path: Path) -> None:
     (tmp_path / "systems").mkdir()
-    written(tmp_path / "systems", FILE)
+    write_system_file(tmp_path / "systems", FILE)
     (tmp_path / "systems.toml").write_text('[emias]\nsystem = "soap"\n', encoding="utf-8")
     systems = systems_in(tmp_path)
     mappings = load_mappings(kind_folders(tmp_path, systems))
@@ -69,7 +69,7 @@ def test_configuration_accepts_class_and_its_kinds(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("right", "wrong", "told"),
+    ("original", "replacement", "message"),
     [
         (":OldClinic", ":NewClinic", "NewClinic"),
         (f"{__name__}:", "no_such_module:", "no_such_module"),
@@ -78,11 +78,11 @@ def test_configuration_accepts_class_and_its_kinds(tmp_path: Path) -> None:
     ],
 )
 def test_invalid_class_is_reported_with_line_number(
-    tmp_path: Path, right: str, wrong: str, told: str
+    tmp_path: Path, original: str, replacement: str, message: str
 ) -> None:
     with pytest.raises(Fatal, match=r"line [34]") as caught:
-        load_system(written(tmp_path, FILE.replace(right, wrong)))
-    assert told in caught.value.en
+        load_system(write_system_file(tmp_path, FILE.replace(original, replacement)))
+    assert message in caught.value.en
 
 
 @pytest.mark.parametrize(("side", "login"), [("emias", "esia"), ("gosuslugi", "basic")])

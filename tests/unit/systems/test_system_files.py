@@ -63,17 +63,19 @@ MISTAKES = [
 
 
 @pytest.mark.parametrize(
-    ("text", "right", "wrong", "allowed"), [row[1:] for row in MISTAKES], ids=[r[0] for r in MISTAKES]
+    ("text", "original", "replacement", "allowed"),
+    [row[1:] for row in MISTAKES],
+    ids=[r[0] for r in MISTAKES],
 )
 def test_error_is_reported_with_line_number(
-    tmp_path: Path, text: str, right: str, wrong: str, allowed: str
+    tmp_path: Path, text: str, original: str, replacement: str, allowed: str
 ) -> None:
-    assert text.count(right) >= 1
-    line = text[: text.index(right)].count("\n") + 1
-    changed = text.replace(right, wrong, 1)
-    if right == wrong:  # the error is that another section is missing
+    assert text.count(original) >= 1
+    line = text[: text.index(original)].count("\n") + 1
+    changed = text.replace(original, replacement, 1)
+    if original == replacement:  # the error is that another section is missing
         changed = changed[: changed.index("tombstones:")] + changed[changed.index("read:") :]
-        line = changed[: changed.index(right)].count("\n") + 1
+        line = changed[: changed.index(original)].count("\n") + 1
     path = tmp_path / "mine.yaml"
     path.write_text(changed, encoding="utf-8")
     with pytest.raises(Fatal) as caught:
@@ -115,5 +117,5 @@ def test_system_limitations_are_reported_with_consequences() -> None:
         "The system does not keep the data types request: "
         "they are neither read nor transferred in either direction." in messages
     )
-    assert any("is overwritten" in sentence for sentence in messages)
+    assert any("is overwritten" in text for text in messages)
     assert [*limits_of(shipped("emias")), *limits_of(shipped("gosuslugi"))] == []

@@ -20,7 +20,7 @@ from medmost.systems.settings import EmiasSettings
 
 
 @pytest.mark.parametrize(
-    ("place", "doc"),
+    ("path", "doc"),
     [
         ("odata.error.code", {"odata.error": {"code": 9}}),
         ("odata.error.code", {"odata": {"error": {"code": 9}}}),
@@ -28,9 +28,9 @@ from medmost.systems.settings import EmiasSettings
         ("a.b.c", {"a": {"x": 1}, "a.b": {"c": 9}}),
     ],
 )
-def test_names_may_contain_dots(place: str, doc: dict[str, Any]) -> None:
-    assert path_reader(place)(doc) == 9
-    assert path_reader(place)({"odata.other": 1}) is None
+def test_names_may_contain_dots(path: str, doc: dict[str, Any]) -> None:
+    assert path_reader(path)(doc) == 9
+    assert path_reader(path)({"odata.other": 1}) is None
 
 
 @pytest.mark.parametrize(("name", "sent"), [("medmost", b"medmost:key"), ("", b"key:")])
@@ -60,7 +60,7 @@ def test_timestamp_used_as_version_is_sent_back() -> None:
 
 
 @pytest.mark.parametrize(
-    ("shown", "seconds"),
+    ("header", "seconds"),
     [
         ("30", 30.0),
         ("1798106430", 30.0),
@@ -70,10 +70,10 @@ def test_timestamp_used_as_version_is_sent_back() -> None:
         (None, None),
     ],
 )
-def test_rate_limit_reset_is_converted_to_delay(shown: str | None, seconds: float | None) -> None:
+def test_rate_limit_reset_is_converted_to_delay(header: str | None, seconds: float | None) -> None:
     """X-RateLimit-Reset can be either a timestamp or a number of seconds."""
     now = datetime(2026, 12, 24, 10, tzinfo=UTC)
-    assert seconds_until_reset(shown, now) == seconds
+    assert seconds_until_reset(header, now) == seconds
 
 
 def test_path_is_quoted_once() -> None:

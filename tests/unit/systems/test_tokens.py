@@ -9,7 +9,7 @@ from medmost.domain.errors import Fatal, Transient
 from medmost.systems.http.tokens import Grant, TokenLease, TokenManager, renewal_margin
 
 
-class HandClock:
+class ManualClock:
     def __init__(self) -> None:
         self.seconds = 1000.0
 
@@ -30,13 +30,13 @@ class Issuer:
         self.life = life
         self.issued = 0
         self.running = 0
-        self.most_at_once = 0
+        self.max_concurrent = 0
         self.failure: Exception | None = None
         self.gate: asyncio.Event | None = None
 
     async def obtain(self) -> Grant:
         self.running += 1
-        self.most_at_once = max(self.most_at_once, self.running)
+        self.max_concurrent = max(self.max_concurrent, self.running)
         try:
             await (self.gate.wait() if self.gate else asyncio.sleep(0))
             if self.failure:
@@ -47,7 +47,7 @@ class Issuer:
             self.running -= 1
 
 
-class Drawer:
+class FakeVault:
     def __init__(self) -> None:
         self.secret: bytes | None = None
 
@@ -58,19 +58,19 @@ class Drawer:
         self.secret = secret
 
 
-def keeper(issuer: Issuer, clock: HandClock, drawer: Drawer | None = None) -> TokenManager:
-    drawer = drawer or Drawer()
-    return TokenManager(issuer.obtain, drawer.load, drawer.save, clock)
+def make_manager(issuer: Issuer, clock: ManualClock, vault: FakeVault | None = None) -> TokenManager:
+    vault = vault or FakeVault()
+    return TokenManager(issuer.obtain, vault.load, vault.save, clock)
 
 
-@pytest.mark.parametrize(("life", "left"), [(3600, 720), (600, 120), (100, 50), (5, 2.5)])
-def test_renewal_margin_scales_with_lifetime(life: float, left: float) -> None:
-    assert renewal_margin(life) == left
+@pytest.mark.parametrize(("lifetime", "remaining"), [(3600, 720), (600, 120), (100, 50), (5, 2.5)])
+def test_renewal_margin_scales_with_lifetime(lifetime: float, remaining: float) -> None:
+    assert renewal_margin(lifetime) == remaining
 
 
 async def test_token_is_renewed_before_it_expires() -> None:
-    issuer, clock = Issuer(3600), HandClock()
-    tokens = keeper(issuer, clock)
+    issuer, clock = Issuer(3600), ManualClock()
+    tokens = make_manager(issuer, clock)
     assert await tokens.token() == "t1"
     clock.seconds += 2879
     assert await tokens.token() == "t1"
@@ -80,8 +80,8 @@ async def test_token_is_renewed_before_it_expires() -> None:
 
 
 async def test_five_second_token_is_always_renewed_in_time() -> None:
-    issuer, clock = Issuer(5), HandClock()
-    tokens, born = keeper(issuer, clock), {}
+    issuer, clock = Issuer(5), ManualClock()
+    tokens, born = make_manager(issuer, clock), {}
     for _ in range(600):
         token = await tokens.token()
         born.setdefault(token, clock.seconds)
@@ -91,17 +91,17 @@ async def test_five_second_token_is_always_renewed_in_time() -> None:
 
 
 async def test_many_callers_cause_one_renewal() -> None:
-    issuer, clock = Issuer(), HandClock()
-    tokens = keeper(issuer, clock)
+    issuer, clock = Issuer(), ManualClock()
+    tokens = make_manager(issuer, clock)
     assert set(await asyncio.gather(*(tokens.token() for _ in range(50)))) == {"t1"}
     clock.seconds += 4000
     assert set(await asyncio.gather(*(tokens.token() for _ in range(50)))) == {"t2"}
-    assert (issuer.issued, issuer.most_at_once) == (2, 1)
+    assert (issuer.issued, issuer.max_concurrent) == (2, 1)
 
 
 async def test_renewal_in_progress_does_not_block_callers() -> None:
-    issuer, clock = Issuer(3600), HandClock()
-    tokens = keeper(issuer, clock)
+    issuer, clock = Issuer(3600), ManualClock()
+    tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
     issuer.gate = asyncio.Event()
@@ -113,8 +113,8 @@ async def test_renewal_in_progress_does_not_block_callers() -> None:
 
 
 async def test_rejected_token_is_replaced_once() -> None:
-    issuer, clock = Issuer(), HandClock()
-    tokens = keeper(issuer, clock)
+    issuer, clock = Issuer(), ManualClock()
+    tokens = make_manager(issuer, clock)
     first = await tokens.token()
     assert set(await asyncio.gather(*(tokens.replace(first) for _ in range(20)))) == {"t2"}
     assert await tokens.replace(first) == "t2"
@@ -122,8 +122,8 @@ async def test_rejected_token_is_replaced_once() -> None:
 
 
 async def test_failed_early_renewal_keeps_old_token() -> None:
-    issuer, clock = Issuer(3600), HandClock()
-    tokens = keeper(issuer, clock)
+    issuer, clock = Issuer(3600), ManualClock()
+    tokens = make_manager(issuer, clock)
     await tokens.token()
     clock.seconds += 3000
     issuer.failure = Transient("MM-SYS-DOWN", "", "")
@@ -139,36 +139,36 @@ async def test_rejected_credentials_raise_error() -> None:
     issuer = Issuer()
     issuer.failure = Fatal("MM-SYS-CREDENTIALS", "", "")
     with pytest.raises(Fatal):
-        await keeper(issuer, HandClock()).token()
+        await make_manager(issuer, ManualClock()).token()
 
 
 async def test_token_survives_restart() -> None:
-    issuer, clock, drawer = Issuer(3600), HandClock(), Drawer()
-    await keeper(issuer, clock, drawer).token()
+    issuer, clock, vault = Issuer(3600), ManualClock(), FakeVault()
+    await make_manager(issuer, clock, vault).token()
     clock.seconds += 1000
-    again = keeper(issuer, clock, drawer)
-    assert await again.token() == "t1"
-    assert again.seconds_left() == 2600
+    restarted = make_manager(issuer, clock, vault)
+    assert await restarted.token() == "t1"
+    assert restarted.seconds_left() == 2600
 
 
 @pytest.mark.parametrize("passed", [2900, 4000, -10])
 async def test_aged_or_future_dated_stored_token_is_replaced(passed: float) -> None:
-    issuer, clock, drawer = Issuer(3600), HandClock(), Drawer()
-    await keeper(issuer, clock, drawer).token()
+    issuer, clock, vault = Issuer(3600), ManualClock(), FakeVault()
+    await make_manager(issuer, clock, vault).token()
     clock.seconds += passed
-    assert await keeper(issuer, clock, drawer).token() == "t2"
+    assert await make_manager(issuer, clock, vault).token() == "t2"
 
 
 async def test_unreadable_stored_token_is_replaced() -> None:
-    drawer = Drawer()
-    drawer.secret = b"\x00not json"
-    assert await keeper(Issuer(), HandClock(), drawer).token() == "t1"
+    vault = FakeVault()
+    vault.secret = b"\x00not json"
+    assert await make_manager(Issuer(), ManualClock(), vault).token() == "t1"
 
 
 async def test_cancelled_renewal_lets_others_renew() -> None:
-    issuer, clock = Issuer(), HandClock()
+    issuer, clock = Issuer(), ManualClock()
     issuer.gate = asyncio.Event()
-    tokens = keeper(issuer, clock)
+    tokens = make_manager(issuer, clock)
     first = asyncio.create_task(tokens.token())
     second = asyncio.create_task(tokens.token())
     await asyncio.sleep(0)
@@ -177,35 +177,33 @@ async def test_cancelled_renewal_lets_others_renew() -> None:
     assert await second == "t1"
 
 
-class Turns:
+class FakeLock:
     """A lease that allows one process at a time to renew the token."""
 
     def __init__(self) -> None:
         self.holder: object | None = None
 
-    def of(self, who: object) -> TokenLease:
-        turns = self
+    def of(self, owner: object) -> TokenLease:
+        lock = self
 
         class One:
             async def leads(self) -> bool:
-                turns.holder = turns.holder or who
-                return turns.holder is who
+                lock.holder = lock.holder or owner
+                return lock.holder is owner
 
             async def give_up(self) -> None:
-                turns.holder = None if turns.holder is who else turns.holder
+                lock.holder = None if lock.holder is owner else lock.holder
 
         return One()
 
 
 async def test_one_of_many_processes_renews() -> None:
-    issuer, clock, drawer, turns = Issuer(), HandClock(), Drawer(), Turns()
-    processes = [
-        TokenManager(issuer.obtain, drawer.load, drawer.save, clock, turns.of(n)) for n in range(1, 5)
-    ]
+    issuer, clock, vault, lock = Issuer(), ManualClock(), FakeVault(), FakeLock()
+    processes = [TokenManager(issuer.obtain, vault.load, vault.save, clock, lock.of(n)) for n in range(1, 5)]
     for renewal in (1, 2, 3):
         assert {await process.token() for process in processes} == {f"t{renewal}"}
         assert set(await asyncio.gather(*(process.token() for process in processes))) == {f"t{renewal}"}
         clock.seconds += 3000
     assert await processes[0].replace("t3") == "t4"
     assert await processes[1].replace("t3") == "t4"  # reuses the token that the other process obtained
-    assert (issuer.issued, issuer.most_at_once, turns.holder) == (4, 1, None)
+    assert (issuer.issued, issuer.max_concurrent, lock.holder) == (4, 1, None)

@@ -33,8 +33,8 @@ class ShiftingList:
         self.calls += 1
         size = min(size, self.most)
         names = sorted(self.rows)
-        for which in self.between.pop(0) if self.between else []:
-            self.touch(names[which % len(names)] if which < 2 * len(names) else f"n{which}")
+        for index in self.between.pop(0) if self.between else []:
+            self.touch(names[index % len(names)] if index < 2 * len(names) else f"n{index}")
         since_second = 0 if since is None else int((since - START).total_seconds())
         listed = sorted(
             (stamp, ref, version) for ref, (stamp, version) in self.rows.items() if stamp >= since_second
@@ -44,11 +44,11 @@ class ShiftingList:
         return Listing(rows, size, len(listed), START + timedelta(seconds=self.now))
 
 
-async def passed(
-    source: ShiftingList, size: int, begin: Position | None = None, chase: bool = False
+async def run_walk(
+    source: ShiftingList, size: int, start: Position | None = None, chase: bool = False
 ) -> list[str]:
     received: list[str] = []
-    async for docs, _, _ in walk(source.fetch, begin or Position(border=None), size, chase=chase):
+    async for docs, _, _ in walk(source.fetch, start or Position(border=None), size, chase=chase):
         received += [doc["id"] for doc in docs]
     return received
 
@@ -63,9 +63,9 @@ async def passed(
 async def test_all_existing_records_are_returned(stamps, size, between, chase) -> None:
     source = ShiftingList(stamps, now=10, between=between)
     before = set(source.rows)
-    listed_refs = set(await passed(source, size, chase=chase))
-    left = {ref for ref in before - listed_refs if source.rows[ref][1] == 1}
-    assert not left, "an unchanged record was skipped"
+    listed_refs = set(await run_walk(source, size, chase=chase))
+    skipped = {ref for ref in before - listed_refs if source.rows[ref][1] == 1}
+    assert not skipped, "an unchanged record was skipped"
     if chase:
         assert before <= listed_refs
     else:  # later changes are left for the next polling cycle
@@ -89,7 +89,7 @@ async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
         if not stop:
             break
     if not position.done:
-        received |= set(await passed(source, size, position, chase=True))
+        received |= set(await run_walk(source, size, position, chase=True))
     assert before <= received
 
 
@@ -108,34 +108,34 @@ async def test_changed_row_returning_to_its_position_hides_no_rows() -> None:
 
 async def test_short_list_takes_one_request() -> None:
     source = ShiftingList([1, 2, 3], now=10)
-    await passed(source, 500, Position(border=START))
+    await run_walk(source, 500, Position(border=START))
     assert source.calls == 1
 
 
 async def test_server_with_smaller_pages_is_read_completely() -> None:
     source = ShiftingList([1, 2, 3, 4, 5, 6, 7], now=10)
     source.most = 2
-    assert set(await passed(source, 500)) == set(source.rows)
+    assert set(await run_walk(source, 500)) == set(source.rows)
 
 
 async def test_page_boundaries_produce_no_duplicates() -> None:
     source = ShiftingList([n // 2 for n in range(40)], now=100)
-    listed_refs = await passed(source, 7)
+    listed_refs = await run_walk(source, 7)
     assert len(listed_refs) == len(set(listed_refs)) == 40
 
 
 async def test_busy_list_does_not_prolong_walk() -> None:
     source = ShiftingList(list(range(10)), now=5)
-    assert set(await passed(source, 3)) >= {f"r{n:03}" for n in range(6)}
+    assert set(await run_walk(source, 3)) >= {f"r{n:03}" for n in range(6)}
     assert source.calls <= 4
 
 
-@pytest.mark.parametrize("trouble", ["order", "total", "before"])
-async def test_inconsistent_page_stops_walk(trouble: str) -> None:
+@pytest.mark.parametrize("fault", ["order", "total", "before"])
+async def test_inconsistent_page_stops_walk(fault: str) -> None:
     async def fetch(since: datetime | None, page: int, size: int) -> Listing:
-        rows = [(START + timedelta(seconds=n), f"r{n}", 1, {}) for n in (3, 2 if trouble == "order" else 4)]
-        return Listing(rows, size, 9 if trouble == "total" else 2, START)
+        rows = [(START + timedelta(seconds=n), f"r{n}", 1, {}) for n in (3, 2 if fault == "order" else 4)]
+        return Listing(rows, size, 9 if fault == "total" else 2, START)
 
-    begin = Position(border=START + timedelta(seconds=5 if trouble == "before" else 0))
+    start = Position(border=START + timedelta(seconds=5 if fault == "before" else 0))
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        await anext(walk(fetch, begin, 10, chase=False))
+        await anext(walk(fetch, start, 10, chase=False))

@@ -128,7 +128,7 @@ def test_admin_cannot_view_patient_records() -> None:
     assert Right.VALUES not in RIGHTS[Role.VIEWER]
 
 
-def operations_of(path: Path) -> set[str]:
+def imported_operations(path: Path) -> set[str]:
     """Return the operations whose request types a module imports."""
     module = import_module(".".join(path.relative_to(SOURCES.parent).with_suffix("").parts))
     return {request.operation for request in OPERATIONS if request in vars(module).values()}
@@ -136,7 +136,7 @@ def operations_of(path: Path) -> set[str]:
 
 def test_api_supports_every_operation_of_the_pages() -> None:
     modules = {
-        path: operations_of(path)
+        path: imported_operations(path)
         for pattern in ("console/*.py", "features/**/*views.py", "features/**/*api.py")
         for path in SOURCES.glob(pattern)
     }
@@ -170,7 +170,7 @@ def test_error_maps_to_the_right_http_status(error: MedmostError, status: int) -
 
 
 @pytest.mark.parametrize(
-    ("mine", "other", "said"),
+    ("value", "other", "expected"),
     [
         ("Б\u0065леньк\u0438й", "Беленький", ["latin"]),
         ("Беленький", "Белинький", []),
@@ -179,8 +179,8 @@ def test_error_maps_to_the_right_http_status(error: MedmostError, status: int) -
         ("Анна\u00a0Мария", "Анна Мария", ["space"]),
     ],
 )
-def test_lookalike_characters_are_reported(mine: str, other: str, said: list[str]) -> None:
-    assert look_alike(compared(mine, other)) == said
+def test_lookalike_characters_are_reported(value: str, other: str, expected: list[str]) -> None:
+    assert look_alike(compared(value, other)) == expected
 
 
 def test_spreadsheet_csv_uses_semicolons_and_preserves_long_numbers() -> None:

@@ -35,5 +35,5 @@ def test_empty_or_unknown_query_has_no_results(text: str) -> None:
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
 def test_common_searches_find_the_right_page_first(lang: Lang) -> None:
-    found = {query: search(query, lang)[0].address.partition("#")[0] for query in SEARCHES[lang]}
-    assert found == {query: f"/help/{name}" for query, name in SEARCHES[lang].items()}
+    top_results = {query: search(query, lang)[0].address.partition("#")[0] for query in SEARCHES[lang]}
+    assert top_results == {query: f"/help/{name}" for query, name in SEARCHES[lang].items()}

@@ -436,7 +436,7 @@ def _build_request(
     ended: bool,
     base: Doc | None = None,
 ) -> OutboundRequest:
-    """Build the `OutboundRequest` for a recorded write. `base` is the document on which an update is based."""
+    """Build the request for a recorded write. `base` is the document on which an update is based."""
     state, mapping = row.pair.side(side), work.context.mappings[row.pair.kind]
     kind, natural = mapping.kind, None
     remote = kind.is_remote(side)

@@ -23,36 +23,36 @@ def now() -> datetime:
     return datetime.now(UTC)
 
 
-class NoConditions(MemorySystem):
+class IgnoresVersions(MemorySystem):
     """A system that accepts every write, regardless of the expected version."""
 
     async def write(self, write: Write) -> Any:
         if write.ref is not None:
-            write = msgspec.structs.replace(write, expected=self.seen(write.kind, write.ref).version)
+            write = msgspec.structs.replace(write, expected=self.observation(write.kind, write.ref).version)
         return await super().write(write)
 
 
-class MakesTwins(MemorySystem):
+class CreatesDuplicates(MemorySystem):
     """A system that creates a duplicate whenever a create request is repeated."""
 
     async def write(self, write: Write) -> Any:
         if write.ref is None:
-            self._answers.clear()
+            self._responses.clear()
         return await super().write(write)
 
 
-class IgnoresTheMark(MemorySystem):
+class IgnoresOriginFilter(MemorySystem):
     """A system that returns all records for every search by origin ID."""
 
     async def find(self, kind: str, *, origin: str | None = None, natural: Any = None) -> list[Observation]:
         if origin is not None:
-            return [self.seen(kind, ref) for ref in self.refs(kind)]
+            return [self.observation(kind, ref) for ref in self.refs(kind)]
         return await super().find(kind, natural=natural)
 
 
-class DeletesInAnyCase(MemorySystem):
+class DeletesUnconditionally(MemorySystem):
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
-        return await super().delete(kind, ref, self.seen(kind, ref).version, key)
+        return await super().delete(kind, ref, self.observation(kind, ref).version, key)
 
 
 class RepeatsItsFirstPage(MemorySystem):
@@ -64,7 +64,7 @@ class RepeatsItsFirstPage(MemorySystem):
                 yield page
 
 
-class HidesTheRest(MemorySystem):
+class TruncatesList(MemorySystem):
     """A system that returns the first page without indicating that more pages exist."""
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
@@ -73,7 +73,7 @@ class HidesTheRest(MemorySystem):
             return
 
 
-class LosesSightOfDeletes(MemorySystem):
+class OmitsDeletes(MemorySystem):
     """A system that returns an error when a deleted record is requested."""
 
     async def read(self, kind: str, ref: str) -> Observation | None:
@@ -82,65 +82,67 @@ class LosesSightOfDeletes(MemorySystem):
         return await super().read(kind, ref)
 
 
-async def tried(make: Callable[..., MemorySystem], kind: str = "policy") -> tuple[SystemTrial, MemorySystem]:
-    system = make(Side.EMIAS, now, FEW)
+async def run_trial(
+    factory: Callable[..., MemorySystem], kind: str = "policy"
+) -> tuple[SystemTrial, MemorySystem]:
+    system = factory(Side.EMIAS, now, FEW)
     trial = SystemTrial(system, MAPPINGS[kind])
     await trial.whole()
     return trial, system
 
 
 @pytest.mark.parametrize("kind", ["policy", "organization"])
-async def test_a_system_that_keeps_its_word_passes(kind: str) -> None:
-    trial, system = await tried(MemorySystem, kind)
+async def test_conforming_system_passes(kind: str) -> None:
+    trial, system = await run_trial(MemorySystem, kind)
     assert [step.en for step in trial.steps if not step.kept] == []
     assert len(trial.steps) == 17
     assert system.refs(kind) == []
 
 
 @pytest.mark.parametrize(
-    ("make", "broken"),
+    ("factory", "failed_step"),
     [
-        (NoConditions, "an update of an outdated version is rejected"),
-        (MakesTwins, "a repeated create returns the same record"),
-        (IgnoresTheMark, "a search for an unused marker finds nothing"),
-        (DeletesInAnyCase, "a delete of an outdated version is rejected"),
-        (LosesSightOfDeletes, "reads as deleted afterwards"),
+        (IgnoresVersions, "an update of an outdated version is rejected"),
+        (CreatesDuplicates, "a repeated create returns the same record"),
+        (IgnoresOriginFilter, "a search for an unused marker finds nothing"),
+        (DeletesUnconditionally, "a delete of an outdated version is rejected"),
+        (OmitsDeletes, "reads as deleted afterwards"),
     ],
 )
-async def test_the_broken_promise_is_named(make: Callable[..., MemorySystem], broken: str) -> None:
-    trial, system = await tried(make)
-    assert next(step.en for step in trial.steps if not step.kept) == broken
+async def test_violated_guarantee_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:
+    trial, system = await run_trial(factory)
+    assert next(step.en for step in trial.steps if not step.kept) == failed_step
     assert system.refs("policy") == []
 
 
 @pytest.mark.parametrize(
-    ("make", "broken"),
+    ("factory", "failed_step"),
     [
         (RepeatsItsFirstPage, "the pages of a list follow one another"),
-        (HidesTheRest, "the pages of a list follow one another"),
+        (TruncatesList, "the pages of a list follow one another"),
     ],
 )
-async def test_a_list_that_does_not_go_on_is_named(make: Callable[..., MemorySystem], broken: str) -> None:
+async def test_broken_pagination_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:
     """The trial requests three records per page, because a single large page would hide the defect."""
-    system, in_small_pages = MemorySystem(Side.EMIAS, now), make(Side.EMIAS, now, FEW)
+    system, in_small_pages = MemorySystem(Side.EMIAS, now), factory(Side.EMIAS, now, FEW)
     in_small_pages._records = system._records
     for number in range(FEW + 1):
         system.put("policy", {"policyNumber": str(number)})
     trial = SystemTrial(system, MAPPINGS["policy"], in_small_pages=in_small_pages)
     await trial.whole()
-    assert next(step.en for step in trial.steps if not step.kept) == broken
+    assert next(step.en for step in trial.steps if not step.kept) == failed_step
 
 
-async def test_a_reason_is_told_in_both_languages() -> None:
-    trial, _ = await tried(LosesSightOfDeletes)
+async def test_failure_reason_is_in_both_languages() -> None:
+    trial, _ = await run_trial(OmitsDeletes)
     step = next(step for step in trial.steps if step.why)
     assert step.why_ru
     assert step.why_ru != step.why
 
 
-async def test_a_system_that_is_away_is_asked_nothing_more() -> None:
+async def test_trial_stops_if_the_system_is_unreachable() -> None:
     system = MemorySystem(Side.EMIAS, now)
-    system.goes_down()
+    system.start_outage()
     trial = SystemTrial(system, MAPPINGS["policy"])
     await trial.whole()
     assert [step.kept for step in trial.steps] == [False]

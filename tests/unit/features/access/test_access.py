@@ -31,13 +31,13 @@ ORGANIZATION = {
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Installation:
+def new_installation(tmp_path: Path) -> Installation:
     write_defaults(tmp_path / "medmost")
     return Installation(tmp_path / "medmost")
 
 
 @pytest.mark.parametrize(
-    ("key", "value", "said"),
+    ("key", "value", "message"),
     [
         ("organization.ogrn", "1027700132194", "контрольной"),
         ("organization.ogrn", "304500116000157", "13 цифр"),  # a sole proprietor's, 15 digits
@@ -56,11 +56,11 @@ def place(tmp_path: Path) -> Installation:
     ],
 )
 def test_invalid_answer_is_explained_without_its_value(
-    tmp_path: Path, key: str, value: str, said: str
+    tmp_path: Path, key: str, value: str, message: str
 ) -> None:
     with pytest.raises(MedmostError, match="MM-ACC-ANSWER") as raised:
         validate_answer(key, value, {}, tmp_path)
-    assert said in raised.value.ru
+    assert message in raised.value.ru
     assert "tajemstvi" not in raised.value.ru + raised.value.en
 
 
@@ -103,9 +103,9 @@ def test_documented_answers_are_valid(tmp_path: Path, lang: str) -> None:
 def test_setting_stores_any_text_and_preserves_other_settings(
     tmp_path_factory: pytest.TempPathFactory, text: str
 ) -> None:
-    folder = tmp_path_factory.mktemp("settings") / "medmost"
-    write_defaults(folder)
-    installation, file = Installation(folder), folder / "systems.toml"
+    directory = tmp_path_factory.mktemp("settings") / "medmost"
+    write_defaults(directory)
+    installation, file = Installation(directory), directory / "systems.toml"
     before, comment_count = tomllib.loads(file.read_text()), file.read_text().count("#")
     installation.put("systems.toml", "gosuslugi", "client", text)
     installation.put("systems.toml", "gosuslugi", "added", text)
@@ -117,45 +117,50 @@ def test_setting_stores_any_text_and_preserves_other_settings(
     assert file.read_text().count("#") >= comment_count
 
 
-def test_commented_out_setting_is_enabled(place: Installation) -> None:
-    place.put("medmost.toml", "console", "public_url", "https://medmost.example.ru")
-    text = (place.folder / "medmost.toml").read_text()
+def test_commented_out_setting_is_enabled(new_installation: Installation) -> None:
+    new_installation.put("medmost.toml", "console", "public_url", "https://medmost.example.ru")
+    text = (new_installation.folder / "medmost.toml").read_text()
     assert tomllib.loads(text)["console"]["public_url"] == "https://medmost.example.ru"
     assert text.count("public_url") == 1
 
 
-def test_fill_completes_all_local_steps(place: Installation) -> None:
+def test_fill_completes_all_local_steps(new_installation: Installation) -> None:
     progress = apply_answers(
-        place, ORGANIZATION | {"gosuslugi.signer": "ecdsa", "gosuslugi.client": "OUR_MIS"}
+        new_installation, ORGANIZATION | {"gosuslugi.signer": "ecdsa", "gosuslugi.client": "OUR_MIS"}
     )
     done = {step.code for step in progress.steps if step.done}
     assert done == {"ORGANIZATION", "KEY", "REQUEST", "GOSUSLUGI-SYSTEM", "WEBHOOKS"}
     assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING.ru]
-    csr = x509.load_pem_x509_csr(place.paper("gosuslugi.request.pem").encode())
+    csr = x509.load_pem_x509_csr(new_installation.paper("gosuslugi.request.pem").encode())
     values = {attribute.oid.dotted_string: attribute.value for attribute in csr.subject}
     assert (values[certificate_request.OGRN_OID], values[certificate_request.INN_OID]) == (
         "1027700132195",
         "7707083893",
     )
     assert csr.is_signature_valid
-    modes = {stat.S_IMODE(file.stat().st_mode) for file in (place.folder / "secrets").iterdir()}
+    modes = {stat.S_IMODE(file.stat().st_mode) for file in (new_installation.folder / "secrets").iterdir()}
     assert modes == {0o600}
-    assert "1027700132195" in place.paper("gosuslugi.txt")
-    assert place.secret("gosuslugi.key.pem") not in place.paper("gosuslugi.txt")
+    assert "1027700132195" in new_installation.paper("gosuslugi.txt")
+    assert new_installation.secret("gosuslugi.key.pem") not in new_installation.paper("gosuslugi.txt")
 
 
-def test_repeated_fill_preserves_the_key(place: Installation) -> None:
-    apply_answers(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
-    key, first = place.secret("gosuslugi.key.pem"), place.paper("gosuslugi.request.pem")
-    apply_answers(place, {})
-    assert (place.secret("gosuslugi.key.pem"), place.paper("gosuslugi.request.pem")) == (key, first)
-    apply_answers(place, {"gosuslugi.client": "OUR_MIS"})  # the request changes, but the key does not
-    assert place.secret("gosuslugi.key.pem") == key
-    assert place.paper("gosuslugi.request.pem") != first
+def test_repeated_fill_preserves_the_key(new_installation: Installation) -> None:
+    apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
+    key, first = new_installation.secret("gosuslugi.key.pem"), new_installation.paper("gosuslugi.request.pem")
+    apply_answers(new_installation, {})
+    assert (
+        new_installation.secret("gosuslugi.key.pem"),
+        new_installation.paper("gosuslugi.request.pem"),
+    ) == (key, first)
+    apply_answers(
+        new_installation, {"gosuslugi.client": "OUR_MIS"}
+    )  # the request changes, but the key does not
+    assert new_installation.secret("gosuslugi.key.pem") == key
+    assert new_installation.paper("gosuslugi.request.pem") != first
 
 
 @pytest.mark.gost
-def test_gost_request_names_the_organization(place: Installation) -> None:
+def test_gost_request_names_the_organization(new_installation: Installation) -> None:
     key = certificate_request.gost_key()
     if key is None:
         pytest.skip("OpenSSL has no GOST engine on this machine")
@@ -173,44 +178,44 @@ def test_gost_request_names_the_organization(place: Installation) -> None:
 
 
 def test_missing_gost_engine_falls_back_to_ecdsa_with_a_warning(
-    place: Installation, monkeypatch: pytest.MonkeyPatch
+    new_installation: Installation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("PATH", str(place.folder))  # hides openssl
-    progress = apply_answers(place, ORGANIZATION)
+    monkeypatch.setenv("PATH", str(new_installation.folder))  # hides openssl
+    progress = apply_answers(new_installation, ORGANIZATION)
     assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING.ru]
-    assert place.value("systems.toml", "gosuslugi", "signer") == "ecdsa"
+    assert new_installation.value("systems.toml", "gosuslugi", "signer") == "ecdsa"
     assert "REQUEST" in {step.code for step in progress.steps if step.done}
 
 
-def test_certificate_for_another_key_is_rejected(place: Installation) -> None:
-    apply_answers(place, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
+def test_certificate_for_another_key_is_rejected(new_installation: Installation) -> None:
+    apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
     with pytest.raises(MedmostError, match="MM-ACC-CERTIFICATE"):
-        apply_answers(place, {"gosuslugi.certificate": ecdsa_pair()[1]})
-    assert place.secret("gosuslugi.cert.pem") == ""
+        apply_answers(new_installation, {"gosuslugi.certificate": ecdsa_pair()[1]})
+    assert new_installation.secret("gosuslugi.cert.pem") == ""
 
 
-def test_external_signer_needs_no_local_key(place: Installation) -> None:
-    progress = apply_answers(place, ORGANIZATION | {"gosuslugi.signer": "command"})
+def test_external_signer_needs_no_local_key(new_installation: Installation) -> None:
+    progress = apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": "command"})
     done = {step.code for step in progress.steps if step.done}
     assert {"KEY", "REQUEST"} <= done
-    assert place.secret("gosuslugi.key.pem") == ""
+    assert new_installation.secret("gosuslugi.key.pem") == ""
 
 
-def test_loopback_addresses_select_the_simulator_environment(place: Installation) -> None:
+def test_loopback_addresses_select_the_simulator_environment(new_installation: Installation) -> None:
     addresses = {"gosuslugi.base_url": "http://127.0.0.1:8801", "emias.base_url": "http://127.0.0.1:8802"}
     secrets = {"emias.client_id": "our", "emias.client_secret": "s", "emias.api_key": "k"}
     key = {"gosuslugi.api_key": "3c7e2a5e-0000-4000-8000-000000000001", "gosuslugi.client": "OUR"}
-    apply_answers(place, ORGANIZATION | addresses | secrets | key | {"gosuslugi.signer": "ecdsa"})
-    place.put_secret("gosuslugi.cert.pem", ecdsa_pair()[1])
-    assert standing(place).ready
-    config = load_config(place.folder, {})
+    apply_answers(new_installation, ORGANIZATION | addresses | secrets | key | {"gosuslugi.signer": "ecdsa"})
+    new_installation.put_secret("gosuslugi.cert.pem", ecdsa_pair()[1])
+    assert standing(new_installation).ready
+    config = load_config(new_installation.folder, {})
     assert (config.environment.name, config.systems.emias.environment) == ("stand", "stand")
     assert config.systems.gosuslugi.base_url == "http://127.0.0.1:8801"
 
 
-def test_data_controller_is_requested_but_optional(place: Installation) -> None:
-    step = next(step for step in standing(place).steps if step.code == "OPERATOR")
+def test_data_controller_is_requested_but_optional(new_installation: Installation) -> None:
+    step = next(step for step in standing(new_installation).steps if step.code == "OPERATOR")
     assert (step.done, step.required, step.asks) == (False, False, ("legal.operator",))
-    progress = apply_answers(place, {"legal.operator": "ООО «Ромашка», Москва"})
+    progress = apply_answers(new_installation, {"legal.operator": "ООО «Ромашка», Москва"})
     assert next(step.done for step in progress.steps if step.code == "OPERATOR")
-    assert place.value("medmost.toml", "legal", "operator") == "ООО «Ромашка», Москва"
+    assert new_installation.value("medmost.toml", "legal", "operator") == "ООО «Ромашка», Москва"

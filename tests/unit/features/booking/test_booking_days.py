@@ -9,13 +9,13 @@ import pytest
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.database import Database
 from support.databases import FreshDatabase
-from support.fakes import fer_scenarios as hub_days
+from support.fakes import fer_scenarios
 
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_confirmed_bookings_exist_despite_faults(seed: int) -> None:
-    day = await hub_days.play(seed)
-    assert day.wrong == [], "\n".join(day.story)
+    day = await fer_scenarios.play(seed)
+    assert day.errors == [], "\n".join(day.history)
     assert day.bookings, "the scenario must include at least one booking"
 
 
@@ -30,6 +30,6 @@ async def test_confirmed_bookings_exist_with_two_processes_on_postgresql(
         for _ in range(2):
             yield await PostgresqlDatabase(url).open()
 
-    day = await hub_days.play(seed, open_databases)
-    assert day.wrong == [], "\n".join(day.story)
+    day = await fer_scenarios.play(seed, open_databases)
+    assert day.errors == [], "\n".join(day.history)
     assert day.bookings, "the scenario must include at least one booking"

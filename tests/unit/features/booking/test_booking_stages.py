@@ -13,8 +13,18 @@ from medmost.features.stages import gate
 from medmost.store.controls import stages
 from medmost.systems.http.transport import HttpResponse
 from medmost.systems.soap.envelope import IncomingCall, build_envelope
-from support.fakes.fer_hub import ANNA, BORIS, Said, answering, at, at_gosuslugi, booking_town, record, visits
-from support.memory.app import Town
+from support.fakes.fer_hub import (
+    ANNA,
+    BORIS,
+    HubResponse,
+    at,
+    at_gosuslugi,
+    booking_env,
+    connect_hub,
+    record,
+    visits,
+)
+from support.memory.app import MemoryEnv
 
 
 class ExistingService:
@@ -31,49 +41,49 @@ class ExistingService:
         return HttpResponse(200, {"Content-Type": "text/xml"}, b"<other/>")
 
 
-def was_forwarded(response: Said) -> bool:
-    return response.answer.body == b"<other/>"
+def was_forwarded(response: HubResponse) -> bool:
+    return response.response.body == b"<other/>"
 
 
-async def set_stage(here: Town, stage: str) -> None:
-    await here.database.write(lambda tx: stages.set_stage(tx, "visit", stage))
+async def set_stage(env: MemoryEnv, stage: str) -> None:
+    await env.database.write(lambda tx: stages.set_stage(tx, "visit", stage))
 
 
 @pytest.mark.parametrize("stage", ["stopped", "observe", "double-entry"])
 async def test_requests_are_forwarded_before_rollout(tmp_path: Path, stage: str) -> None:
-    async with booking_town(tmp_path) as (here, default_hub):
+    async with booking_env(tmp_path) as (env, default_hub):
         service = ExistingService()
-        hub = answering(here, default_hub.line, forward=service)
-        await set_stage(here, stage)
-        responses = [await hub.knows(ANNA), await hub.call("GetMOInfoExtended"), await hub.book("sch-1.5")]
+        hub = connect_hub(env, default_hub.client, forward=service)
+        await set_stage(env, stage)
+        responses = [await hub.identify(ANNA), await hub.call("GetMOInfoExtended"), await hub.book("sch-1.5")]
         responses += [await hub.cancel("77-1"), await hub.call("GetReferralInfo")]
         assert all(map(was_forwarded, responses))
         assert b"GetPatientInfoRequest" in service.requests[0]
 
 
 async def test_no_slots_are_offered_before_rollout_without_an_existing_service(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
-        await set_stage(here, "observe")
+        await set_stage(env, "observe")
         assert (await hub.free_times(), (await hub.book(slot)).code) == ([], "ERROR_TRY_LATER")
-        assert visits(here) == []
+        assert visits(env) == []
 
 
 async def test_partial_rollout_splits_patients_between_services(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, default_hub):
-        hub = answering(here, default_hub.line, forward=ExistingService())
+    async with booking_env(tmp_path) as (env, default_hub):
+        hub = connect_hub(env, default_hub.client, forward=ExistingService())
         query = "SELECT id, bucket FROM pair WHERE kind = 'policy' ORDER BY bucket"
-        (first_id, _), _ = await here.database.read(lambda tx: tx.execute(query).fetchall())
-        await here.database.write(
+        (first_id, _), _ = await env.database.read(lambda tx: tx.execute(query).fetchall())
+        await env.database.write(
             lambda tx: tx.execute("UPDATE pair SET bucket = 9000 WHERE id != ?", (first_id,))
         )
-        await here.database.write(
+        await env.database.write(
             lambda tx: tx.execute("UPDATE pair SET bucket = 10 WHERE id = ?", (first_id,))
         )
-        await set_stage(here, "roll-out:25")
+        await set_stage(env, "roll-out:25")
         forwarded = {
-            patient: was_forwarded(await hub.knows(patient, session=patient)) for patient in (ANNA, BORIS)
+            patient: was_forwarded(await hub.identify(patient, session=patient)) for patient in (ANNA, BORIS)
         }
         assert sorted(forwarded.values()) == [False, True]
         for patient, expected in forwarded.items():
@@ -81,31 +91,31 @@ async def test_partial_rollout_splits_patients_between_services(tmp_path: Path) 
 
 
 async def test_unreachable_service_returns_try_later(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, default_hub):
+    async with booking_env(tmp_path) as (env, default_hub):
         service = ExistingService()
         service.unreachable = True
-        await set_stage(here, "observe")
+        await set_stage(env, "observe")
         assert (
-            await answering(here, default_hub.line, forward=service).knows(ANNA)
+            await connect_hub(env, default_hub.client, forward=service).identify(ANNA)
         ).code == "ERROR_TRY_LATER"
 
 
 async def test_forwarded_booking_with_lost_response_is_not_rejected(tmp_path: Path) -> None:
     """The existing service may have booked the visit, so the hub gets a timeout and not a rejection."""
-    async with booking_town(tmp_path) as (here, default_hub):
+    async with booking_env(tmp_path) as (env, default_hub):
         service = ExistingService()
         service.unreachable = service.arrived = True
-        await set_stage(here, "observe")
-        hub = answering(here, default_hub.line, forward=service)
+        await set_stage(env, "observe")
+        hub = connect_hub(env, default_hub.client, forward=service)
         call = IncomingCall({}, build_envelope("<CreateAppointmentRequest/>"), "127.0.0.1", Event())
-        response = await hub.door(call)
+        response = await hub.endpoint(call)
         assert (response.status, response.body) == (504, b"")
 
 
 async def test_non_soap_request_gets_a_fault(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (_, hub):
-        response = Said(await hub.door(IncomingCall({}, b"<x/>", "127.0.0.1", Event())))
-        assert (response.answer.status, response.one("faultstring")) == (
+    async with booking_env(tmp_path) as (_, hub):
+        response = HubResponse(await hub.endpoint(IncomingCall({}, b"<x/>", "127.0.0.1", Event())))
+        assert (response.response.status, response.first("faultstring")) == (
             400,
             "the message is not a SOAP envelope",
         )
@@ -131,27 +141,27 @@ class RespondingService(ExistingService):
 
 
 async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, default_hub):
-        await set_stage(here, "double-entry")
-        await here.database.write(lambda tx: gate.start_round(tx, here.context, Gate(), "visit", "ann"))
-        await here.database.write(
+    async with booking_env(tmp_path) as (env, default_hub):
+        await set_stage(env, "double-entry")
+        await env.database.write(lambda tx: gate.start_round(tx, env.context, Gate(), "visit", "ann"))
+        await env.database.write(
             lambda tx: tx.execute("UPDATE trial SET began_at = 0")
         )  # EMIAS has its own clock
         starts = at(None, 25)
-        hub = answering(here, default_hub.line, forward=RespondingService(starts))
-        await hub.knows(ANNA)
+        hub = connect_hub(env, default_hub.client, forward=RespondingService(starts))
+        await hub.identify(ANNA)
         await hub.free_times()
         assert (await hub.book("x-7")).booking == "77-1"
-        assert (await here.states("visit"), visits(here)) == ({"behind": 1}, [])
-        entered = record("visit", policy_number=ANNA, starts_at=starts, ends_at=at(None, 26), room="7")
-        here.emias.put("visit", entered)
-        await here.settles()
-        (comparison,) = await here.database.read(
+        assert (await env.states("visit"), visits(env)) == ({"behind": 1}, [])
+        visit = record("visit", policy_number=ANNA, starts_at=starts, ends_at=at(None, 26), room="7")
+        env.emias.put("visit", visit)
+        await env.synchronize()
+        (comparison,) = await env.database.read(
             lambda tx: tx.execute("SELECT source, operation, answered FROM comparison").fetchall()
         )
         assert comparison == ("gosuslugi", "create", 1)  # differences await review, as in any double entry
         assert (await hub.cancel("77-1")).code == "SUCCESS"
-        observation = await at_gosuslugi(here, "77-1")
+        observation = await at_gosuslugi(env, "77-1")
         assert observation is not None
         assert (observation.doc or {})["Статус записи"] == "Отменена"
-        assert len(here.emias.written("visit")) == 0
+        assert len(env.emias.written("visit")) == 0

@@ -27,46 +27,46 @@ from support.fakes.fer_hub import (
     HubCalls,
     at,
     at_gosuslugi,
-    booking_town,
+    booking_env,
     record,
     visits,
 )
-from support.memory.app import HandClock, Town
+from support.memory.app import ManualClock, MemoryEnv
 from support.memory.visits import pass_minutes
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-async def statuses(here: Town) -> list[str]:
-    return sorted(str(visit["status"]) for visit in visits(here))
+async def statuses(env: MemoryEnv) -> list[str]:
+    return sorted(str(visit["status"]) for visit in visits(env))
 
 
 async def test_booked_visit_exists_in_emias_and_has_a_booking_id(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot, *others = await hub.free_times()
         booked = await hub.book(slot)
-        assert (booked.code, len(booked.booking), booked.one("Slot_Id")) == ("SUCCESS", 36, slot)
-        (visit,) = visits(here)
+        assert (booked.code, len(booked.booking), booked.first("Slot_Id")) == ("SUCCESS", 36, slot)
+        (visit,) = visits(env)
         assert (visit["policyNumber"], visit["status"]) == (ANNA, "BOOKED")
-        assert await here.states("visit") == {"level": 1}
+        assert await env.states("visit") == {"level": 1}
         assert await hub.free_times() == others
 
 
 async def test_repeated_request_returns_the_same_booking_id(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         responses = await asyncio.gather(*(hub.book(slot) for _ in range(5)))
         responses.append(await hub.book(slot))
         assert len({response.booking for response in responses}) == 1
-        assert (responses[0].code, await statuses(here)) == ("SUCCESS", ["BOOKED"])
+        assert (responses[0].code, await statuses(env)) == ("SUCCESS", ["BOOKED"])
 
 
 async def test_concurrent_requests_for_one_slot_book_one_patient(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA, session="a")
-        await hub.knows(BORIS, session="b")
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA, session="a")
+        await hub.identify(BORIS, session="b")
         slot = (await hub.free_times(session="a"))[0]
         creates = {"n": 0}
 
@@ -74,218 +74,218 @@ async def test_concurrent_requests_for_one_slot_book_one_patient(tmp_path: Path)
             creates["n"] += "id" not in doc
             return creates["n"] > 1
 
-        here.emias.refuses("visit", "SIM_SLOT_TAKEN", "Это время уже занято", is_second_create)
+        env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", "Это время уже занято", is_second_create)
         responses = await asyncio.gather(hub.book(slot, session="a"), hub.book(slot, session="b"))
         assert sorted(response.code for response in responses) == ["ERROR_SLOT_TAKEN", "SUCCESS"]
-        assert await statuses(here) == ["BOOKED"]
+        assert await statuses(env) == ["BOOKED"]
 
 
 @pytest.mark.parametrize("lost", ["response", "request"])
 async def test_unconfirmed_booking_leaves_no_active_visit(tmp_path: Path, lost: str) -> None:
-    clock = HandClock()
-    async with booking_town(tmp_path, clock) as (here, hub):
-        await hub.knows(ANNA)
-        {"response": here.emias.loses_answers, "request": here.emias.loses_requests}[lost](1)
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (env, hub):
+        await hub.identify(ANNA)
+        {"response": env.emias.drop_responses, "request": env.emias.drop_requests}[lost](1)
         assert (await hub.book((await hub.free_times())[0])).code == "ERROR_TRY_LATER"
-        await pass_minutes(here, clock, E, 5)
-        assert await statuses(here) == (["REJECTED"] if lost == "response" else [])
+        await pass_minutes(env, clock, E, 5)
+        assert await statuses(env) == (["REJECTED"] if lost == "response" else [])
 
 
 async def book_within(hub: HubCalls, slot: Any, seconds: float) -> str:
     """Book with a short deadline and return the result code. Other calls retain the usual deadline."""
-    with patch.object(hub.door, "_timeout_seconds", seconds):
+    with patch.object(hub.endpoint, "_timeout_seconds", seconds):
         async with asyncio.timeout(60):
             return (await hub.book(slot)).code
 
 
 async def test_slow_emias_does_not_delay_the_response_past_the_deadline(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
-        slot, original_write, responded = (await hub.free_times())[0], here.emias.write, asyncio.Event()
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        slot, original_write, responded = (await hub.free_times())[0], env.emias.write, asyncio.Event()
 
         async def slow_write(write: Any) -> Any:
             await responded.wait()
             return await original_write(write)
 
-        here.emias.write = slow_write  # type: ignore[method-assign]
+        env.emias.write = slow_write  # type: ignore[method-assign]
         assert await book_within(hub, slot, seconds=3) == "ERROR_TRY_LATER"
         responded.set()
         await hub.bookings.close()
-        await here.engine.run_until_idle(1.0)
-        assert await statuses(here) == ["REJECTED"]
+        await env.engine.run_until_idle(1.0)
+        assert await statuses(env) == ["REJECTED"]
 
 
 async def test_hub_disconnect_rolls_back_the_booking(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
-        disconnected, original_write = asyncio.Event(), here.emias.write
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        disconnected, original_write = asyncio.Event(), env.emias.write
 
         async def disconnect_and_write(write: Any) -> Any:
             disconnected.set()
             await asyncio.sleep(0.05)
             return await original_write(write)
 
-        here.emias.write = disconnect_and_write  # type: ignore[method-assign]
+        env.emias.write = disconnect_and_write  # type: ignore[method-assign]
         await hub.book((await hub.free_times())[0], gone=disconnected)
-        here.emias.write = original_write  # type: ignore[method-assign]
+        env.emias.write = original_write  # type: ignore[method-assign]
         await hub.bookings.close()
-        await here.engine.run_until_idle(1.0)
-        assert await statuses(here) == ["REJECTED"]
+        await env.engine.run_until_idle(1.0)
+        assert await statuses(env) == ["REJECTED"]
 
 
 async def test_booking_of_a_killed_process_is_rolled_back(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with booking_town(tmp_path, clock) as (here, hub):
-        await hub.knows(ANNA)
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
-        policy = await here.database.read(lambda tx: tx.execute("SELECT policy FROM dialogue").fetchone()[0])
+        policy = await env.database.read(lambda tx: tx.execute("SELECT policy FROM dialogue").fetchone()[0])
         schedule, _, hour = slot.rpartition(".")
         now = time.monotonic()
         call = IncomingCall({}, b"", "127.0.0.1", asyncio.Event(), now, now + 8)
-        started = await here.database.write(
+        started = await env.database.write(
             lambda tx: hub.bookings._start_booking(tx, call, policy, schedule, int(hour))
         )
         # EMIAS receives the request, and then the process dies.
-        await here.engine.deliverers[E].send_now(started.request, call.until)
-        systems = here.systems
-    async with booking_town(tmp_path, clock, systems) as (here, hub):
-        await here.database.write(deliveries.release_in_flight)
-        assert await statuses(here) == ["BOOKED"]
+        await env.engine.deliverers[E].send_now(started.request, call.until)
+        systems = env.systems
+    async with booking_env(tmp_path, clock, systems) as (env, hub):
+        await env.database.write(deliveries.release_in_flight)
+        assert await statuses(env) == ["BOOKED"]
         assert await hub.bookings.sweep(alone=True) == 1
-        await pass_minutes(here, clock, E, 5)
-        assert (await statuses(here), await hub.bookings.sweep(alone=True)) == (["REJECTED"], 0)
+        await pass_minutes(env, clock, E, 5)
+        assert (await statuses(env), await hub.bookings.sweep(alone=True)) == (["REJECTED"], 0)
 
 
 async def test_invalid_slot_or_wrong_organization_is_rejected(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         assert (await hub.book(slot, OTHER_CLINIC)).code == "ERROR_NO_DATA_FOUND"
         assert (await hub.book("sch-20417.x")).code == "ERROR_NO_DATA_FOUND"
         assert (await hub.book(slot.rpartition(".")[0] + ".1795000000")).code == "ERROR_SLOT_TAKEN"
-        assert await statuses(here) == []
+        assert await statuses(env) == []
 
 
 async def test_booking_an_already_synchronized_visit_returns_the_same_id(tmp_path: Path) -> None:
     """A second request for the patient's existing visit succeeds without creating another visit."""
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         first = await hub.book(slot)
-        await here.settles()
+        await env.synchronize()
         assert (await hub.book(slot)).booking == first.booking
-        assert await statuses(here) == ["BOOKED"]
+        assert await statuses(env) == ["BOOKED"]
 
 
 # ---------------------------------------------------------------- cancellation
 async def test_canceled_visit_frees_its_slot(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
         booking = (await hub.book(slot)).booking
         assert (await hub.cancel(booking)).code == "SUCCESS"
         assert (await hub.cancel(booking)).code == "SUCCESS"
-        assert await statuses(here) == ["CANCELLED"]
-        await here.settles()
+        assert await statuses(env) == ["CANCELLED"]
+        await env.synchronize()
         assert slot in await hub.free_times()
         rebooked = await hub.book(slot)
         assert (rebooked.code, rebooked.booking != booking) == ("SUCCESS", True)
-        assert hub.line.told == []
+        assert hub.client.notifications == []
 
 
 async def test_rejected_cancellation_leaves_the_visit_booked(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
-        here.emias.refuses("visit", "SIM_ARRIVED", "Пациент уже пришёл")
+        env.emias.reject_writes("visit", "SIM_ARRIVED", "Пациент уже пришёл")
         assert (await hub.cancel(booking)).code == "ERROR_CANCEL_REFUSED"
-        here.emias.takes_everything()
-        await here.settles()
-        observation = await at_gosuslugi(here, booking)
+        env.emias.accept_all_writes()
+        await env.synchronize()
+        observation = await at_gosuslugi(env, booking)
         assert observation is not None
         assert (observation.doc or {})["Статус записи"] == "Записан"
-        assert await statuses(here) == ["BOOKED"]
-        assert await here.states("visit") == {"level": 1}
+        assert await statuses(env) == ["BOOKED"]
+        assert await env.states("visit") == {"level": 1}
 
 
 async def test_late_cancellation_is_reported_to_the_hub(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with booking_town(tmp_path, clock) as (here, hub):
-        await hub.knows(ANNA)
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (env, hub):
+        await hub.identify(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
-        here.emias.loses_answers(1)
+        env.emias.drop_responses(1)
         assert (await hub.cancel(booking)).code == "ERROR_TRY_LATER"
-        await pass_minutes(here, clock, E, 5)
-        await pass_minutes(here, clock, G, 5)
-        assert await statuses(here) == ["CANCELLED"]
-        assert [(update[0], update[1]) for update in hub.line.told] == [(booking, "cancelled")]
+        await pass_minutes(env, clock, E, 5)
+        await pass_minutes(env, clock, G, 5)
+        assert await statuses(env) == ["CANCELLED"]
+        assert [(update[0], update[1]) for update in hub.client.notifications] == [(booking, "cancelled")]
 
 
 async def test_canceling_an_unknown_booking_fails(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (_, hub):
+    async with booking_env(tmp_path) as (_, hub):
         assert (await hub.cancel("77-000451")).code == "ERROR_NO_DATA_FOUND"
 
 
 # ---------------------------------------------------------------- status updates
 async def test_status_changes_are_reported_to_the_hub(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
-        ref = here.emias.refs("visit")[0]
+        ref = env.emias.refs("visit")[0]
         for status in ("ARRIVED", "FULFILLED"):
-            here.emias.edit("visit", ref, status=status)
-            await here.settles()
-        here.emias.edit("visit", ref, roomNumber="7")
-        await here.settles()
-        assert hub.line.told == [(booking, "arrived", ""), (booking, "fulfilled", "")]
-        assert await here.states("visit") == {"level": 1}
+            env.emias.edit("visit", ref, status=status)
+            await env.synchronize()
+        env.emias.edit("visit", ref, roomNumber="7")
+        await env.synchronize()
+        assert hub.client.notifications == [(booking, "arrived", ""), (booking, "fulfilled", "")]
+        assert await env.states("visit") == {"level": 1}
 
 
 async def test_visits_booked_elsewhere_are_not_reported_to_the_hub(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await here.links(ANNA)
-        here.emias.put(
+    async with booking_env(tmp_path) as (env, hub):
+        await env.link(ANNA)
+        env.emias.put(
             "visit", record("visit", policy_number=ANNA, starts_at=at(None, 24), ends_at=at(None, 25))
         )
-        await here.settles()
-        assert (await here.states("visit"), hub.line.told) == ({"level": 1}, [])
+        await env.synchronize()
+        assert (await env.states("visit"), hub.client.notifications) == ({"level": 1}, [])
 
 
 async def test_other_visits_of_an_unlinked_patient_are_not_synchronized(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        here.emias.put(
+    async with booking_env(tmp_path) as (env, hub):
+        env.emias.put(
             "visit", record("visit", policy_number=ANNA, starts_at=at(None, 90), ends_at=at(None, 91))
         )
-        await hub.knows(ANNA)
+        await hub.identify(ANNA)
         await hub.book((await hub.free_times())[0])
-        await here.settles()
-        assert await here.states("visit") == {"level": 1, "no_consent": 1}
+        await env.synchronize()
+        assert await env.states("visit") == {"level": 1, "no_consent": 1}
 
 
 # ---------------------------------------------------------------- paused or rejected writes
 async def test_paused_system_serves_queries_but_books_nothing(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         slot = (await hub.free_times())[0]
-        await here.database.write(lambda tx: settings.pause_system(tx, "emias", True))
+        await env.database.write(lambda tx: settings.pause_system(tx, "emias", True))
         assert (await hub.book(slot)).code == "ERROR_TRY_LATER"
         assert slot in await hub.free_times()
-        assert await here.states("visit") == {}
+        assert await env.states("visit") == {}
 
 
 async def test_rolled_back_cancellations_are_not_schema_drift(tmp_path: Path) -> None:
     """Fields of locally stored Gosuslugi visits appear and disappear, which must not count as drift."""
-    async with booking_town(tmp_path, hours=12) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path, hours=12) as (env, hub):
+        await hub.identify(ANNA)
         booked = [(await hub.book(slot)).booking for slot in await hub.free_times()]
-        here.emias.refuses(
+        env.emias.reject_writes(
             "visit", "SIM_ARRIVED", "Пациент уже пришёл", lambda doc: doc["status"] != "BOOKED"
         )
         for booking in booked:
             assert (await hub.cancel(booking)).code != "SUCCESS"
-        assert await here.database.read(drift.standing) == []
+        assert await env.database.read(drift.standing) == []
         for booking in booked:
-            observation = await at_gosuslugi(here, booking)
+            observation = await at_gosuslugi(env, booking)
             assert observation is not None, "the visit must be readable from the local database"
 
 
@@ -293,10 +293,10 @@ async def test_rolled_back_cancellations_are_not_schema_drift(tmp_path: Path) ->
 class BusyDatabase:
     """A database wrapper that blocks the operations of the function `caller` until `free` is set."""
 
-    def __init__(self, here: Town, caller: str) -> None:
+    def __init__(self, env: MemoryEnv, caller: str) -> None:
         self.free, self._caller = asyncio.Event(), caller
         for method in ("read", "write"):
-            setattr(here.database, method, partial(self._wait_and_run, getattr(here.database, method)))
+            setattr(env.database, method, partial(self._wait_and_run, getattr(env.database, method)))
 
     async def _wait_and_run(self, original: Any, operation: Any) -> Any:
         if self._caller in getattr(operation, "__qualname__", ""):
@@ -307,50 +307,50 @@ class BusyDatabase:
 @pytest.mark.parametrize("step", ["FerEndpoint._session_policy", "Bookings.book", "Bookings._execute"])
 async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
     """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
-    clock = HandClock()
-    async with booking_town(tmp_path, clock) as (here, hub):
-        await hub.knows(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyDatabase(here, step)
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (env, hub):
+        await hub.identify(ANNA)
+        slot, busy = (await hub.free_times())[0], BusyDatabase(env, step)
         assert await book_within(hub, slot, seconds=0.3) == "ERROR_TRY_LATER"
         busy.free.set()
         await hub.close()
-        await pass_minutes(here, clock, E, 5)
-        assert "BOOKED" not in await statuses(here)
-        await here.settles()
+        await pass_minutes(env, clock, E, 5)
+        assert "BOOKED" not in await statuses(env)
+        await env.synchronize()
         assert (await hub.book(slot)).code == "SUCCESS"
-        assert (await statuses(here)).count("BOOKED") == 1
+        assert (await statuses(env)).count("BOOKED") == 1
 
 
 async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> None:
     """Under load, no booking would succeed if every request were started and then rolled back."""
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyDatabase(here, "Bookings.book")
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
+        slot, busy = (await hub.free_times())[0], BusyDatabase(env, "Bookings.book")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
         assert await book_within(hub, slot, seconds=1) == "ERROR_TRY_LATER"
-        booking_count = await here.database.read(
+        booking_count = await env.database.read(
             lambda tx: tx.execute("SELECT COUNT(*) FROM booking").fetchone()[0]
         )
         assert booking_count == 0
 
 
 async def test_protocol_v1_booking_response_includes_the_visit_time(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (_, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (_, hub):
+        await hub.identify(ANNA)
         slot, other = (await hub.free_times())[:2]
         booked = await hub.book(slot, namespace=V1)
-        assert booked.one("VisitTime") == f"{at(None, 24)[:19]}.000"
+        assert booked.first("VisitTime") == f"{at(None, 24)[:19]}.000"
         assert (await hub.book(other)).all("VisitTime") == []
 
 
 async def test_nothing_is_booked_or_canceled_once_the_policy_is_quarantined(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        await hub.knows(ANNA)
+    async with booking_env(tmp_path) as (env, hub):
+        await hub.identify(ANNA)
         first, second, *_ = await hub.free_times()
         booked = await hub.book(first)
-        (ref,) = (ref for ref in here.emias.refs("policy") if ANNA in str(here.emias.doc("policy", ref)))
-        here.emias.edit("policy", ref, firstName="Зоя", birthDate="1944-01-01", snils="20000000119")
-        await here.settles()
+        (ref,) = (ref for ref in env.emias.refs("policy") if ANNA in str(env.emias.doc("policy", ref)))
+        env.emias.edit("policy", ref, firstName="Зоя", birthDate="1944-01-01", snils="20000000119")
+        await env.synchronize()
         assert (await hub.book(second)).code != "SUCCESS"
         assert (await hub.cancel(booked.booking)).code != "SUCCESS"
-        assert await statuses(here) == ["BOOKED"]
+        assert await statuses(env) == ["BOOKED"]

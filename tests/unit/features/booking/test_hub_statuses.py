@@ -37,11 +37,13 @@ def make_hub(transport: FakeTransport, overrides: Path | None = None) -> Hub:
     return Hub(client, Templates(overrides), load_codes(overrides))
 
 
-@pytest.mark.parametrize(("own", "code"), [(False, "NOSHOW"), (True, "4")])
-async def test_status_codes_come_from_the_installations_table(tmp_path: Path, own: bool, code: str) -> None:
+@pytest.mark.parametrize(("custom", "code"), [(False, "NOSHOW"), (True, "4")])
+async def test_status_codes_come_from_the_installations_table(
+    tmp_path: Path, custom: bool, code: str
+) -> None:
     (tmp_path / "fer-status.csv").write_text(TABLE)
     transport = FakeTransport()
-    await make_hub(transport, tmp_path if own else None).tell("b-1", "noshow")
+    await make_hub(transport, tmp_path if custom else None).tell("b-1", "noshow")
     fields = {
         name: transport.requests[0].findtext(f".//{{*}}{name}") for name in ("Book_Id_Mis", "Status_Code")
     }

@@ -10,8 +10,8 @@ from lxml import etree
 
 from medmost.features.booking.periods import span_of
 from medmost.systems.soap.envelope import Templates
-from support.fakes.fer_hub import ANNA, BORIS, CLINIC, DOCTOR, Said, at, booking_town, record
-from support.memory.app import HandClock
+from support.fakes.fer_hub import ANNA, BORIS, CLINIC, DOCTOR, HubResponse, at, booking_env, record
+from support.memory.app import ManualClock
 
 DOCTOR_ONLY = f"<Specialist_SNILS>{DOCTOR}</Specialist_SNILS>"
 
@@ -20,7 +20,7 @@ def posts(id_: str) -> str:
     return f"<Service_Posts><Post><Post_Id>{id_}</Post_Id></Post></Service_Posts>"
 
 
-def valid(response: Said) -> Said:
+def valid(response: HubResponse) -> HubResponse:
     (body,) = Templates().wsdl("S", "urn:s", "fer-v2.xsd", [], "").body.split(b"<wsdl:types>")[1:]
     schema = etree.XMLSchema(etree.fromstring(body.partition(b"</wsdl:types>")[0]))
     schema.assertValid(response.root.find("{*}Body")[0])
@@ -28,37 +28,40 @@ def valid(response: Said) -> Said:
 
 
 async def test_every_response_is_valid_and_rejections_have_a_status(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with booking_town(tmp_path, clock) as (_, hub):
-        valid(await hub.knows(ANNA))
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (_, hub):
+        valid(await hub.identify(ANNA))
         valid(await hub.call("GetMOInfoExtended"))
         valid(await hub.call("GetServicePostSpecsInfo", f"<MO_Id>{CLINIC}</MO_Id>"))
         for period in ("", "<End_Date_Range>2020-01-01</End_Date_Range>"):
             doctors = valid(await hub.call("GetMOResourceInfo", f"<MO_OID>{CLINIC}</MO_OID>{period}"))
             assert doctors.root.findtext(".//{*}MO_Available/{*}MO/{*}MO_OID") == CLINIC
-        assert doctors.one("No_Schedule_Reason_Сode") == "NO_FREE_SLOTS"
+        assert doctors.first("No_Schedule_Reason_Сode") == "NO_FREE_SLOTS"
         times = valid(await hub.call("GetScheduleInfo", DOCTOR_ONLY))  # without MO_OID
-        slot = times.one("Slot_Id")
+        slot = times.first("Slot_Id")
         booked = valid(await hub.book(slot))
-        assert (booked.one("Visit_Time"), booked.one("Room")) == (times.one("VisitTime"), times.one("Room"))
-        await hub.knows(BORIS, session="b")
+        assert (booked.first("Visit_Time"), booked.first("Room")) == (
+            times.first("VisitTime"),
+            times.first("Room"),
+        )
+        await hub.identify(BORIS, session="b")
         busy = valid(await hub.book(slot, session="b"))
-        assert (busy.one("Status_Code"), busy.one("errorCode")) == (
+        assert (busy.first("Status_Code"), busy.first("errorCode")) == (
             "APPOINT_TIME_IS_BUSY",
             "ERROR_SLOT_TAKEN",
         )
-        assert busy.one("Comment")
+        assert busy.first("Comment")
         past = valid(await hub.book(f"{slot.rpartition('.')[0]}.{int(clock.at) - 60}", session="b"))
-        assert past.one("Status_Code") == "APPOINT_VISIT_TIME_HAS_PASSED"
+        assert past.first("Status_Code") == "APPOINT_VISIT_TIME_HAS_PASSED"
         assert valid(await hub.cancel(booked.booking)).code == "SUCCESS"
-        assert valid(await hub.cancel("unknown")).one("Status_Code") == "ERROR_NO_DATA_FOUND"
+        assert valid(await hub.cancel("unknown")).first("Status_Code") == "ERROR_NO_DATA_FOUND"
 
 
 async def test_query_parameters_are_honored_or_rejected(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with booking_town(tmp_path, clock) as (_, hub):
-        await hub.knows(ANNA)
-        post = (await hub.call("GetServicePostSpecsInfo", f"<MO_Id>{CLINIC}</MO_Id>")).one("Post_Id")
+    clock = ManualClock()
+    async with booking_env(tmp_path, clock) as (_, hub):
+        await hub.identify(ANNA)
+        post = (await hub.call("GetServicePostSpecsInfo", f"<MO_Id>{CLINIC}</MO_Id>")).first("Post_Id")
         assert (await hub.call("GetMOInfoExtended", posts(post))).all("MO_OID") == [CLINIC]
         assert (await hub.call("GetMOInfoExtended", posts("99999"))).code == "ERROR_NO_DATA_FOUND"
         today = f"<End_Date_Range>{at(clock, 0)[:10]}Z</End_Date_Range>"
@@ -77,16 +80,16 @@ async def test_query_parameters_are_honored_or_rejected(tmp_path: Path) -> None:
 
 
 async def test_control_character_in_a_record_leaves_the_response_well_formed(tmp_path: Path) -> None:
-    async with booking_town(tmp_path) as (here, hub):
-        (ref,) = here.emias.refs("organization")
-        here.emias.edit(
+    async with booking_env(tmp_path) as (env, hub):
+        (ref,) = env.emias.refs("organization")
+        env.emias.edit(
             "organization",
             ref,
             **record("organization", oid=CLINIC, parent_oid=None, address="д. 1\x01корп. 2"),
         )
-        await here.settles()
-        await hub.knows(ANNA)
-        assert (await hub.call("GetMOInfoExtended")).one("MO_Address") == "д. 1 корп. 2"
+        await env.synchronize()
+        await hub.identify(ANNA)
+        assert (await hub.call("GetMOInfoExtended")).first("MO_Address") == "д. 1 корп. 2"
 
 
 @pytest.mark.parametrize("last", ["2026-12-28", "2026-12-28Z", "2026-12-28+05:00", "2026-12-27T22:00:00Z"])

@@ -14,46 +14,46 @@ from medmost.domain.errors import Fatal
 from medmost.store import settings
 from medmost.store.controls import brakes
 from medmost.store.schema.upgrade import UPGRADED_FROM
-from support.console.server import Office, office, policy
+from support.console.server import ConsoleEnv, console_env, policy
 
 REASON = "клиника подтвердила"
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Office]:
-    async with office(tmp_path) as server:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+    async with console_env(tmp_path) as server:
         yield server
 
 
 async def stop_with_changes(
-    here: Office, *, changed: int = 0, deleted: int = 0, kind: str = "policy"
+    env: ConsoleEnv, *, changed: int = 0, deleted: int = 0, kind: str = "policy"
 ) -> tuple[int, list[str]]:
     """Change and delete policies in EMIAS under a safety stop. Return the stop's ID and the EMIAS IDs."""
-    refs = [here.town.emias.put("policy", policy(number)) for number in range(changed + deleted)]
-    await here.town.settles()
-    now = here.town.context.clock.now()
-    await here.town.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=now))
+    refs = [env.backend.emias.put("policy", policy(number)) for number in range(changed + deleted)]
+    await env.backend.synchronize()
+    now = env.backend.context.clock.now()
+    await env.backend.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=now))
     for number, ref in enumerate(refs[:changed]):
-        here.town.emias.edit("policy", ref, phone=f"+7916000{number:04}")
+        env.backend.emias.edit("policy", ref, phone=f"+7916000{number:04}")
     for ref in refs[changed:]:
-        here.town.emias.remove("policy", ref)
-    await here.town.settles()
-    (stop,) = await here.town.database.read(brakes.standing)
+        env.backend.emias.remove("policy", ref)
+    await env.backend.synchronize()
+    (stop,) = await env.backend.database.read(brakes.standing)
     return stop.id, refs
 
 
-def phones(here: Office) -> set[str]:
-    docs = [here.town.gosuslugi.doc("policy", ref) for ref in here.town.gosuslugi.refs("policy")]
+def phones(env: ConsoleEnv) -> set[str]:
+    docs = [env.backend.gosuslugi.doc("policy", ref) for ref in env.backend.gosuslugi.refs("policy")]
     return {re.sub("[()]", "", doc["Телефон"]) for doc in docs if doc.get("Телефон")}
 
 
-async def show_stop(here: Office, stop: int, **options: Any) -> dict[str, Any]:
-    return dict((await here.does("brakes.show", id=stop, values=True, **options))[1])
+async def show_stop(env: ConsoleEnv, stop: int, **options: Any) -> dict[str, Any]:
+    return dict((await env.operate("brakes.show", id=stop, values=True, **options))[1])
 
 
-async def test_stop_lists_its_pending_writes(here: Office) -> None:
-    stop, _ = await stop_with_changes(here, changed=2, deleted=1)
-    details = await show_stop(here, stop)
+async def test_stop_lists_its_pending_writes(env: ConsoleEnv) -> None:
+    stop, _ = await stop_with_changes(env, changed=2, deleted=1)
+    details = await show_stop(env, stop)
     assert (details["count"], details["deletes"], details["more"]) == ({"policy": 3}, 1, None)
     assert [row["does"] for row in details["rows"]] == ["put", "put", "delete"]
     assert details["rows"][0]["fields"][0] == {
@@ -63,65 +63,65 @@ async def test_stop_lists_its_pending_writes(here: Office) -> None:
         "present": None,
         "next": "+79160000000",
     }
-    assert [row["does"] for row in (await show_stop(here, stop, only="deletes"))["rows"]] == ["delete"]
-    first = await show_stop(here, stop, limit=1)
-    assert len((await show_stop(here, stop, limit=5, after=first["more"]))["rows"]) == 2
-    assert "fields" not in (await here.does("brakes.show", id=stop))[1]["rows"][0]
+    assert [row["does"] for row in (await show_stop(env, stop, only="deletes"))["rows"]] == ["delete"]
+    first = await show_stop(env, stop, limit=1)
+    assert len((await show_stop(env, stop, limit=5, after=first["more"]))["rows"]) == 2
+    assert "fields" not in (await env.operate("brakes.show", id=stop))[1]["rows"][0]
 
 
-async def test_only_selected_changes_are_released(here: Office) -> None:
-    stop, refs = await stop_with_changes(here, changed=3)
-    selected = (await show_stop(here, stop))["rows"][1]["id"]
-    _, result = await here.does("brakes.release", ids=[stop], only=[selected], reason=REASON, alone=False)
+async def test_only_selected_changes_are_released(env: ConsoleEnv) -> None:
+    stop, refs = await stop_with_changes(env, changed=3)
+    selected = (await show_stop(env, stop))["rows"][1]["id"]
+    _, result = await env.operate("brakes.release", ids=[stop], only=[selected], reason=REASON, alone=False)
     assert result == {"released": [], "let_through": 1}
-    await here.town.settles()
-    assert phones(here) == {"+79160000001"}
+    await env.backend.synchronize()
+    assert phones(env) == {"+79160000001"}
     # The next change to the released record is held again.
-    here.town.emias.edit("policy", refs[1], phone="+79169999999")
-    await here.town.settles()
-    assert phones(here) == {"+79160000001"}
-    await here.does("brakes.release", ids=[stop], reason=REASON)
-    await here.town.settles()
-    assert phones(here) == {"+79160000000", "+79169999999", "+79160000002"}
+    env.backend.emias.edit("policy", refs[1], phone="+79169999999")
+    await env.backend.synchronize()
+    assert phones(env) == {"+79160000001"}
+    await env.operate("brakes.release", ids=[stop], reason=REASON)
+    await env.backend.synchronize()
+    assert phones(env) == {"+79160000000", "+79169999999", "+79160000002"}
 
 
-async def test_change_is_sent_only_after_every_stop_releases_it(here: Office) -> None:
-    stop, _ = await stop_with_changes(here, changed=1)
-    now = here.town.context.clock.now()
-    await here.town.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
-    selected = (await show_stop(here, stop))["rows"][0]["id"]
-    await here.does("brakes.release", ids=[stop], only=[selected])
-    await here.town.settles()
-    assert phones(here) == set()
-    (other,) = [active.id for active in await here.town.database.read(brakes.standing) if active.id != stop]
-    await here.does("brakes.release", ids=[other], only=[selected])
-    await here.town.settles()
-    assert phones(here) == {"+79160000000"}
+async def test_change_is_sent_only_after_every_stop_releases_it(env: ConsoleEnv) -> None:
+    stop, _ = await stop_with_changes(env, changed=1)
+    now = env.backend.context.clock.now()
+    await env.backend.database.write(lambda tx: brakes.hold(tx, "MM-BRAKE-CHANGES", kind="policy", at=now))
+    selected = (await show_stop(env, stop))["rows"][0]["id"]
+    await env.operate("brakes.release", ids=[stop], only=[selected])
+    await env.backend.synchronize()
+    assert phones(env) == set()
+    (other,) = [active.id for active in await env.backend.database.read(brakes.standing) if active.id != stop]
+    await env.operate("brakes.release", ids=[other], only=[selected])
+    await env.backend.synchronize()
+    assert phones(env) == {"+79160000000"}
 
 
-async def test_released_change_is_not_sent_as_a_delete(here: Office) -> None:
-    stop, refs = await stop_with_changes(here, changed=1)
-    selected = (await show_stop(here, stop))["rows"][0]["id"]
-    here.town.gosuslugi.goes_down()
-    await here.does("brakes.release", ids=[stop], only=[selected], alone=False)
-    here.town.emias.remove("policy", refs[0])
-    await here.town.engine.poll_once(["policy"])
-    here.town.gosuslugi.comes_back()
-    await here.town.settles()
-    assert len(here.town.gosuslugi.refs("policy")) == 1
-    assert (await show_stop(here, stop))["rows"][0]["does"] == "delete"
+async def test_released_change_is_not_sent_as_a_delete(env: ConsoleEnv) -> None:
+    stop, refs = await stop_with_changes(env, changed=1)
+    selected = (await show_stop(env, stop))["rows"][0]["id"]
+    env.backend.gosuslugi.start_outage()
+    await env.operate("brakes.release", ids=[stop], only=[selected], alone=False)
+    env.backend.emias.remove("policy", refs[0])
+    await env.backend.engine.poll_once(["policy"])
+    env.backend.gosuslugi.end_outage()
+    await env.backend.synchronize()
+    assert len(env.backend.gosuslugi.refs("policy")) == 1
+    assert (await show_stop(env, stop))["rows"][0]["does"] == "delete"
 
 
-async def test_one_kind_can_be_released_from_a_global_stop(here: Office) -> None:
-    stop, _ = await stop_with_changes(here, changed=1, kind="")
+async def test_one_kind_can_be_released_from_a_global_stop(env: ConsoleEnv) -> None:
+    stop, _ = await stop_with_changes(env, changed=1, kind="")
     with pytest.raises(Fatal, match="MM-CLI-BRAKE"):
-        await here.does("brakes.release", ids=[stop, stop + 1], kind="policy")
-    _, result = await here.does("brakes.release", ids=[stop], kind="policy", reason=REASON)
-    await here.town.settles()
-    assert (result, phones(here)) == ({"released": [], "open_kind": "policy"}, {"+79160000000"})
-    _, stages = await here.does("stage.show")
+        await env.operate("brakes.release", ids=[stop, stop + 1], kind="policy")
+    _, result = await env.operate("brakes.release", ids=[stop], kind="policy", reason=REASON)
+    await env.backend.synchronize()
+    assert (result, phones(env)) == ({"released": [], "open_kind": "policy"}, {"+79160000000"})
+    _, stages = await env.operate("stage.show")
     assert (stages["policy"]["brake"], stages["visit"]["brake"]) == ("", "MM-BRAKE-RULES")
-    assert (await show_stop(here, stop))["open_kinds"] == ["policy"]
+    assert (await show_stop(env, stop))["open_kinds"] == ["policy"]
 
 
 @pytest.mark.parametrize(
@@ -138,79 +138,83 @@ async def test_one_kind_can_be_released_from_a_global_stop(here: Office) -> None
 async def test_api_release_of_deletes_works_as_before_the_upgrade(
     tmp_path: Path, upgraded_from, approval, by_token, status, released
 ) -> None:
-    async with office(tmp_path) as here:
-        force_setattr(here.app.config.console, "api_approval", approval)
+    async with console_env(tmp_path) as env:
+        force_setattr(env.app.config.console, "api_approval", approval)
         if upgraded_from:
-            await here.town.database.write(lambda tx: settings.set_setting(tx, UPGRADED_FROM, upgraded_from))
-        stop, _ = await stop_with_changes(here, deleted=2)
-        async with here.browser("senior") as senior:
-            headers = {"X-CSRF-Token": senior.mark}
+            await env.backend.database.write(
+                lambda tx: settings.set_setting(tx, UPGRADED_FROM, upgraded_from)
+            )
+        stop, _ = await stop_with_changes(env, deleted=2)
+        async with env.browser("senior") as senior:
+            headers = {"X-CSRF-Token": senior.csrf_token}
             if by_token:
                 (token,) = (
-                    c.value for c in senior.session.cookie_jar if c.key == here.console.state.gate.cookie
+                    c.value for c in senior.session.cookie_jar if c.key == env.console.state.gate.cookie
                 )
                 headers = {"Authorization": f"Bearer {token}"}
                 senior.session.cookie_jar.clear()
             async with senior.session.post(f"/api/v1/brakes/{stop}/release", headers=headers) as response:
                 body = await response.json()
-        await here.town.settles()
+        await env.backend.synchronize()
         assert (response.status, body["released"] == [stop]) == (status, released)
         assert ("proposal" in body, body.get("pending", False)) == (not released, not released)
-        assert len(here.town.gosuslugi.refs("policy")) == (0 if released else 2)
+        assert len(env.backend.gosuslugi.refs("policy")) == (0 if released else 2)
 
 
-async def test_releasing_deletes_needs_a_second_user(here: Office) -> None:
-    stop, _ = await stop_with_changes(here, changed=1, deleted=2)
-    async with here.browser("operator") as operator, here.browser("senior") as senior:
-        status, response = await operator.ask("POST", f"/api/v1/brakes/{stop}/release", {"reason": REASON})
+async def test_releasing_deletes_needs_a_second_user(env: ConsoleEnv) -> None:
+    stop, _ = await stop_with_changes(env, changed=1, deleted=2)
+    async with env.browser("operator") as operator, env.browser("senior") as senior:
+        status, response = await operator.request(
+            "POST", f"/api/v1/brakes/{stop}/release", {"reason": REASON}
+        )
         assert (status, response["released"], response["pending"]) == (202, [], True)
-        await here.town.settles()
-        assert len(here.town.gosuslugi.refs("policy")) == 3
-        _, proposal = await senior.ask("GET", f"/api/v1/bulk/{response['proposal']}")
+        await env.backend.synchronize()
+        assert len(env.backend.gosuslugi.refs("policy")) == 3
+        _, proposal = await senior.request("GET", f"/api/v1/bulk/{response['proposal']}")
         assert (proposal["number"], proposal["how"]["reason"], proposal["second_person"]) == (2, REASON, True)
         assert len(proposal["lines"]) == 2
         # Changing the stage does not release the stop either.
-        await senior.ask("PUT", "/api/v1/stages/policy", {"stage": "full"})
-        assert await here.town.database.read(brakes.standing)
-        status, result = await senior.ask("POST", f"/api/v1/bulk/{response['proposal']}/approve")
+        await senior.request("PUT", "/api/v1/stages/policy", {"stage": "full"})
+        assert await env.backend.database.read(brakes.standing)
+        status, result = await senior.request("POST", f"/api/v1/bulk/{response['proposal']}/approve")
         assert (status, result["result"]) == (200, {"done": 2, "skipped": []})
-    await here.town.settles()
-    assert len(here.town.gosuslugi.refs("policy")) == 1
-    assert await here.town.database.read(brakes.standing) == []
-    entry = (await here.does("journal.page", act="brakes.release"))[1]["rows"][0]
+    await env.backend.synchronize()
+    assert len(env.backend.gosuslugi.refs("policy")) == 1
+    assert await env.backend.database.read(brakes.standing) == []
+    entry = (await env.operate("journal.page", act="brakes.release"))[1]["rows"][0]
     assert (entry["actor"], entry["reason"]) == ("senior", REASON)
 
 
-async def test_approval_fails_if_more_deletes_arrived_after_the_proposal(here: Office) -> None:
-    stop, refs = await stop_with_changes(here, changed=25, deleted=1)
-    _, result = await here.does("brakes.release", ids=[stop], reason=REASON, actor="anna", alone=False)
+async def test_approval_fails_if_more_deletes_arrived_after_the_proposal(env: ConsoleEnv) -> None:
+    stop, refs = await stop_with_changes(env, changed=25, deleted=1)
+    _, result = await env.operate("brakes.release", ids=[stop], reason=REASON, actor="anna", alone=False)
     for ref in refs[:21]:
-        here.town.emias.remove("policy", ref)
-    await here.town.settles()
+        env.backend.emias.remove("policy", ref)
+    await env.backend.synchronize()
     with pytest.raises(Fatal, match="MM-BULK-STALE"):
-        await here.does("bulk.approve", id=result["proposal"], actor="vera")
-    assert len(here.town.gosuslugi.refs("policy")) == 26
+        await env.operate("bulk.approve", id=result["proposal"], actor="vera")
+    assert len(env.backend.gosuslugi.refs("policy")) == 26
 
 
-async def test_release_form_requires_a_reason(here: Office) -> None:
-    stop, _ = await stop_with_changes(here, changed=1)
-    async with here.browser("operator") as client:
-        form = {"_csrf": client.mark, "scope": "all", "reason": " "}
+async def test_release_form_requires_a_reason(env: ConsoleEnv) -> None:
+    stop, _ = await stop_with_changes(env, changed=1)
+    async with env.browser("operator") as client:
+        form = {"_csrf": client.csrf_token, "scope": "all", "reason": " "}
         async with client.session.post(f"/brakes/{stop}", data=form) as response:
             assert (response.status, "MM-BRAKE-WHY" in await response.text()) == (400, True)
-        assert await here.town.database.read(brakes.standing)
+        assert await env.backend.database.read(brakes.standing)
         async with client.session.post(f"/brakes/{stop}", data=form | {"reason": REASON}) as response:
             assert response.url.path == "/brakes"
-    assert await here.town.database.read(brakes.standing) == []
+    assert await env.backend.database.read(brakes.standing) == []
 
 
 @pytest.mark.parametrize(("role", "sees_values"), [("viewer", False), ("operator", True)])
 async def test_only_permitted_roles_see_the_values_behind_a_stop(
-    here: Office, role: str, sees_values: bool
+    env: ConsoleEnv, role: str, sees_values: bool
 ) -> None:
-    stop, _ = await stop_with_changes(here, changed=1)
-    async with here.browser(role) as client:
-        status, details = await client.ask("GET", f"/api/v1/brakes/{stop}")
+    stop, _ = await stop_with_changes(env, changed=1)
+    async with env.browser(role) as client:
+        status, details = await client.request("GET", f"/api/v1/brakes/{stop}")
         assert (status, len(details["rows"]), "9160000000" in str(details)) == (200, 1, sees_values)
         async with client.session.get(f"/brakes/{stop}") as response:
             page = re.sub(r"<[^>]*>|[ ()-]", "", await response.text())

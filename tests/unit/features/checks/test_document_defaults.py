@@ -13,7 +13,7 @@ from medmost.features.checks.federal_services import check_services
 from medmost.features.documents.cda.editions import BUILTIN_EDITIONS_DIR, load_editions
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.systems.settings import FerzlSettings, RemdSettings
-from support.memory.app import town
+from support.memory.app import memory_env
 
 
 @pytest.mark.parametrize(
@@ -33,12 +33,12 @@ async def test_unconfirmed_defaults_cause_a_warning(
     if own_file:
         shutil.copy(BUILTIN_EDITIONS_DIR / "assumed.xml", tmp_path / "documents")
     channels = {"result": channel}
-    async with town(tmp_path, channels=channels) as here:
+    async with memory_env(tmp_path, channels=channels) as env:
         gosuslugi = SimpleNamespace(remd=settings, channels=channels)
         app: Any = SimpleNamespace(
-            context=here.context,
-            database=here.database,
-            drafts=DraftBuilder(here.context, load_editions(tmp_path / "documents"), {}),
+            context=env.context,
+            database=env.database,
+            drafts=DraftBuilder(env.context, load_editions(tmp_path / "documents"), {}),
             config=SimpleNamespace(
                 folder=tmp_path, systems=SimpleNamespace(gosuslugi=gosuslugi, ferzl=FerzlSettings())
             ),

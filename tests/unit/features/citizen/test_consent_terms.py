@@ -25,7 +25,7 @@ from medmost.features.links.schemas import RevokeLink
 from medmost.features.links.service import revoke_link
 from medmost.i18n.names import Lang
 from medmost.systems.settings import Channel
-from support.memory.app import Town, mappings, town
+from support.memory.app import MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages, default_terms, operator_app, session_of
 from support.memory.patients import ANNA, BORIS, VERA, document, register_patients, result, results
 
@@ -72,9 +72,9 @@ def test_consent_matches_every_combination_of_channels(lang: Lang) -> None:
         for name, title in NAMES.items():
             assert (title in " ".join(recipients)) == (title in read.text) == (name in enabled), channels
         to_remd = next((line for line in recipients if "РЭМД" in line), "")
-        for kind, words in RECORDS[lang].items():
-            assert (words in " ".join(records)) == (channels[kind] != "none"), channels
-            assert (words in to_remd) == (channels[kind] == "remd"), channels
+        for kind, label in RECORDS[lang].items():
+            assert (label in " ".join(records)) == (channels[kind] != "none"), channels
+            assert (label in to_remd) == (channels[kind] == "remd"), channels
         assert [("РЭМД" in line) for line in retained if documents in line] == [True] * ("remd" in enabled)
         assert all(any(text in line for line in retained) for text in (journal, decisions))
         assert len(retained) == 4 + len(enabled & {"remd", "fer"}), channels
@@ -95,18 +95,18 @@ def test_consent_states_the_controller_version_and_configured_retention() -> Non
     ]  # fmt: skip
 
 
-async def findings(here: Town, terms: Terms) -> dict[str, str]:
-    return {item.code: item.en for item in await here.database.read(lambda tx: check_consents(tx, terms))}
+async def findings(env: MemoryEnv, terms: Terms) -> dict[str, str]:
+    return {item.code: item.en for item in await env.database.read(lambda tx: check_consents(tx, terms))}
 
 
 async def agree(pages: Linking, session: Visit) -> None:
     await pages.agree(session, 0, pages.document("ru").sha256, "ru")
 
 
-async def unlinked_anna(here: Town) -> Visit:
-    here.emias.put("policy", document("policy", Side.EMIAS, policy_number=ANNA))
-    await here.settles()
-    return session_of(here, ANNA, "1001")
+async def unlinked_anna(env: MemoryEnv) -> Visit:
+    env.emias.put("policy", document("policy", Side.EMIAS, policy_number=ANNA))
+    await env.synchronize()
+    return session_of(env, ANNA, "1001")
 
 
 async def test_edited_template_is_used_and_its_version_is_recorded(tmp_path: Path) -> None:
@@ -116,16 +116,16 @@ async def test_edited_template_is_used_and_its_version_is_recorded(tmp_path: Pat
     file.write_text(
         original.replace("Отказ от согласия", "Пункт юриста. Отказ от согласия"), encoding="utf-8"
     )
-    async with town(tmp_path) as here:
-        anna, pages = await unlinked_anna(here), citizen_pages(here, file=file, legal=LEGAL)
+    async with memory_env(tmp_path) as env:
+        anna, pages = await unlinked_anna(env), citizen_pages(env, file=file, legal=LEGAL)
         await agree(pages, anna)
-        assert await findings(here, pages.terms) == {}
+        assert await findings(env, pages.terms) == {}
         file.write_text(original, encoding="utf-8")
         assert "Пункт юриста" not in pages.document("ru").text
         _, link, text = await pages.paper(anna, 0)
         assert (link.consent["version"], "Пункт юриста" in text) == ("7", True)
-        assert list(await findings(here, pages.terms)) == ["MM-LINK-VERSION"]
-        assert list(await findings(here, default_terms())) == ["MM-LINK-BASIS"]
+        assert list(await findings(env, pages.terms)) == ["MM-LINK-VERSION"]
+        assert list(await findings(env, default_terms())) == ["MM-LINK-BASIS"]
 
 
 @pytest.mark.parametrize(
@@ -143,11 +143,11 @@ async def test_invalid_template_prevents_linking_but_not_withdrawal(
     tmp_path: Path, old: str, new: str
 ) -> None:
     file = tmp_path / "consent.yaml"
-    async with town(tmp_path) as here:
-        anna, pages = await unlinked_anna(here), citizen_pages(here, file=file, legal=LEGAL)
+    async with memory_env(tmp_path) as env:
+        anna, pages = await unlinked_anna(env), citizen_pages(env, file=file, legal=LEGAL)
         await agree(pages, anna)
         file.write_text(CONSENT_TEMPLATE.read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
-        assert "consent.yaml, line " in (await findings(here, pages.terms))["MM-LINK-TEMPLATE"]
+        assert "consent.yaml, line " in (await findings(env, pages.terms))["MM-LINK-TEMPLATE"]
         with pytest.raises(Refused, match="MM-LINK-CLOSED"):
             pages.document("en")
         await pages.withdraw(anna, 0)
@@ -155,15 +155,15 @@ async def test_invalid_template_prevents_linking_but_not_withdrawal(
 
 
 async def test_new_recipient_is_reported_until_the_consents_name_it(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await register_patients(here)
-        anna, before = session_of(here, ANNA, "1001"), citizen_pages(here, legal=LEGAL)
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        anna, before = session_of(env, ANNA, "1001"), citizen_pages(env, legal=LEGAL)
         await agree(before, anna)
-        assert await findings(here, before.terms) == {}
-        after = citizen_pages(here, legal=LEGAL, ferzl=True)
-        gaps = (await findings(here, after.terms))["MM-LINK-RECIPIENT"]
+        assert await findings(env, before.terms) == {}
+        after = citizen_pages(env, legal=LEGAL, ferzl=True)
+        gaps = (await findings(env, after.terms))["MM-LINK-RECIPIENT"]
         assert gaps.endswith("3 (ФЕРЗЛ: 3); online: 1, on paper: 2")
-        assert [item["count"] for item in await here.database.read(GapMonitor(after.terms).attention)] == [3]
+        assert [item["count"] for item in await env.database.read(GapMonitor(after.terms).attention)] == [3]
         (view,) = presenters.choices_of(await after.choices(anna), "ru", after.terms)
         assert (view.unnamed, view.updatable) == ("ФЕРЗЛ", True)
 
@@ -171,70 +171,70 @@ async def test_new_recipient_is_reported_until_the_consents_name_it(tmp_path: Pa
         await agree(after, anna)
         _, link, text = await after.paper(anna, 0)
         assert (link.id, link.consent["previous"]["recipients"], "ФЕРЗЛ" in text) == (link_id, [], True)
-        assert (await findings(here, after.terms))["MM-LINK-RECIPIENT"].endswith("online: 0, on paper: 2")
+        assert (await findings(env, after.terms))["MM-LINK-RECIPIENT"].endswith("online: 0, on paper: 2")
         on_paper = Legal(operator="Стенд", policy_basis="basis", paper_recipients=("ferzl",))
-        assert await findings(here, default_terms(legal=on_paper, ferzl=True)) == {}
+        assert await findings(env, default_terms(legal=on_paper, ferzl=True)) == {}
 
 
-async def test_upgrade_tells_online_consents_from_paper_ones(tmp_path: Path) -> None:
+async def test_upgrade_distinguishes_online_from_paper_consents(tmp_path: Path) -> None:
     migration = next(Path(consent.__file__).parents[2].glob("store/migrations/versions/*_citizen_reports.py"))
-    mark = import_module(f"medmost.store.migrations.versions.{migration.stem}").MARK_ONLINE_CONSENTS
-    async with town(tmp_path) as here:
-        await register_patients(here)
-        await agree(citizen_pages(here), session_of(here, ANNA, "1001"))
-        await here.database.write(lambda tx: tx.execute("UPDATE link SET recipients = NULL"))
-        await here.database.write(lambda tx: tx.execute(mark))
-        gaps = (await findings(here, default_terms(ferzl=True)))["MM-LINK-RECIPIENT"]
+    statement = import_module(f"medmost.store.migrations.versions.{migration.stem}").MARK_ONLINE_CONSENTS
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        await agree(citizen_pages(env), session_of(env, ANNA, "1001"))
+        await env.database.write(lambda tx: tx.execute("UPDATE link SET recipients = NULL"))
+        await env.database.write(lambda tx: tx.execute(statement))
+        gaps = (await findings(env, default_terms(ferzl=True)))["MM-LINK-RECIPIENT"]
         assert gaps.endswith("online: 1, on paper: 2")
 
 
 async def test_receipt_outlasts_new_settings_and_a_new_link(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        anna, pages = await unlinked_anna(here), citizen_pages(here, legal=LEGAL)
+    async with memory_env(tmp_path) as env:
+        anna, pages = await unlinked_anna(env), citizen_pages(env, legal=LEGAL)
         await agree(pages, anna)
         await pages.withdraw(anna, 0)
-        later = citizen_pages(here, legal=Legal(operator="Другой", policy_basis="basis 3"))
+        later = citizen_pages(env, legal=Legal(operator="Другой", policy_basis="basis 3"))
         _, link, text = await later.paper(anna, 0)
         assert (link.state, "ООО «Мост»" in text) == ("revoked", True)
         await agree(later, anna)
         (receipt,) = await later.receipts(anna)
         assert (receipt.number, receipt.consequences["en"].operator) == (ANNA, "ООО «Мост»")
         assert receipt.consequences["ru"].continues[0].endswith("basis 1")
-        assert await later.receipts(session_of(here, ANNA, "1002")) == []
+        assert await later.receipts(session_of(env, ANNA, "1002")) == []
 
 
-async def test_withdrawal_by_an_operator_has_a_receipt_and_does_what_it_says(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await register_patients(here)
-        pages, anna = citizen_pages(here), session_of(here, ANNA)
-        await revoke_link(operator_app(here, tmp_path), RevokeLink(1))
+async def test_withdrawal_by_an_operator_has_an_accurate_receipt(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        pages, anna = citizen_pages(env), session_of(env, ANNA)
+        await revoke_link(operator_app(env, tmp_path), RevokeLink(1))
         assert len(await pages.receipts(anna)) == 1
-        here.emias.put("result", result(ANNA, "d-1"))
-        here.emias.put(
+        env.emias.put("result", result(ANNA, "d-1"))
+        env.emias.put(
             "policy",
-            document("policy", Side.EMIAS, **identity_of(anna), policy_number=ANNA, phone="+79990001122"),
-            here.emias.refs("policy")[0],
+            document("policy", Side.EMIAS, **holder_identity(anna), policy_number=ANNA, phone="+79990001122"),
+            env.emias.refs("policy")[0],
         )
-        await here.settles()
-        assert results(here, Side.GOSUSLUGI) == []
+        await env.synchronize()
+        assert results(env, Side.GOSUSLUGI) == []
         (copy,) = (await pages.export(anna))["policies"]
         assert (copy["consent"], copy["records"]) == (None, [])
         assert [record["gosuslugi"]["phone"] for record in copy["policy_records"]] == ["+79990001122"]
 
 
-def identity_of(session: Visit) -> dict[str, Any]:
+def holder_identity(session: Visit) -> dict[str, Any]:
     assert session.account is not None
     return {name: getattr(session.account.holders[0], name) for name in ("last_name", "snils", "birth_date")}
 
 
 async def test_export_omits_a_policy_that_is_not_certainly_the_citizens(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await register_patients(here)
-        pages = citizen_pages(here)
-        assert len((await pages.export(session_of(here, BORIS, "1002")))["policies"]) == 1
+    async with memory_env(tmp_path) as env:
+        await register_patients(env)
+        pages = citizen_pages(env)
+        assert len((await pages.export(session_of(env, BORIS, "1002")))["policies"]) == 1
         for session in (
-            session_of(here, BORIS, "1002", verified=False),
-            session_of(here, BORIS, "1002", **identity_of(session_of(here, VERA))),
-            session_of(here, BORIS, "1002", birth_date=None, snils=None),
+            session_of(env, BORIS, "1002", verified=False),
+            session_of(env, BORIS, "1002", **holder_identity(session_of(env, VERA))),
+            session_of(env, BORIS, "1002", birth_date=None, snils=None),
         ):
             assert (await pages.export(session))["policies"] == []

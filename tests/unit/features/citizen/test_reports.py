@@ -42,7 +42,7 @@ from medmost.sync.engine.recovery import check_for_rollback, recover
 from support.documents import clinic as remd
 from support.fakes import fer_hub
 from support.fakes.remd import Register
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.citizen import citizen_pages, operator_app, session_of
 from support.memory.patients import (
     ANNA,
@@ -63,109 +63,111 @@ BOTH_DATABASES = pytest.mark.parametrize("scene", ["sqlite", "postgresql"], indi
 
 
 @dataclass
-class Scene:
+class Scenario:
     """A citizen and an operator of one medmost."""
 
-    here: Town
+    env: MemoryEnv
     folder: Path
     number: str = ANNA
 
     def __post_init__(self) -> None:
-        self.pages, self.app = citizen_pages(self.here), operator_app(self.here, self.folder)
-        self.anna = session_of(self.here, self.number)
+        self.pages, self.app = citizen_pages(self.env), operator_app(self.env, self.folder)
+        self.anna = session_of(self.env, self.number)
 
-    async def shown(self) -> list[Flowed]:
+    async def records(self) -> list[Flowed]:
         return (await self.pages.story(self.anna, 0, "ru")).flowed
 
     async def report(self, topic: Topic = Topic.NOT_MINE, text: str = "") -> int:
-        (record,) = await self.shown()
+        (record,) = await self.records()
         return await self.pages.report(self.anna, 0, record.id, topic, text)
 
     async def decide(self, id_: int, *, confirmed: bool) -> None:
         await decide_report(self.app, DecideReport(id_, confirmed, "Проверено", actor="olga"))
-        await self.here.settles()
+        await self.env.synchronize()
 
     async def rows(self, query: str) -> list[Any]:
-        return await self.here.database.read(lambda tx: list(tx.execute(query)))
+        return await self.env.database.read(lambda tx: list(tx.execute(query)))
 
 
 @pytest.fixture
-def clock() -> HandClock:
-    return HandClock()
+def clock() -> ManualClock:
+    return ManualClock()
 
 
 @pytest.fixture
-async def scene(request: pytest.FixtureRequest, tmp_path: Path, clock: HandClock) -> AsyncIterator[Scene]:
+async def scene(
+    request: pytest.FixtureRequest, tmp_path: Path, clock: ManualClock
+) -> AsyncIterator[Scenario]:
     database = None
     if getattr(request, "param", "") == "postgresql":
         database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
-    async with town(tmp_path, clock=clock, people=True, database=database) as here:
+    async with memory_env(tmp_path, clock=clock, patient_keys=True, database=database) as here:
         await register_patients(here)
-        yield Scene(here, tmp_path)
+        yield Scenario(here, tmp_path)
 
 
-async def add_result(scene: Scene) -> str:
-    ref = scene.here.emias.put("result", result(ANNA, "d-1", conclusion="Первое"))
-    await scene.here.settles()
+async def add_result(scene: Scenario) -> str:
+    ref = scene.env.emias.put("result", result(ANNA, "d-1", conclusion="Первое"))
+    await scene.env.synchronize()
     return ref
 
 
-async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejected(scene: Scene) -> None:
-    here, ref = scene.here, await add_result(scene)
-    (record,) = await scene.shown()
+async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejected(scene: Scenario) -> None:
+    env, ref = scene.env, await add_result(scene)
+    (record,) = await scene.records()
     id_ = await scene.report(text="Не сдавала")
     assert await scene.pages.report(scene.anna, 0, record.id, Topic.NOT_MINE, "Не сдавала") == id_
-    here.emias.put("result", result(ANNA, "d-1", conclusion="Второе"), ref)
-    await here.settles()
+    env.emias.put("result", result(ANNA, "d-1", conclusion="Второе"), ref)
+    await env.synchronize()
     await release_pair(scene.app, ReleasePair(pair=record.id))
-    assert await scene.shown() == []
+    assert await scene.records() == []
     assert (await scene.pages.export(scene.anna))["policies"][0]["records"] == []
     assert [item.record for item in await scene.pages.reports(scene.anna)] == [None]
-    assert [fields["conclusion"] for fields in records(here, G, "result")] == ["Первое"]
+    assert [fields["conclusion"] for fields in records(env, G, "result")] == ["Первое"]
     assert await scene.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
-    assert [item["count"] for item in await here.database.read(pending_attention_items)] == [1]
+    assert [item["count"] for item in await env.database.read(pending_attention_items)] == [1]
 
     await scene.decide(id_, confirmed=True)
-    assert (await scene.shown(), await here.database.read(pending_attention_items)) == ([], [])
+    assert (await scene.records(), await env.database.read(pending_attention_items)) == ([], [])
     with pytest.raises(Fatal, match="MM-REPORT-NONE"):
         await scene.decide(id_, confirmed=True)
 
     await scene.decide(id_, confirmed=False)
-    assert [item.state for item in await scene.shown()] == ["both"]
-    assert [fields["conclusion"] for fields in records(here, G, "result")] == ["Второе"]
+    assert [item.state for item in await scene.records()] == ["both"]
+    assert [fields["conclusion"] for fields in records(env, G, "result")] == ["Второе"]
     (outcome,) = await scene.pages.reports(scene.anna)
     assert (outcome.report.state, outcome.report.contents.reply) == ("rejected", "Проверено")
-    assert await scene.pages.reports(session_of(here, BORIS)) == []
+    assert await scene.pages.reports(session_of(env, BORIS)) == []
 
 
 @BOTH_DATABASES
-async def test_queued_record_is_never_sent_even_after_a_new_consent(scene: Scene) -> None:
-    here = scene.here
-    here.emias.put("result", result(ANNA, "d-1"))
-    await here.engine.poll_once()
-    assert [(item.state, item.sent_at) for item in await scene.shown()] == [("coming", None)]
+async def test_queued_record_is_never_sent_even_after_a_new_consent(scene: Scenario) -> None:
+    env = scene.env
+    env.emias.put("result", result(ANNA, "d-1"))
+    await env.engine.poll_once()
+    assert [(item.state, item.sent_at) for item in await scene.records()] == [("coming", None)]
     await scene.report()
-    await here.settles()
+    await env.synchronize()
     await scene.pages.withdraw(scene.anna, 0)
-    await here.links(ANNA)
-    await here.settles()
-    assert (results(here, G), await scene.shown()) == ([], [])
+    await env.link(ANNA)
+    await env.synchronize()
+    assert (results(env, G), await scene.records()) == ([], [])
 
 
 @pytest.mark.parametrize("correction", ["delete", "reassign"])
 async def test_clinics_correction_removes_the_copy_of_a_reported_record(
-    scene: Scene, correction: str
+    scene: Scenario, correction: str
 ) -> None:
-    here, ref = scene.here, await add_result(scene)
+    env, ref = scene.env, await add_result(scene)
     await scene.decide(await scene.report(), confirmed=True)
     if correction == "delete":
-        here.emias.remove("result", ref)
+        env.emias.remove("result", ref)
     else:
-        here.emias.put("result", result(BORIS, "d-1", conclusion="Первое"), ref)
-    await here.settles()
-    await here.settles()
-    assert results(here, G) == ([] if correction == "delete" else [("d-1", BORIS)])
-    assert "ambiguous" not in await here.states("result")
+        env.emias.put("result", result(BORIS, "d-1", conclusion="Первое"), ref)
+    await env.synchronize()
+    await env.synchronize()
+    assert results(env, G) == ([] if correction == "delete" else [("d-1", BORIS)])
+    assert "ambiguous" not in await env.states("result")
 
 
 @pytest.mark.parametrize("record_is", ["in the backup", "sent later", "queued later"])
@@ -173,44 +175,44 @@ async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: 
     systems, state, backup = both_systems(), tmp_path / "state.db", tmp_path / "backup.db"
 
     @asynccontextmanager
-    async def run() -> AsyncIterator[Town]:
-        async with town(tmp_path, systems=systems, people=True) as here:
-            await check_for_rollback(here.context, here.database, RecoveryFiles(state))
-            yield here
+    async def run() -> AsyncIterator[MemoryEnv]:
+        async with memory_env(tmp_path, systems=systems, patient_keys=True) as env:
+            await check_for_rollback(env.context, env.database, RecoveryFiles(state))
+            yield env
 
-    async def resume(here: Town) -> Scene:
-        await here.settles()
-        await release_stops(here)
-        await here.settles()
-        return Scene(here, tmp_path)
+    async def resume(env: MemoryEnv) -> Scenario:
+        await env.synchronize()
+        await release_stops(env)
+        await env.synchronize()
+        return Scenario(env, tmp_path)
 
-    async with run() as here:
-        await register_patients(here)
+    async with run() as env:
+        await register_patients(env)
         if record_is == "in the backup":
-            await add_result(Scene(here, tmp_path))
+            await add_result(Scenario(env, tmp_path))
     shutil.copy(state, backup)
-    async with run() as here:
+    async with run() as env:
         if record_is != "in the backup":
-            here.emias.put("result", result(ANNA, "d-1"))
-            await (here.settles() if record_is == "sent later" else here.engine.poll_once())
-        await Scene(here, tmp_path).report(text="Не сдавала")
+            env.emias.put("result", result(ANNA, "d-1"))
+            await (env.synchronize() if record_is == "sent later" else env.engine.poll_once())
+        await Scenario(env, tmp_path).report(text="Не сдавала")
     log = (tmp_path / "state.db.withdrawals").read_text()
     assert not any(text in log for text in (ANNA, "сдавала"))
 
     shutil.copy(backup, state)
-    async with run() as here:
-        scene = await resume(here)
-        assert await scene.shown() == []
-        assert len(results(here, G)) == (record_is != "queued later")
-        await here.database.write(lambda tx: recover(tx, here.context, RecoveryFiles(state)))
+    async with run() as env:
+        scene = await resume(env)
+        assert await scene.records() == []
+        assert len(results(env, G)) == (record_is != "queued later")
+        await env.database.write(lambda tx: recover(tx, env.context, RecoveryFiles(state)))
         (report,) = await list_reports(scene.app, ListReports())
         await scene.decide(report.id, confirmed=False)
-        assert [item.state for item in await scene.shown()] == ["both"]
+        assert [item.state for item in await scene.records()] == ["both"]
 
     shutil.copy(backup, state)
-    async with run() as here:
-        scene = await resume(here)
-        assert [item.state for item in await scene.shown()] == ["both"]
+    async with run() as env:
+        scene = await resume(env)
+        assert [item.state for item in await scene.records()] == ["both"]
         assert await list_reports(scene.app, ListReports()) == []
 
 
@@ -219,9 +221,9 @@ async def test_record_is_blocked_only_when_no_old_release_can_clear_the_block(
 ) -> None:
     """The test connection plays a process of release 0.2.0, which locks its revision while it runs."""
     url = fresh_postgresql()
-    async with town(tmp_path, people=True, database=await PostgresqlDatabase(url).open()) as here:
-        await register_patients(here)
-        scene = Scene(here, tmp_path)
+    async with memory_env(tmp_path, patient_keys=True, database=await PostgresqlDatabase(url).open()) as env:
+        await register_patients(env)
+        scene = Scenario(env, tmp_path)
         await add_result(scene)
         with psycopg.connect(url, autocommit=True) as old:
             old.execute("COMMENT ON TABLE alembic_version IS '0016'")
@@ -231,21 +233,21 @@ async def test_record_is_blocked_only_when_no_old_release_can_clear_the_block(
             await scene.report(Topic.ERROR, "Дата неверна")
             old.execute("SELECT pg_advisory_unlock_all()")
             await scene.report()
-        assert await scene.shown() == []
+        assert await scene.records() == []
         assert await scene.rows("SELECT obj_description('alembic_version'::regclass) > '0034'") == [(True,)]
 
 
-async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scene: Scene) -> None:
-    here = scene.here
-    here.emias.put("visit", visit(E, ANNA, 10))
-    await here.settles()
+async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scene: Scenario) -> None:
+    env = scene.env
+    env.emias.put("visit", visit(E, ANNA, 10))
+    await env.synchronize()
     await scene.report()
-    here.gosuslugi.remove("visit", *here.gosuslugi.refs("visit"))
-    await here.settles()
-    assert visits(here, E) == [(ANNA, 10, "booked")]
+    env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
+    await env.synchronize()
+    assert visits(env, E) == [(ANNA, 10, "booked")]
 
 
-async def test_error_report_creates_a_task_and_stops_nothing(scene: Scene) -> None:
+async def test_error_report_creates_a_task_and_stops_nothing(scene: Scenario) -> None:
     await add_result(scene)
     for text in ("", " \x00\u202e ", "я" * 1001):
         with pytest.raises(Refused, match="MM-REPORT-TEXT"):
@@ -253,7 +255,7 @@ async def test_error_report_creates_a_task_and_stops_nothing(scene: Scene) -> No
     await scene.report(Topic.ERROR, "<b>Дата</b>\x00\x1b\u202e\r\nневерна")
     (task,) = await list_reports(scene.app, ListReports())
     assert task.text == "<b>Дата</b>\nневерна"
-    assert [item.state for item in await scene.shown()] == ["both"]
+    assert [item.state for item in await scene.records()] == ["both"]
     assert await scene.rows("SELECT 1 FROM event WHERE event = 'disputed'") == []
     assert "неверна" not in str(await scene.rows("SELECT entry FROM journal"))
     assert "неверна".encode() not in (await scene.rows("SELECT body FROM citizen_report"))[0][0]
@@ -262,46 +264,46 @@ async def test_error_report_creates_a_task_and_stops_nothing(scene: Scene) -> No
 def test_security_contact_gets_a_critical_notification() -> None:
     rules, now = Rules(quiet=timedelta(0), lang="en"), datetime.now(UTC)
     event = Event(kind="disputed", at=now, system="", object_kind="result", code=NOT_MINE)
-    _, (notice,) = rules.tick(rules.event(NotifierState(), event)[0], now)
-    assert (notice.code, notice.critical) == ("MM-NTF-DISPUTED", True)
-    assert Person(name="security", events=("patient",), least="critical").wants(notice.group)
-    assert "not theirs: 1" in notice.body
+    _, (notification,) = rules.tick(rules.event(NotifierState(), event)[0], now)
+    assert (notification.code, notification.critical) == ("MM-NTF-DISPUTED", True)
+    assert Person(name="security", events=("patient",), least="critical").wants(notification.group)
+    assert "not theirs: 1" in notification.body
 
 
-async def test_only_a_visible_record_can_be_reported(scene: Scene) -> None:
+async def test_only_a_visible_record_can_be_reported(scene: Scenario) -> None:
     await add_result(scene)
-    story, boris = await scene.pages.story(scene.anna, 0, "ru"), session_of(scene.here, BORIS)
-    assert story.policy is not None
+    history, boris = await scene.pages.story(scene.anna, 0, "ru"), session_of(scene.env, BORIS)
+    assert history.policy is not None
     for session, pair, topic in (
-        (boris, story.flowed[0].id, Topic.NOT_MINE),
-        (boris, story.policy.id, Topic.ERROR),
-        (scene.anna, story.policy.id, Topic.NOT_MINE),
+        (boris, history.flowed[0].id, Topic.NOT_MINE),
+        (boris, history.policy.id, Topic.ERROR),
+        (scene.anna, history.policy.id, Topic.NOT_MINE),
     ):
         with pytest.raises(Refused, match="MM-REPORT-RECORD"):
             await scene.pages.report(session, 0, pair, topic, "Текст")
-    assert await scene.pages.report(scene.anna, 0, story.policy.id, Topic.ERROR, "Старый телефон")
+    assert await scene.pages.report(scene.anna, 0, history.policy.id, Topic.ERROR, "Старый телефон")
 
 
-async def test_reports_are_rate_limited_per_account(scene: Scene, clock: HandClock) -> None:
+async def test_reports_are_rate_limited_per_account(scene: Scenario, clock: ManualClock) -> None:
     await add_result(scene)
     for number in range(MAX_REPORTS):
         await scene.report(Topic.ERROR, f"Ошибка {number}")
     with pytest.raises(Refused, match="MM-REPORT-LIMIT"):
-        await Scene(scene.here, scene.folder).report()
+        await Scenario(scene.env, scene.folder).report()
     clock.at += WINDOW_SECONDS
     assert await scene.report()
 
 
 @BOTH_DATABASES
 async def test_reports_expire_unless_they_block_and_are_erased_with_the_patient(
-    scene: Scene, clock: HandClock
+    scene: Scenario, clock: ManualClock
 ) -> None:
     await add_result(scene)
     await scene.decide(await scene.report(Topic.ERROR, "Решено"), confirmed=True)
     await scene.report(Topic.ERROR, "Открыто")
     await scene.decide(await scene.report(text="Чужая"), confirmed=True)
     (category,) = (item for item in retention.SIMPLE if item.table == "citizen_report")
-    await scene.here.database.write(lambda tx: retention.purge(tx, category, clock.at + 1))
+    await scene.env.database.write(lambda tx: retention.purge(tx, category, clock.at + 1))
     assert [item.report.contents.text for item in await scene.pages.reports(scene.anna)] == [
         "Чужая",
         "Открыто",
@@ -310,21 +312,23 @@ async def test_reports_expire_unless_they_block_and_are_erased_with_the_patient(
     assert await scene.rows("SELECT 1 FROM citizen_report") == []
 
 
-async def test_history_shows_the_time_sent_and_the_readable_fields(scene: Scene, clock: HandClock) -> None:
-    here, sent_at = scene.here, clock.at
+async def test_history_shows_the_time_sent_and_the_readable_fields(
+    scene: Scenario, clock: ManualClock
+) -> None:
+    env, sent_at = scene.env, clock.at
     await add_result(scene)
     clock.at += 3600
     fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}
     vaccination = document("vaccination", E, **fields)
-    here.emias.put("vaccination", vaccination | {"doseNumber": None})
-    await here.settles()
-    by_kind = {item.kind: item for item in await scene.shown()}
+    env.emias.put("vaccination", vaccination | {"doseNumber": None})
+    await env.synchronize()
+    by_kind = {item.kind: item for item in await scene.records()}
     assert by_kind["result"].sent_at == sent_at
     view = presenters.record_of(by_kind["vaccination"], "ru", {})
     assert (view.state, view.when, view.what[:4], view.sent) == ("invalid", "03.02.2020", "Корь", "")
-    oid = records(here, E, "policy")[0]["clinic_oid"]
-    here.emias.put("organization", document("organization", E, oid=oid, short_name="ГП № 1"))
-    await here.settles()
+    oid = records(env, E, "policy")[0]["clinic_oid"]
+    env.emias.put("organization", document("organization", E, oid=oid, short_name="ГП № 1"))
+    await env.synchronize()
     (copy,) = await scene.pages.copies(scene.anna)
     policy, *_ = presenters.copy_of(copy, "en", scene.pages.mappings, {}).records
     values = [line for _, lines in policy.fields for line in lines]
@@ -334,31 +338,31 @@ async def test_history_shows_the_time_sent_and_the_readable_fields(scene: Scene,
 @pytest.mark.parametrize("reported_when", ["signature", "registry", "registered"])
 async def test_remd_gets_nothing_of_a_reported_record(tmp_path: Path, reported_when: str) -> None:
     register = Register()
-    async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        scene = Scene(here, tmp_path, remd.ANNA)
-        here.emias.put("result", remd.record("result"))
-        await remd.deliver(here)
+    async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        scene = Scenario(env, tmp_path, remd.ANNA)
+        env.emias.put("result", remd.record("result"))
+        await remd.deliver(env)
         if reported_when != "signature":
-            await remd.sign_all(here, tmp_path)
+            await remd.sign_all(env, tmp_path)
         if reported_when == "registered":
             await register.work()
-            await remd.deliver(here)
-        (record,) = await scene.shown()
+            await remd.deliver(env)
+        (record,) = await scene.records()
         assert (record.state, record.sent_at is None) == (reported_when, reported_when == "signature")
-        heard = len(register.heard)
+        requests_before = len(register.received)
         await scene.report()
-        await remd.sign_all(here, tmp_path)
-        await remd.deliver(here)
+        await remd.sign_all(env, tmp_path)
+        await remd.deliver(env)
         ((uid,),) = await scene.rows("SELECT uid FROM document")
-        assert (await register.file(uid), len(register.heard)) == (b"", heard)
+        assert (await register.file(uid), len(register.received)) == (b"", requests_before)
 
 
 async def test_hub_cannot_cancel_a_reported_visit(tmp_path: Path) -> None:
-    async with fer_hub.booking_town(tmp_path) as (here, hub):
-        await here.links(fer_hub.ANNA)
-        await hub.knows(fer_hub.ANNA)
+    async with fer_hub.booking_env(tmp_path) as (env, hub):
+        await env.link(fer_hub.ANNA)
+        await hub.identify(fer_hub.ANNA)
         booked = await hub.book((await hub.free_times())[0])
-        await Scene(here, tmp_path, fer_hub.ANNA).report()
+        await Scenario(env, tmp_path, fer_hub.ANNA).report()
         assert (await hub.cancel(booked.booking)).code != "SUCCESS"
-        assert [item["status"] for item in fer_hub.visits(here)] == ["BOOKED"]
+        assert [item["status"] for item in fer_hub.visits(env)] == ["BOOKED"]

@@ -8,7 +8,7 @@ from medmost.features.conflicts.similarity import detect_typo
 
 
 @pytest.mark.parametrize(
-    ("gosuslugi", "emias", "slip"),
+    ("gosuslugi", "emias", "typo"),
     [
         ("Ивaнов", "Иванов", ("letters", "emias")),  # a Latin «a»
         ("Сосна", "Coсна", ("letters", "gosuslugi")),
@@ -23,5 +23,5 @@ from medmost.features.conflicts.similarity import detect_typo
         (["1"], ["2"], ("", None)),
     ],
 )
-def test_simple_typo_identifies_the_correct_side(gosuslugi: object, emias: object, slip: object) -> None:
-    assert detect_typo(gosuslugi, emias) == slip
+def test_simple_typo_identifies_the_correct_side(gosuslugi: object, emias: object, typo: object) -> None:
+    assert detect_typo(gosuslugi, emias) == typo

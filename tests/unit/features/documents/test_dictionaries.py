@@ -20,15 +20,17 @@ from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.official import answers, write_dictionaries
 from support.documents.samples import samples
 from support.documents.schematron import DICTIONARIES
-from support.memory.app import town
+from support.memory.app import memory_env
 
 POSTS, CONDITIONS = "1.2.643.5.1.13.13.11.1002", "1.2.643.5.1.13.13.99.2.322"
 TABLE = "CODE,NAME\n1,Стационарно\n2,Амбулаторно\n"
 
 
-def write_file(folder: Path, name: str, content: Any) -> Path:
-    (folder / name).write_text(content if isinstance(content, str) else json.dumps(content), encoding="utf-8")
-    return folder / name
+def write_file(directory: Path, name: str, content: Any) -> Path:
+    (directory / name).write_text(
+        content if isinstance(content, str) else json.dumps(content), encoding="utf-8"
+    )
+    return directory / name
 
 
 def names_by_code(path: Path) -> dict[str, str]:
@@ -39,16 +41,16 @@ def names_by_code(path: Path) -> dict[str, str]:
 def test_registry_export_is_read_from_one_file_two_files_or_pages(tmp_path: Path) -> None:
     export = answers(POSTS)
     expected = read_dictionaries([write_file(tmp_path, "posts.json", export)])
-    two, pages = tmp_path / "two", tmp_path / "pages"
-    two.mkdir()
+    two_files, pages = tmp_path / "two", tmp_path / "pages"
+    two_files.mkdir()
     pages.mkdir()
-    write_file(two, "passport.json", export["passport"])
-    write_file(two, "data.json", export["data"])
+    write_file(two_files, "passport.json", export["passport"])
+    write_file(two_files, "data.json", export["data"])
     write_file(pages, f"{POSTS}_passport.json", export["passport"])
     rows = export["data"]["list"]
     for number in range(len(rows)):
         write_file(pages, f"{POSTS}_{number}.json", export["data"] | {"list": rows[number : number + 1]})
-    assert expected == read_dictionaries([two]) == read_dictionaries([pages])
+    assert expected == read_dictionaries([two_files]) == read_dictionaries([pages])
     assert (expected[0].oid, expected[0].version, expected[0].sample, expected[0].coding("35").name) == (
         POSTS,
         "0.1",
@@ -144,14 +146,14 @@ def version(number: str, *, sample: bool = False) -> Dictionary:
 
 
 async def test_only_a_newer_version_replaces_the_stored_one(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        shelf = DictionaryCache()
+    async with memory_env(tmp_path) as env:
+        dictionary_cache = DictionaryCache()
 
         async def load(dictionary: Dictionary, **options: bool) -> tuple[str, str]:
-            outcome = await here.database.write(
-                lambda tx: import_dictionary(tx, here.context, dictionary, "anna", **options)
+            outcome = await env.database.write(
+                lambda tx: import_dictionary(tx, env.context, dictionary, "anna", **options)
             )
-            stored = await here.database.read(lambda tx: shelf.take(tx, [CONDITIONS, POSTS]))
+            stored = await env.database.read(lambda tx: dictionary_cache.take(tx, [CONDITIONS, POSTS]))
             assert list(stored) == [CONDITIONS]
             return outcome, stored[CONDITIONS].coding("1").name
 
@@ -166,11 +168,11 @@ async def test_only_a_newer_version_replaces_the_stored_one(tmp_path: Path) -> N
 
 async def test_configuration_files_provide_only_missing_dictionaries(tmp_path: Path) -> None:
     write_dictionaries(tmp_path / "dictionaries")
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         official = version("3.1")
-        await here.database.write(lambda tx: import_dictionary(tx, here.context, official, "anna"))
+        await env.database.write(lambda tx: import_dictionary(tx, env.context, official, "anna"))
         for _ in range(2):
-            await here.database.write(lambda tx: import_from_config(tx, here.context, tmp_path))
-        stored = await here.database.read(dictionaries.loaded)
+            await env.database.write(lambda tx: import_from_config(tx, env.context, tmp_path))
+        stored = await env.database.read(dictionaries.loaded)
         assert set(stored) == set(samples())
         assert [oid for oid, dictionary in stored.items() if not dictionary.sample] == [CONDITIONS]

@@ -17,19 +17,19 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
-from support.memory.app import Town
+from support.memory.app import MemoryEnv
 from support.memory.visits import ANNA
 
 
-async def submit(here: Town, folder: Path, register: Register, state: DocumentState) -> StoredDocument:
+async def submit(env: MemoryEnv, folder: Path, register: Register, state: DocumentState) -> StoredDocument:
     """Take a result's document as far as `state`, in which РЭМД may fetch its file."""
-    register.calls(here)
-    here.emias.put("result", record("result"))
-    await deliver(here)
-    await sign_all(here, folder)
+    register.connect(env)
+    env.emias.put("result", record("result"))
+    await deliver(env)
+    await sign_all(env, folder)
     if state is DocumentState.REGISTERED:
         await register.work()
-    (document,) = await here.database.read(lambda tx: documents.in_state(tx, here.context.cipher, state, 10))
+    (document,) = await env.database.read(lambda tx: documents.in_state(tx, env.context.cipher, state, 10))
     assert await register.file(document.uid) == document.contents.file
     return document
 
@@ -40,36 +40,35 @@ async def test_remd_gets_no_file_during_a_quarantine(
     tmp_path: Path, state: DocumentState, quarantined: str
 ) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        document = await submit(here, tmp_path, register, state)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        document = await submit(env, tmp_path, register, state)
 
         def quarantine_record(tx: Transaction) -> None:
-            work = UnitOfWork(tx, here.context, "incident")
+            work = UnitOfWork(tx, env.context, "incident")
             work.load([document.pair])
             work.rows[document.pair].pair.hold = Hold.QUARANTINED
             work.dirty.add(document.pair)
             work.commit()
 
         if quarantined == "record":
-            await here.database.write(quarantine_record)
+            await env.database.write(quarantine_record)
         else:
-            (policy,) = here.emias.refs("policy")
-            here.emias.edit("policy", policy, firstName="Зоя", birthDate="1944-01-01", snils="20000000119")
-            await deliver(here)
+            (policy,) = env.emias.refs("policy")
+            env.emias.edit("policy", policy, firstName="Зоя", birthDate="1944-01-01", snils="20000000119")
+            await deliver(env)
         assert await register.file(document.uid) == b""
-        assert await here.database.read(documents.count) == {state: 1}, "the document is retained"
+        assert await env.database.read(documents.count) == {state: 1}, "the document is retained"
 
 
 async def test_erasure_deletes_the_patients_documents(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        await submit(here, tmp_path, register, DocumentState.REGISTERED)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        await submit(env, tmp_path, register, DocumentState.REGISTERED)
         config = SimpleNamespace(
             environment=SimpleNamespace(name="test"), legal=SimpleNamespace(operator=""), folder=tmp_path
         )
-        app: Any = SimpleNamespace(context=here.context, database=here.database, config=config)
+        app: Any = SimpleNamespace(context=env.context, database=env.database, config=config)
         await erase_person(app, ErasePerson(ANNA, actor="officer"))
         assert (
-            await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM document").fetchone()[0])
-            == 0
+            await env.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM document").fetchone()[0]) == 0
         )

@@ -55,7 +55,7 @@ def test_interpretation_comes_only_from_the_record(number: str, flag: str | None
 
 def test_flag_without_a_code_blocks_the_document() -> None:
     _, document = make("result", example("result", observations=hemoglobin(flag="resistant")))
-    assert (document.body, [lack.field for lack in document.lacks]) == (b"", ["observations[0].flag"])
+    assert (document.body, [missing.field for missing in document.lacks]) == (b"", ["observations[0].flag"])
 
 
 @pytest.mark.parametrize(
@@ -110,5 +110,5 @@ def test_old_vaccination_is_dated_by_creation_and_keeps_its_own_date() -> None:
     ],
 )
 def test_timestamp_needs_a_time_and_a_zone(text: str, expected: str | None) -> None:
-    moment = parse_timestamp(text)
-    assert (moment and moment.isoformat()) == expected
+    timestamp = parse_timestamp(text)
+    assert (timestamp and timestamp.isoformat()) == expected

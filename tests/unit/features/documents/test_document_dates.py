@@ -21,39 +21,39 @@ from medmost.systems.signing.signer import Ecdsa, make_signer
 from support.documents.clinic import DOCTOR, G, clinic, deliver, record, sign, sign_all, signature, waiting
 from support.documents.samples import EDITIONS
 from support.fakes.remd import Register
-from support.memory.app import HandClock, Town
+from support.memory.app import ManualClock, MemoryEnv
 from support.signing_keys import ecdsa_files
 
 DAY = 86_400
 
 
-async def load(here: Town, oid: str, columns: list[str], rows: list[list[str]]) -> None:
+async def load(env: MemoryEnv, oid: str, columns: list[str], rows: list[list[str]]) -> None:
     dictionary = Dictionary(oid, "12.96", "Электронные медицинские документы", columns, rows)
-    await here.database.write(lambda tx: import_dictionary(tx, here.context, dictionary, "anna"))
+    await env.database.write(lambda tx: import_dictionary(tx, env.context, dictionary, "anna"))
 
 
-async def load_kinds(here: Town, **editions: tuple[str, str, str]) -> None:
+async def load_kinds(env: MemoryEnv, **editions: tuple[str, str, str]) -> None:
     """Load 11.1520 with rows such as `e186=(shown, start, end)`."""
     rows = [[name[1:], name, *values] for name, values in editions.items()]
-    await load(here, KINDS_OF_DOCUMENTS, ["ID", "NAME", "SHOW_PATIENT", "START_DATE", "END_DATE"], rows)
+    await load(env, KINDS_OF_DOCUMENTS, ["ID", "NAME", "SHOW_PATIENT", "START_DATE", "END_DATE"], rows)
 
 
-async def warnings(here: Town, drafts: DraftBuilder, kind: str) -> list[str]:
+async def warnings(env: MemoryEnv, drafts: DraftBuilder, kind: str) -> list[str]:
     return [
-        item["en"] for item in await here.database.read(lambda tx: visibility_warnings(tx, drafts, [kind]))
+        item["en"] for item in await env.database.read(lambda tx: visibility_warnings(tx, drafts, [kind]))
     ]
 
 
-SHOWN, HIDDEN = ("Да", "01.01.2022", ""), ("Нет", "01.01.2022", "")
+VISIBLE, HIDDEN = ("Да", "01.01.2022", ""), ("Нет", "01.01.2022", "")
 
 
 @pytest.mark.parametrize(
     ("newest", "previous", "portal", "expected", "warns"),
     [
-        (HIDDEN, SHOWN, None, "75", False),
-        (SHOWN, SHOWN, None, "186", False),
-        (HIDDEN, SHOWN, "Да", "186", False),
-        (SHOWN, SHOWN, "Нет", "75", False),
+        (HIDDEN, VISIBLE, None, "75", False),
+        (VISIBLE, VISIBLE, None, "186", False),
+        (HIDDEN, VISIBLE, "Да", "186", False),
+        (VISIBLE, VISIBLE, "Нет", "75", False),
         (HIDDEN, HIDDEN, None, "186", True),
         (HIDDEN, ("Да", "01.01.2022", "01.07.2025"), None, "186", True),
         (("Да", "01.01.2030", ""), HIDDEN, None, "75", True),
@@ -62,41 +62,41 @@ SHOWN, HIDDEN = ("Да", "01.01.2022", ""), ("Нет", "01.01.2022", "")
 async def test_newest_registrable_and_shown_edition_is_chosen(
     tmp_path: Path, newest: tuple, previous: tuple, portal: str | None, expected: str, warns: bool
 ) -> None:
-    async with clinic(tmp_path, editions={}) as here:
-        await load_kinds(here, e186=newest, e75=previous, e174=SHOWN)
+    async with clinic(tmp_path, editions={}) as env:
+        await load_kinds(env, e186=newest, e75=previous, e174=VISIBLE)
         if portal:
-            await load(here, SHOWN_ON_PORTAL, ["id", "doc_kind", "doc_visible"], [["1", "186", portal]])
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        assert [document.edition for document in await waiting(here)] == [expected]
-        messages = await warnings(here, DraftBuilder(here.context, EDITIONS), "result")
+            await load(env, SHOWN_ON_PORTAL, ["id", "doc_kind", "doc_visible"], [["1", "186", portal]])
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        assert [document.edition for document in await waiting(env)] == [expected]
+        messages = await warnings(env, DraftBuilder(env.context, EDITIONS), "result")
         assert [f"edition {expected}" in text for text in messages] == [True] * warns
 
 
 async def test_next_version_stays_in_the_registered_edition(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path), editions={}) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path), editions={}) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
-        await load_kinds(here, e186=SHOWN, e75=SHOWN)
-        here.emias.edit("result", ref, conclusion="Исправлено")
-        await deliver(here)
-        assert [(document.edition, document.version) for document in await waiting(here)] == [("75", 2)]
+        await load_kinds(env, e186=VISIBLE, e75=VISIBLE)
+        env.emias.edit("result", ref, conclusion="Исправлено")
+        await deliver(env)
+        assert [(document.edition, document.version) for document in await waiting(env)] == [("75", 2)]
 
 
 async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tmp_path: Path) -> None:
     (tmp_path / "own").mkdir()
     header = (BUILTIN_EDITIONS_DIR / "header.xml").read_text().replace("document.created", "document.at")
     (tmp_path / "own" / "header.xml").write_text(header)
-    async with clinic(tmp_path) as here:
-        drafts = DraftBuilder(here.context, load_editions(tmp_path / "own"))
-        assert "Edition 75 is shown" in (await warnings(here, drafts, "result"))[0]
-        here.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
-        await deliver(here)
-        problems_by_pair = await here.database.read(
+    async with clinic(tmp_path) as env:
+        drafts = DraftBuilder(env.context, load_editions(tmp_path / "own"))
+        assert "Edition 75 is shown" in (await warnings(env, drafts, "result"))[0]
+        env.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
+        await deliver(env)
+        problems_by_pair = await env.database.read(
             lambda tx: drafts.validate_pairs(tx, pairs.latest_ids(tx, "result", 1))
         )
         assert [problem.en for problems in problems_by_pair.values() for problem in problems] == [
@@ -105,75 +105,75 @@ async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tm
 
 
 async def test_waiting_document_keeps_its_date(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with clinic(tmp_path, clock=clock) as here:
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        (first,) = await waiting(here)
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (first,) = await waiting(env)
         clock.at += 3 * DAY
-        signed = await sign(here, first, await signature(tmp_path, first.contents.file))
-        await deliver(here)
-        assert (signed.uid, await waiting(here)) == (first.uid, [])
+        signed = await sign(env, first, await signature(tmp_path, first.contents.file))
+        await deliver(env)
+        assert (signed.uid, await waiting(env)) == (first.uid, [])
 
 
-async def signed_with(folder: Path, file: bytes, start: float, end: float) -> bytes:
-    period = datetime.fromtimestamp(start, UTC), datetime.fromtimestamp(end, UTC)
-    return await make_signer("ecdsa", *map(str, ecdsa_files(folder, DOCTOR, period))).sign_cms(file)
+async def signed_with(directory: Path, file: bytes, start: float, valid_until: float) -> bytes:
+    period = datetime.fromtimestamp(start, UTC), datetime.fromtimestamp(valid_until, UTC)
+    return await make_signer("ecdsa", *map(str, ecdsa_files(directory, DOCTOR, period))).sign_cms(file)
 
 
 async def test_certificate_newer_than_the_document_gets_a_new_file(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with clinic(tmp_path, clock=clock) as here:
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        (first,) = await waiting(here)
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (first,) = await waiting(env)
         clock.at += 3 * DAY
         period = clock.at - DAY, clock.at + DAY
-        assert await sign(here, first, await signed_with(tmp_path, first.contents.file, *period)) is None
-        await deliver(here)
-        (second,) = await waiting(here)
+        assert await sign(env, first, await signed_with(tmp_path, first.contents.file, *period)) is None
+        await deliver(env)
+        (second,) = await waiting(env)
         assert second.contents.file != first.contents.file
-        assert await sign(here, second, await signed_with(tmp_path, second.contents.file, *period))
+        assert await sign(env, second, await signed_with(tmp_path, second.contents.file, *period))
 
 
 async def test_expired_certificate_and_foreign_algorithm_are_rejected(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with clinic(tmp_path, clock=clock) as here:
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        (document,) = await waiting(here)
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (document,) = await waiting(env)
         expired = await signed_with(tmp_path, document.contents.file, clock.at - DAY, clock.at - 1)
         with pytest.raises(Refused, match=r"certificate is valid from|сертификат действует"):
-            await sign(here, document, expired)
+            await sign(env, document, expired)
         ecdsa = await signature(tmp_path, document.contents.file)
         with pytest.raises(Refused, match=r"GOST|ГОСТ"):
-            await signing_queue.sign(here.database, here.context, document, ecdsa, "anna", gost_only=True)
-        assert await waiting(here) == [document]
+            await signing_queue.sign(env.database, env.context, document, ecdsa, "anna", gost_only=True)
+        assert await waiting(env) == [document]
 
 
 async def test_no_signature_is_requested_while_the_organization_certificate_is_expired(
     tmp_path: Path,
 ) -> None:
-    async with clinic(tmp_path) as here:
+    async with clinic(tmp_path) as env:
         now = datetime.now(UTC)
         expired = Ecdsa(*map(str, ecdsa_files(tmp_path, valid=(now - timedelta(9), now - timedelta(1)))))
-        here.engine.deliverers[G].system._channels["result"]._signer = expired
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        assert (await waiting(here), await here.states("result")) == ([], {"behind": 1})
+        env.engine.deliverers[G].system._channels["result"]._signer = expired
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        assert (await waiting(env), await env.states("result")) == ([], {"behind": 1})
 
 
-@pytest.mark.parametrize("spell", [str.upper, lambda text: text.replace("-", ""), "URN:UUID:{}".format])
-async def test_rejection_is_recognized_in_any_spelling_of_its_ids(tmp_path: Path, spell) -> None:
+@pytest.mark.parametrize("respell", [str.upper, lambda text: text.replace("-", ""), "URN:UUID:{}".format])
+async def test_rejection_is_recognized_in_any_spelling_of_its_ids(tmp_path: Path, respell) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         ((uid, (message, _)),) = register.cards.items()
-        await register.tell(spell(uid), spell(message), "VALIDATION_ERROR", "Ошибка")
-        assert await here.states("result") == {"refused": 1}
+        await register.send_result(respell(uid), respell(message), "VALIDATION_ERROR", "Ошибка")
+        assert await env.states("result") == {"refused": 1}
 
 
 @pytest.mark.parametrize(
@@ -184,10 +184,10 @@ async def test_only_errors_of_the_whole_organization_block_it(
     tmp_path: Path, code: str, text: str, blocks: bool
 ) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work(code, text)
-        assert bool(await here.database.read(blocked_organizations.active_blocks)) == blocks
+        assert bool(await env.database.read(blocked_organizations.active_blocks)) == blocks

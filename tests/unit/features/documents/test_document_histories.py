@@ -15,6 +15,6 @@ from support.documents.scenarios import play
 @pytest.mark.parametrize("seed", [4, 5])
 async def test_latest_version_is_eventually_registered(tmp_path: Path, seed: int) -> None:
     day = await play(seed, tmp_path)
-    assert day.wrong == []
+    assert day.errors == []
     assert sum(day.kills.values()) > 5
-    assert sum(day.troubles.values()) > 10
+    assert sum(day.faults.values()) > 10

@@ -31,201 +31,203 @@ from medmost.systems.soap.envelope import (
 )
 from support.documents.clinic import clinic, deliver, record, sign, sign_all, signature, waiting
 from support.fakes.remd import Register
-from support.memory.app import HandClock, Town
+from support.memory.app import ManualClock, MemoryEnv
 from support.memory.visits import ANNA
 from support.signing_keys import ecdsa_files
 
-PATIENCE = 21_600.0
+RESULT_TIMEOUT_SECONDS = 21_600.0
 
 
-async def in_state(here: Town, state: DocumentState) -> list[StoredDocument]:
-    return await here.database.read(lambda tx: documents.in_state(tx, here.context.cipher, state, 10))
+async def in_state(env: MemoryEnv, state: DocumentState) -> list[StoredDocument]:
+    return await env.database.read(lambda tx: documents.in_state(tx, env.context.cipher, state, 10))
 
 
-async def advance_hours(here: Town, clock: HandClock, hours: int = 8) -> None:
+async def advance_hours(env: MemoryEnv, clock: ManualClock, hours: int = 8) -> None:
     for _ in range(hours * 2):
         clock.at += 1801
-        await deliver(here)
+        await deliver(env)
 
 
 async def test_document_is_registered_after_the_success_callback(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        assert register.heard == []  # nothing is sent before signing
-        await sign_all(here, tmp_path)
-        assert (await here.states("result"), len(register.heard)) == ({"behind": 1}, 1)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        assert register.received == []  # nothing is sent before signing
+        await sign_all(env, tmp_path)
+        assert (await env.states("result"), len(register.received)) == ({"behind": 1}, 1)
         await register.work()
-        assert await here.states("result") == {"level": 1}
-        (first,) = await in_state(here, DocumentState.REGISTERED)
+        assert await env.states("result") == {"level": 1}
+        (first,) = await in_state(env, DocumentState.REGISTERED)
         assert first.contents.emdr_id == "186.77.26.12.000000000"
-        await register.tell(first.uid, "again")  # a duplicate callback
-        await register.tell(first.uid, "late", "VALIDATION_ERROR")
-        assert (await here.states("result"), await register.file(first.uid)) == (
+        await register.send_result(first.uid, "again")  # a duplicate callback
+        await register.send_result(first.uid, "late", "VALIDATION_ERROR")
+        assert (await env.states("result"), await register.file(first.uid)) == (
             {"level": 1},
             first.contents.file,
         )
 
-        here.emias.edit("result", ref, conclusion="Исправлено")
-        await deliver(here)
-        await sign_all(here, tmp_path)
+        env.emias.edit("result", ref, conclusion="Исправлено")
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
-        assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 2)
+        assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 2)
         (text,) = register.latest().values()
         assert "Исправлено" in text.decode()
 
 
 async def test_rejection_is_stored_and_cleared_by_correcting_the_record(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work("VALIDATION_ERROR", "У1-21")
-        assert await here.states("result") == {"refused": 1}
-        (rejected,) = await in_state(here, DocumentState.REFUSED)
+        assert await env.states("result") == {"refused": 1}
+        (rejected,) = await in_state(env, DocumentState.REFUSED)
         assert "У1-21" in rejected.contents.said
-        here.emias.edit("result", ref, conclusion="Исправлено")
-        await deliver(here)
-        await sign_all(here, tmp_path)
+        env.emias.edit("result", ref, conclusion="Исправлено")
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
-        assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
+        assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
 async def test_patient_mismatch_is_cleared_by_correcting_the_policy(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work("PATIENT_MPI_MISMATCH")
         for _ in range(3):  # nothing changed, so nothing is resent
-            await deliver(here)
-        assert (await here.states("result"), len(register.heard)) == ({"refused": 1}, 1)
-        (policy,) = here.emias._of("policy")
-        here.emias.edit("policy", policy, lastName="Кузнецова")
-        await deliver(here)
-        await deliver(here)
-        (document,) = await waiting(here)
+            await deliver(env)
+        assert (await env.states("result"), len(register.received)) == ({"refused": 1}, 1)
+        (policy,) = env.emias._of("policy")
+        env.emias.edit("policy", policy, lastName="Кузнецова")
+        await deliver(env)
+        await deliver(env)
+        (document,) = await waiting(env)
         assert "Кузнецова" in document.contents.file.decode()
-        await sign_all(here, tmp_path)
+        await sign_all(env, tmp_path)
         await register.work()
-        assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
+        assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
 async def test_rejected_signature_is_requested_again_after_release(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work("SIGNATURE_VERIFICATION_ERROR")
-        assert (await here.states("result"), await waiting(here)) == ({"refused": 1}, [])
+        assert (await env.states("result"), await waiting(env)) == ({"refused": 1}, [])
 
         def release(tx: Transaction) -> None:
-            work = UnitOfWork(tx, here.context, "test")
+            work = UnitOfWork(tx, env.context, "test")
             work.load(pairs.ids_in_states(tx, ["result"], ["refused"], 10))
             for row in work.rows.values():
                 row.pair.refused = None
                 replan(work, row)
             work.commit()
 
-        await here.database.write(release)
-        await deliver(here)
-        assert len(await waiting(here)) == 1
-        await sign_all(here, tmp_path)
+        await env.database.write(release)
+        await deliver(env)
+        assert len(await waiting(env)) == 1
+        await sign_all(env, tmp_path)
         await register.work()
-        assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
+        assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
-@pytest.mark.parametrize("trouble", ["unreachable", "loses_answers", "silent", "hasty", "busy"])
-async def test_lost_early_and_late_responses_register_each_version_once(tmp_path: Path, trouble: str) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
+@pytest.mark.parametrize("fault", ["unreachable", "drops_responses", "silent", "calls_back_early", "busy"])
+async def test_lost_early_and_late_responses_register_each_version_once(tmp_path: Path, fault: str) -> None:
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
         for text in ("Первый", "Второй"):
-            here.emias.edit("result", ref, conclusion=text)
-            await deliver(here)
-            if trouble != "busy":
-                setattr(register, trouble, True)
-            await sign_all(here, tmp_path)
-            await register.work("RATE_LIMIT" if trouble == "busy" else "")
-            if trouble != "busy":
-                setattr(register, trouble, False)
-            await advance_hours(here, clock)
+            env.emias.edit("result", ref, conclusion=text)
+            await deliver(env)
+            if fault != "busy":
+                setattr(register, fault, True)
+            await sign_all(env, tmp_path)
+            await register.work("RATE_LIMIT" if fault == "busy" else "")
+            if fault != "busy":
+                setattr(register, fault, False)
+            await advance_hours(env, clock)
             await register.work()
-            assert (await here.states("result"), await waiting(here)) == ({"level": 1}, [])
+            assert (await env.states("result"), await waiting(env)) == ({"level": 1}, [])
             (file,) = register.latest().values()
             assert text in file.decode()
         assert len(register.registered) == 2
 
 
 async def test_correction_follows_the_document_whose_response_was_lost(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
         register.silent = True
         for text in ("Первая правка", "Вторая правка"):
-            here.emias.edit("result", ref, conclusion=text)
-            await deliver(here)
-            await sign_all(here, tmp_path)
+            env.emias.edit("result", ref, conclusion=text)
+            await deliver(env)
+            await sign_all(env, tmp_path)
             await register.work()
         register.silent = False
-        await advance_hours(here, clock, 16)
-        await sign_all(here, tmp_path)
+        await advance_hours(env, clock, 16)
+        await sign_all(env, tmp_path)
         await register.work()
-        assert await here.states("result") == {"level": 1}
+        assert await env.states("result") == {"level": 1}
         (file,) = register.latest().values()
         assert "Вторая правка" in file.decode()
 
 
 async def test_file_is_withheld_after_consent_is_withdrawn(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
-        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
-        await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
         await register.work()
         assert register.registered == {}
-        assert await here.database.read(documents.count) == {}
+        assert await env.database.read(documents.count) == {}
         assert await register.file("3f2b6c1e-7777-4111-8222-000000000186") == b""
 
 
 async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
-        (document,) = await in_state(here, DocumentState.REGISTERED)
+        (document,) = await in_state(env, DocumentState.REGISTERED)
         patient = whose(document.contents.file)[1]
-        channel: Any = here.engine.deliverers[Side.GOSUSLUGI].system
+        channel: Any = env.engine.deliverers[Side.GOSUSLUGI].system
         assert await register.file(document.uid) == document.contents.file
-        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
-        await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
-        assert await here.database.read(documents.count_withheld) == 1
+        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
+        assert await env.database.read(documents.count_withheld) == 1
 
         sent: list[bytes] = []
         transport = register.__call__
         channel._channels["result"]._registration.remd._soap._transport = lambda request: (
             sent.append(request.body or b"") or transport(request)
         )
-        await register.tell(document.uid, document.contents.message)  # a late result triggers no request
+        await register.send_result(
+            document.uid, document.contents.message
+        )  # a late result triggers no request
         register.registered.clear()  # the registry lost the document and would accept it again
         clock.at += 3600
         assert await register.file(document.uid) == b""
@@ -233,106 +235,106 @@ async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_
         assert not await channel.registry_channel("result").register_again("result", str(document.pair))
         for _ in range(3):
             clock.at += 3600
-            await deliver(here)
+            await deliver(env)
         assert not [body for body in sent if patient.encode() in body or b"registerDocumentRequest" in body]
 
-        await here.links(ANNA)  # a new consent makes the file available again
+        await env.link(ANNA)  # a new consent makes the file available again
         assert await register.file(document.uid) == document.contents.file
 
 
 async def test_blocked_organization_is_retried_with_one_document_at_a_time(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
 
         async def registry_events() -> list[str]:
             query = "SELECT event FROM event WHERE event LIKE 'registry%' ORDER BY id"
-            return [event for (event,) in await here.database.read(lambda tx: tx.execute(query).fetchall())]
+            return [event for (event,) in await env.database.read(lambda tx: tx.execute(query).fetchall())]
 
         for number in range(4):
-            here.emias.put("result", record("result", document_id=f"LAB-{number}"))
-        await deliver(here)
-        first = (await waiting(here))[0]
-        await sign(here, first, await signature(tmp_path, first.contents.file))
-        await deliver(here)
+            env.emias.put("result", record("result", document_id=f"LAB-{number}"))
+        await deliver(env)
+        first = (await waiting(env))[0]
+        await sign(env, first, await signature(tmp_path, first.contents.file))
+        await deliver(env)
         await register.work("NO_RMIS", "организация не привязана к РМИС")
-        await sign_all(here, tmp_path)
-        assert (len(register.heard), await registry_events()) == (1, ["registry"])
-        assert await here.states("result") == {"behind": 4}
+        await sign_all(env, tmp_path)
+        assert (len(register.received), await registry_events()) == (1, ["registry"])
+        assert await env.states("result") == {"behind": 4}
         for _ in range(8):  # two hours, with one document every 15 minutes
             clock.at += 901
-            await deliver(here)
+            await deliver(env)
             await register.work("NO_RMIS")
-        assert (len(register.heard), await registry_events()) == (9, ["registry"])
+        assert (len(register.received), await registry_events()) == (9, ["registry"])
 
         clock.at += 901  # the organization's registration is valid again
-        await deliver(here)
+        await deliver(env)
         await register.work()
-        await deliver(here)
+        await deliver(env)
         await register.work()
-        assert (await here.states("result"), len(register.registered)) == ({"level": 4}, 4)
-        assert (len(register.heard), await registry_events()) == (13, ["registry", "registry-ok"])
-        await register.tell(first.uid, "an old message", "NO_RMIS")
-        assert await here.database.read(active_blocks) == {}
+        assert (await env.states("result"), len(register.registered)) == ({"level": 4}, 4)
+        assert (len(register.received), await registry_events()) == (13, ["registry", "registry-ok"])
+        await register.send_result(first.uid, "an old message", "NO_RMIS")
+        assert await env.database.read(active_blocks) == {}
 
 
 async def test_blocked_organization_does_not_block_others(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        now = here.context.clock.now()
-        await here.database.write(
-            lambda tx: block_organization(tx, here.context, "1.2.3", "NO_ORG_ON_DATE", now)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        now = env.context.clock.now()
+        await env.database.write(
+            lambda tx: block_organization(tx, env.context, "1.2.3", "NO_ORG_ON_DATE", now)
         )
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
-        assert await here.states("result") == {"level": 1}
-        assert list(await here.database.read(active_blocks)) == ["1.2.3"]
+        assert await env.states("result") == {"level": 1}
+        assert list(await env.database.read(active_blocks)) == ["1.2.3"]
 
 
 async def test_callback_rejects_unlisted_addresses_and_invalid_requests(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        assert register.door is not None
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        assert register.endpoint is not None
         for address, body, status in (
             ("10.1.2.3", b"", 403),
             ("127.0.0.1", b"<nonsense", 400),
             ("127.0.0.1", build_envelope("<stop/>"), 400),
         ):
-            response = await register.door(IncomingCall({}, body, address, asyncio.Event()))
+            response = await register.endpoint(IncomingCall({}, body, address, asyncio.Event()))
             assert (response.status, b"Fault" in response.body) == (status, True)
 
 
 async def test_canceled_result_replaces_its_document_with_a_cancellation(tmp_path: Path) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        here.emias.put("result", record("result", document_id="never registered", status="cancelled"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        env.emias.put("result", record("result", document_id="never registered", status="cancelled"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
-        here.emias.edit("result", ref, status="CANCELLED")
-        await deliver(here)
-        await sign_all(here, tmp_path)
+        env.emias.edit("result", ref, status="CANCELLED")
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
         (file,) = register.latest().values()
         assert ("Исследование отменено" in file.decode(), len(register.registered)) == (True, 2)
-        assert await here.states("result") == {"level": 1, "behind": 1}
+        assert await env.states("result") == {"level": 1, "behind": 1}
 
 
 async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
         gateway = make_signer("ecdsa", *map(str, ecdsa_files(tmp_path)))
-        register.calls(here, [gateway.certificate()])
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
-        (document,) = await in_state(here, DocumentState.SENT)
+        register.connect(env, [gateway.certificate()])
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        (document,) = await in_state(env, DocumentState.SENT)
         template = (
             "<e:getDocumentFileRequest xmlns:e='urn:e'><e:localUid>{}</e:localUid></e:getDocumentFileRequest>"
         )
@@ -341,12 +343,12 @@ async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None
             client_entity_id="", action="getDocumentFile", message_id="1", to="", reply_to=""
         )
         at = datetime.fromtimestamp(clock.now(), UTC)
-        assert register.door is not None
+        assert register.endpoint is not None
         for signer, status in ((gateway, 200), (make_signer("ecdsa", *map(str, ecdsa_files(tmp_path))), 403)):
             call = await build_signed_envelope(Templates(), request_body, addressing, signer, at)
-            response = await register.door(IncomingCall({}, call, "127.0.0.1", asyncio.Event()))
+            response = await register.endpoint(IncomingCall({}, call, "127.0.0.1", asyncio.Event()))
             assert (response.status, b"<e:data>" in response.body) == (status, status == 200)
-        response = await register.door(
+        response = await register.endpoint(
             IncomingCall({}, build_envelope(request_body), "127.0.0.1", asyncio.Event())
         )
         assert (response.status, b"<e:data>" in response.body) == (403, False)
@@ -355,12 +357,12 @@ async def test_file_request_requires_a_trusted_signature(tmp_path: Path) -> None
 @pytest.mark.parametrize("names", ["the message alone", "no number", "it is there already"])
 async def test_minimal_result_callback_is_accepted(tmp_path: Path, names: str) -> None:
     register = Register()
-    async with clinic(tmp_path, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
-        (document,) = await in_state(here, DocumentState.SENT)
+    async with clinic(tmp_path, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
+        (document,) = await in_state(env, DocumentState.SENT)
         uid, message = document.uid, document.contents.message
         result = {
             "the message alone": f"<relatesToMessage>urn:uuid:{message}</relatesToMessage>"
@@ -370,6 +372,6 @@ async def test_minimal_result_callback_is_accepted(tmp_path: Path, names: str) -
             "<code>NOT_UNIQUE_PROVIDED_ID</code><message>Уже есть</message></item></errors>",
         }[names]
         await register._call(f"<sendRegisterDocumentResult>{result}</sendRegisterDocumentResult>")
-        assert await here.states("result") == {"level": 1}
-        (registered,) = await in_state(here, DocumentState.REGISTERED)
+        assert await env.states("result") == {"level": 1}
+        (registered,) = await in_state(env, DocumentState.REGISTERED)
         assert bool(registered.contents.emdr_id) == (names == "the message alone")

@@ -14,7 +14,7 @@ from medmost.features.documents.cda.template_data import parent_oid
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost_stand.world.build import build_world
 from support.documents.samples import EDITIONS, MAPPINGS, example, make, samples
-from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, misfits
+from support.documents.schematron import DICTIONARIES, FOLDER, MISSING, validation_errors
 
 pytestmark = pytest.mark.skipif(not FOLDER.is_dir(), reason=MISSING)
 MIN_FIRED_RULES = {"186": 290, "170": 185, "174": 255, "110": 155}
@@ -23,14 +23,14 @@ PEOPLE, SEED = int(os.environ.get("MEDMOST_PEOPLE", "20")), int(os.environ.get("
 
 
 def test_official_samples_pass_and_a_corrupted_sample_fails() -> None:
-    assert misfits("186", (FOLDER / "semd-186-lab.xml").read_bytes()) == ([], 310)
-    assert misfits("170", (FOLDER / "semd-170-vaccination.xml").read_bytes()) == ([], 193)
+    assert validation_errors("186", (FOLDER / "semd-186-lab.xml").read_bytes()) == ([], 310)
+    assert validation_errors("170", (FOLDER / "semd-170-vaccination.xml").read_bytes()) == ([], 193)
     corrupted = (
         (FOLDER / "semd-186-lab.xml")
         .read_bytes()
         .replace(b'versionNumber value="1"', b'versionNumber value=""')
     )
-    assert misfits("186", corrupted)[0]
+    assert validation_errors("186", corrupted)[0]
 
 
 def test_random_records_become_valid_documents() -> None:
@@ -49,7 +49,7 @@ def test_random_records_become_valid_documents() -> None:
             for number in [number for number in MIN_FIRED_RULES if EDITIONS[number].fits(kind, record)]:
                 _, document = make(kind, record, policies[record["policy_number"]], clinic, among=(number,))
                 assert document.lacks == ()
-                violations, fired = misfits(number, document.body)
+                violations, fired = validation_errors(number, document.body)
                 assert violations == []
                 assert fired >= MIN_FIRED_RULES[number]
                 counts[number] += 1
@@ -63,7 +63,7 @@ def test_random_records_become_valid_documents() -> None:
 def test_simulator_codes_are_in_the_official_dictionaries(kind: str, other: dict[str, str]) -> None:
     official = {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
     edition, document = make(kind, example(kind, **other), dictionaries=samples() | official)
-    assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
+    assert (document.lacks, validation_errors(edition.number, document.body)[0]) == ((), [])
 
 
 @pytest.mark.parametrize("number", ["186", "75"])
@@ -73,12 +73,12 @@ def test_missing_flag_and_one_sided_range_are_valid(number: str) -> None:
     _, document = make("result", record, among=(number,))
     etree.XMLSchema(etree.parse(FOLDER / number / "CDA.xsd")).assertValid(etree.fromstring(document.body))
     if number == "186":  # edition 75 has no public Schematron
-        assert misfits(number, document.body)[0] == []
+        assert validation_errors(number, document.body)[0] == []
 
 
 @pytest.mark.parametrize("reason", [None, "Недостаточно биоматериала"])
 def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | None) -> None:
     edition, document = make("result", example("result", status="cancelled", cancel_reason=reason))
-    assert (document.lacks, misfits(edition.number, document.body)[0]) == ((), [])
+    assert (document.lacks, validation_errors(edition.number, document.body)[0]) == ((), [])
     assert f"Исследование отменено{f': {reason}' if reason else ''}</text>".encode() in document.body
     assert b"observation" not in document.body

@@ -8,101 +8,101 @@ from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
 from support.documents.clinic import clinic, deliver, record, sign_all
 from support.fakes.remd import Register
-from support.memory.app import HandClock, Town
+from support.memory.app import ManualClock, MemoryEnv
 
 
-async def registry_ids(here: Town) -> list[str]:
-    cipher, state = here.context.cipher, DocumentState.REGISTERED
-    registered = await here.database.read(lambda tx: documents.in_state(tx, cipher, state, 10))
+async def registry_ids(env: MemoryEnv) -> list[str]:
+    cipher, state = env.context.cipher, DocumentState.REGISTERED
+    registered = await env.database.read(lambda tx: documents.in_state(tx, cipher, state, 10))
     return [document.contents.emdr_id for document in registered]
 
 
 async def test_document_whose_result_was_lost_is_found_within_minutes(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         register.silent = True
         await register.work()
-        await deliver(here)
-        assert (register.searched, await here.states("result")) == (0, {"behind": 1})  # it may still respond
+        await deliver(env)
+        assert (register.searched, await env.states("result")) == (0, {"behind": 1})  # it may still respond
         clock.at += 601
-        await deliver(here)
-        assert (register.searched, await here.states("result")) == (1, {"level": 1})
-        assert await registry_ids(here) == [
+        await deliver(env)
+        assert (register.searched, await env.states("result")) == (1, {"level": 1})
+        assert await registry_ids(env) == [
             "186.77.26.12.000000000"
         ]  # returned when the document is resubmitted
         clock.at += 86_400
-        await deliver(here)
+        await deliver(env)
         assert (register.searched, len(register.registered)) == (1, 1)
 
 
 async def test_missing_document_is_searched_with_backoff_and_then_resent(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         register.cards.clear()  # the registry lost the document
         for _ in range(35):
             clock.at += 600
-            await deliver(here)
-        assert (register.searched, len(register.heard)) == (6, 1)  # after 10, 20, 40 … minutes
+            await deliver(env)
+        assert (register.searched, len(register.received)) == (6, 1)  # after 10, 20, 40 … minutes
         clock.at += 1200
-        await deliver(here)
-        assert len(register.heard) == 2
+        await deliver(env)
+        assert len(register.received) == 2
         await register.work()
-        assert (await here.states("result"), len(register.registered)) == ({"level": 1}, 1)
+        assert (await env.states("result"), len(register.registered)) == ({"level": 1}, 1)
 
 
 async def test_document_is_searched_if_the_initial_response_was_lost(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        register.tells_numbers = True
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        register.loses_answers = register.silent = True
-        await sign_all(here, tmp_path)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        register.returns_numbers = True
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        register.drops_responses = register.silent = True
+        await sign_all(env, tmp_path)
         await register.work()
-        register.loses_answers = False
+        register.drops_responses = False
         clock.at += 120
-        await deliver(here)
-        assert (len(register.heard), await here.states("result")) == (1, {"level": 1})
-        assert await registry_ids(here) == ["186.77.26.12.000000000"]
+        await deliver(env)
+        assert (len(register.received), await env.states("result")) == (1, {"level": 1})
+        assert await registry_ids(env) == ["186.77.26.12.000000000"]
 
 
 async def test_document_is_resent_if_the_registry_has_no_search(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
         register.searches = False
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         register.silent = True
         await register.work()
         for _ in range(8):
             clock.at += 3601
-            await deliver(here)
-        assert (len(register.heard), len(register.registered)) == (2, 1)
-        assert await here.states("result") == {"level": 1}
+            await deliver(env)
+        assert (len(register.received), len(register.registered)) == (2, 1)
+        assert await env.states("result") == {"level": 1}
 
 
 async def test_rejected_version_number_is_incremented(tmp_path: Path) -> None:
-    register, clock = Register(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as here:
-        register.calls(here)
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        await sign_all(here, tmp_path)
+    register, clock = Register(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path)) as env:
+        register.connect(env)
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work("CANT_REG_VERSION")
         clock.at += 60
-        await deliver(here)
-        await sign_all(here, tmp_path)
+        await deliver(env)
+        await sign_all(env, tmp_path)
         await register.work()
         (file,) = register.latest().values()
-        assert (b'<versionNumber value="2"/>' in file, await here.states("result")) == (True, {"level": 1})
+        assert (b'<versionNumber value="2"/>' in file, await env.states("result")) == (True, {"level": 1})

@@ -24,7 +24,7 @@ from medmost.systems.settings import EmiasSettings
 from support.documents.clinic import clinic, deliver, record, signature
 from support.documents.samples import CREATED, EDITIONS
 from support.fakes.remd import Register
-from support.memory.app import HandClock, Town
+from support.memory.app import ManualClock, MemoryEnv
 
 
 class SignedFileSource:
@@ -38,52 +38,52 @@ class SignedFileSource:
 
 
 async def signed_document(
-    here: Town, folder: Path, ref: str, version: int, other_policy: bytes = b""
+    env: MemoryEnv, directory: Path, ref: str, version: int, other_policy: bytes = b""
 ) -> SignedFile:
     """Return a record's document as signed in EMIAS, optionally with `other_policy` as its policy number."""
 
     def make(tx: Transaction) -> tuple[bytes, str]:
         ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
-        rows = pairs.by_ids(tx, here.context.cipher, ids).values()
+        rows = pairs.by_ids(tx, env.context.cipher, ids).values()
         row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
-        draft = DraftBuilder(here.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
+        draft = DraftBuilder(env.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
         assert draft.lacks == ()
         return draft.body, draft.doctor
 
-    file, doctor = await here.database.read(make)
+    file, doctor = await env.database.read(make)
     file = file.replace(b"7756410834100001", other_policy or b"7756410834100001")
-    return SignedFile(file, await signature(folder, file, doctor))
+    return SignedFile(file, await signature(directory, file, doctor))
 
 
 async def test_signed_file_is_registered_unchanged(tmp_path: Path) -> None:
-    register, emias, clock = Register(), SignedFileSource(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        assert (register.heard, await here.states("result")) == ([], {"behind": 1})  # not signed yet
+    register, emias, clock = Register(), SignedFileSource(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        assert (register.received, await env.states("result")) == ([], {"behind": 1})  # not signed yet
         for version, text in ((1, "Первое"), (2, "Второе")):
-            here.emias.edit("result", ref, conclusion=text)
-            await deliver(here)
-            emias.files[ref] = await signed_document(here, tmp_path, ref, version)
+            env.emias.edit("result", ref, conclusion=text)
+            await deliver(env)
+            emias.files[ref] = await signed_document(env, tmp_path, ref, version)
             clock.at += 301
-            await deliver(here)
+            await deliver(env)
             await register.work()
-            assert await here.states("result") == {"level": 1}
+            assert await env.states("result") == {"level": 1}
             assert list(register.registered.values())[-1] == emias.files[ref].file
         assert len(register.registered) == 2
 
 
 async def test_file_of_another_patient_is_quarantined(tmp_path: Path) -> None:
-    register, emias, clock = Register(), SignedFileSource(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        emias.files[ref] = await signed_document(here, tmp_path, ref, 1, b"7756410834100002")
+    register, emias, clock = Register(), SignedFileSource(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        emias.files[ref] = await signed_document(env, tmp_path, ref, 1, b"7756410834100002")
         clock.at += 301
-        await deliver(here)
-        assert (register.heard, await here.states("result")) == ([], {"quarantined": 1})
+        await deliver(env)
+        assert (register.received, await env.states("result")) == ([], {"quarantined": 1})
 
 
 async def test_signed_file_is_requested_as_the_system_file_specifies() -> None:
@@ -143,16 +143,16 @@ POLICY = ".//{*}InsurancePolicy"
 async def test_file_is_registered_only_for_the_same_snils_and_birth_date(
     tmp_path: Path, change: Callable[[etree._Element], None], state: str
 ) -> None:
-    register, emias, clock = Register(), SignedFileSource(), HandClock()
-    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as here:
-        register.calls(here)
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        root = etree.fromstring((await signed_document(here, tmp_path, ref, 1)).file)
+    register, emias, clock = Register(), SignedFileSource(), ManualClock()
+    async with clinic(tmp_path, clock=clock, remd=register.at(tmp_path), emias=emias) as env:
+        register.connect(env)
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        root = etree.fromstring((await signed_document(env, tmp_path, ref, 1)).file)
         change(root)
         file = etree.tostring(root, encoding="UTF-8")
         emias.files[ref] = SignedFile(file, await signature(tmp_path, file))
         clock.at += 301
-        await deliver(here)
+        await deliver(env)
         await register.work()
-        assert (len(register.heard), await here.states("result")) == (int(state == "level"), {state: 1})
+        assert (len(register.received), await env.states("result")) == (int(state == "level"), {state: 1})

@@ -20,16 +20,16 @@ from medmost.sync.inbound.patient_links import close_link
 from medmost.systems.signing.signer import make_signer
 from support.documents.clinic import DOCTOR, clinic, deliver, record, sign, signature, waiting
 from support.documents.samples import EDITIONS, samples
-from support.memory.app import HandClock
+from support.memory.app import ManualClock
 from support.signing_keys import ecdsa_files
 
 
 async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with clinic(tmp_path, clock=clock) as here:
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        (document,) = await waiting(here)
+    clock = ManualClock()
+    async with clinic(tmp_path, clock=clock) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        (document,) = await waiting(env)
         assert (document.kind, document.edition, document.version) == ("result", "186", 1)
         assert (document.contents.doctor, document.contents.doctor_name) == (
             DOCTOR,
@@ -37,45 +37,45 @@ async def test_document_waits_indefinitely_for_the_doctors_signature(tmp_path: P
         )
         for _ in range(100):  # about 100 hours
             clock.at += 3700
-            await deliver(here)
-        assert await waiting(here) == [document]
-        assert (await here.database.read(deliveries.pending))["dead"] == 0
-        await sign(here, document, await signature(tmp_path, document.contents.file))
-        await deliver(here)
-        assert await waiting(here) == []
-        (signed,) = await here.database.read(
-            lambda tx: documents.in_state(tx, here.context.cipher, DocumentState.SIGNED, 10)
+            await deliver(env)
+        assert await waiting(env) == [document]
+        assert (await env.database.read(deliveries.pending))["dead"] == 0
+        await sign(env, document, await signature(tmp_path, document.contents.file))
+        await deliver(env)
+        assert await waiting(env) == []
+        (signed,) = await env.database.read(
+            lambda tx: documents.in_state(tx, env.context.cipher, DocumentState.SIGNED, 10)
         )
         validate_signature(signed.contents.by_organization, document.contents.file, None)
 
 
 async def test_record_change_removes_the_old_file_from_the_queue(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        ref = here.emias.put("result", record("result"))
-        await deliver(here)
-        (old,) = await waiting(here)
-        here.emias.edit("result", ref, conclusion="Исправлено")
-        await here.engine.poll_once()
-        assert await waiting(here) == []  # removed immediately, before the new file exists
+    async with clinic(tmp_path) as env:
+        ref = env.emias.put("result", record("result"))
+        await deliver(env)
+        (old,) = await waiting(env)
+        env.emias.edit("result", ref, conclusion="Исправлено")
+        await env.engine.poll_once()
+        assert await waiting(env) == []  # removed immediately, before the new file exists
         with pytest.raises(Fatal, match="MM-DOC-CHANGED"):
-            await sign(here, old, await signature(tmp_path, old.contents.file))
-        await deliver(here)
-        (new,) = await waiting(here)
+            await sign(env, old, await signature(tmp_path, old.contents.file))
+        await deliver(env)
+        (new,) = await waiting(env)
         assert (new.uid != old.uid, new.version, "Исправлено" in new.contents.file.decode()) == (
             True,
             1,
             True,
         )
-        here.emias.edit("result", ref, documentUrl=None)  # this field is not in the document
-        await deliver(here)
-        assert [document.uid for document in await waiting(here)] == [new.uid]
+        env.emias.edit("result", ref, documentUrl=None)  # this field is not in the document
+        await deliver(env)
+        assert [document.uid for document in await waiting(env)] == [new.uid]
 
 
 async def test_signature_of_another_doctor_or_file_is_rejected(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        here.emias.put("vaccination", record("vaccination"))
-        await deliver(here)
-        (document,) = await waiting(here)
+    async with clinic(tmp_path) as env:
+        env.emias.put("vaccination", record("vaccination"))
+        await deliver(env)
+        (document,) = await waiting(env)
         file = document.contents.file
         invalid = {
             "not the doctor named": await signature(tmp_path, file, "11223344595"),
@@ -85,78 +85,78 @@ async def test_signature_of_another_doctor_or_file_is_rejected(tmp_path: Path) -
         }
         for message, invalid_signature in invalid.items():
             with pytest.raises(Refused, match=message) as raised:
-                await sign(here, document, invalid_signature)
+                await sign(env, document, invalid_signature)
             assert raised.value.code == "MM-DOC-SIGNATURE"
-        assert await waiting(here) == [document]
+        assert await waiting(env) == [document]
 
 
-@pytest.mark.parametrize(("end", "left"), [("exit 75", 1), ("cat signature", 0)])
-async def test_external_program_signs_or_defers(tmp_path: Path, end: str, left: int) -> None:
+@pytest.mark.parametrize(("last_command", "remaining"), [("exit 75", 1), ("cat signature", 0)])
+async def test_external_program_signs_or_defers(tmp_path: Path, last_command: str, remaining: int) -> None:
     program = tmp_path / "sign.sh"
     program.write_text(
-        f'#!/bin/sh\ncd {tmp_path} && cat > file && echo "$2" > snils\n{end}\n', encoding="utf-8"
+        f'#!/bin/sh\ncd {tmp_path} && cat > file && echo "$2" > snils\n{last_command}\n', encoding="utf-8"
     )
     program.chmod(program.stat().st_mode | stat.S_IXUSR)
-    clock = HandClock()
-    async with clinic(tmp_path, str(program), "--doctor", clock=clock) as here:
-        here.emias.put("result", record("result"))
-        await deliver(here)  # the program has no signature yet, so it fails and is retried
+    clock = ManualClock()
+    async with clinic(tmp_path, str(program), "--doctor", clock=clock) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)  # the program has no signature yet, so it fails and is retried
         file = (tmp_path / "file").read_bytes()
         assert (tmp_path / "snils").read_text().strip() == DOCTOR
         (tmp_path / "signature").write_bytes(await signature(tmp_path, file))
         clock.at += 3700
-        await deliver(here)
-        assert len(await waiting(here)) == left
+        await deliver(env)
+        assert len(await waiting(env)) == remaining
 
 
 async def test_record_with_an_unknown_code_resumes_after_a_dictionary_update(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        here.emias.put("result", record("result", specimen="Слюна"))
-        await deliver(here)
-        assert (await here.states("result"), await waiting(here)) == ({"refused": 1}, [])
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result", specimen="Слюна"))
+        await deliver(env)
+        assert (await env.states("result"), await waiting(env)) == ({"refused": 1}, [])
         current = samples()["1.2.643.5.1.13.13.99.2.1019"]
         extended = type(current)(
             current.oid, "2.0", current.name, current.columns, [*current.rows, ["7", "Слюна"]]
         )
-        await here.database.write(lambda tx: import_dictionary(tx, here.context, extended, "anna"))
-        await here.database.write(lambda tx: signing_queue.retry_missing_data(tx, here.context))
-        await deliver(here)
-        assert len(await waiting(here)) == 1
+        await env.database.write(lambda tx: import_dictionary(tx, env.context, extended, "anna"))
+        await env.database.write(lambda tx: signing_queue.retry_missing_data(tx, env.context))
+        await deliver(env)
+        assert len(await waiting(env)) == 1
 
 
 async def test_withdrawing_consent_deletes_the_document(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        here.emias.put("result", record("result"))
-        await deliver(here)
-        assert len(await waiting(here)) == 1
-        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
-        await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
-        assert await here.database.read(documents.count) == {}
+    async with clinic(tmp_path) as env:
+        env.emias.put("result", record("result"))
+        await deliver(env)
+        assert len(await waiting(env)) == 1
+        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
+        assert await env.database.read(documents.count) == {}
 
 
 async def test_preliminary_result_becomes_a_document_when_it_is_final(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        ref = here.emias.put("result", record("result", status="preliminary"))
-        await deliver(here)
-        assert (await waiting(here), await here.states("result")) == ([], {"behind": 1})
-        here.emias.edit("result", ref, status="FINAL")
-        await deliver(here)
-        assert len(await waiting(here)) == 1
+    async with clinic(tmp_path) as env:
+        ref = env.emias.put("result", record("result", status="preliminary"))
+        await deliver(env)
+        assert (await waiting(env), await env.states("result")) == ([], {"behind": 1})
+        env.emias.edit("result", ref, status="FINAL")
+        await deliver(env)
+        assert len(await waiting(env)) == 1
 
 
 async def test_unusable_edition_is_reported_at_startup(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        drafts = DraftBuilder(here.context, EDITIONS, {"result": ["186"]})
+    async with clinic(tmp_path) as env:
+        drafts = DraftBuilder(env.context, EDITIONS, {"result": ["186"]})
         # The sample dictionaries have no entry for the edition.
-        await here.database.write(lambda tx: drafts.check_editions(tx, ["result"]))
+        await env.database.write(lambda tx: drafts.check_editions(tx, ["result"]))
         rows = [["186", "Протокол", "01.01.2020"]]
         dictionary = Dictionary(KINDS_OF_DOCUMENTS, "99.0", "Документы", ["ID", "NAME", "END_DATE"], rows)
-        await here.database.write(lambda tx: import_dictionary(tx, here.context, dictionary, "anna"))
+        await env.database.write(lambda tx: import_dictionary(tx, env.context, dictionary, "anna"))
         for editions, message in (
             (["186"], "valid until 2020-01-01"),
             (["174"], "not in dictionary version"),
             (["999"], "no template"),
         ):
-            drafts = DraftBuilder(here.context, EDITIONS, {"result": editions})
+            drafts = DraftBuilder(env.context, EDITIONS, {"result": editions})
             with pytest.raises(Fatal, match=message):
-                await here.database.write(lambda tx, drafts=drafts: drafts.check_editions(tx, ["result"]))
+                await env.database.write(lambda tx, drafts=drafts: drafts.check_editions(tx, ["result"]))

@@ -34,8 +34,8 @@ from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema.tables import metadata
 from support.console.conflicts import listed_conflicts
-from support.decrypted_state import left_of_erased, opened_bodies
-from support.memory.app import MASTER, Town, mappings, town
+from support.decrypted_state import decrypted_bodies, traces_after_erasure
+from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 
 ANNA, BORIS, RENUMBERED = "7756410834123459", "7752410895000045", "7754240826000015"
 OPERATOR = "ГБУЗ «Поликлиника 1», Москва, Лесная 5"
@@ -45,26 +45,30 @@ SNILS = {ANNA: "11223344595", BORIS: "08765430300"}
 
 # The key hierarchy.
 @given(st.lists(st.binary(min_size=16, max_size=16), min_size=2, max_size=6, unique=True))
-def test_a_key_goes_alone(names: list[bytes]) -> None:
-    whole = PatientKeys.fresh()
-    gone, *others = people = [sha256(name).digest()[:16] for name in names]
-    left = whole.without([key_path_of(gone, 0)])
-    assert left.key(gone, 0) is None
-    assert [left.key(one, 0) for one in others] == [whole.key(one, 0) for one in others]
-    assert (left.current_generation(gone), left.key(gone, 1)) == (1, whole.key(gone, 1))
-    assert whole.key(gone, 0) not in left.branches.values()
-    assert left.without([key_path_of(gone, 0)]) is left
-    assert len({whole.key(one, life) for one in people for life in (0, 1)}) == 2 * len(people)
+def test_destroying_a_key_leaves_other_keys_intact(names: list[bytes]) -> None:
+    all_keys = PatientKeys.fresh()
+    erased, *others = patients = [sha256(name).digest()[:16] for name in names]
+    remaining = all_keys.without([key_path_of(erased, 0)])
+    assert remaining.key(erased, 0) is None
+    assert [remaining.key(patient, 0) for patient in others] == [
+        all_keys.key(patient, 0) for patient in others
+    ]
+    assert (remaining.current_generation(erased), remaining.key(erased, 1)) == (1, all_keys.key(erased, 1))
+    assert all_keys.key(erased, 0) not in remaining.branches.values()
+    assert remaining.without([key_path_of(erased, 0)]) is remaining
+    assert len(
+        {all_keys.key(patient, generation) for patient in patients for generation in (0, 1)}
+    ) == 2 * len(patients)
 
 
-def test_the_file_keeps_nothing_of_a_destroyed_key(tmp_path: Path) -> None:
+def test_key_file_contains_no_trace_of_a_destroyed_key(tmp_path: Path) -> None:
     file = PatientKeyFile.create(tmp_path / "people")
     (tmp_path / "linked").hardlink_to(tmp_path / "people")  # a link to the previous contents of the file
     anna, boris = b"anna" * 4, b"boris" * 4
     file.destroy([key_path_of(anna, 0)])
-    again = PatientKeyFile.read(tmp_path / "people")
-    assert again is not None
-    assert (again.keys.key(anna, 0), again.keys.key(boris, 0)) == (None, file.keys.key(boris, 0))
+    reloaded = PatientKeyFile.read(tmp_path / "people")
+    assert reloaded is not None
+    assert (reloaded.keys.key(anna, 0), reloaded.keys.key(boris, 0)) == (None, file.keys.key(boris, 0))
     assert set((tmp_path / "linked").read_bytes()) == {0}
     assert (tmp_path / "people").stat().st_mode & 0o777 == 0o600
     for damaged in (b"else", b"\x82\xa4name\xa2\xff\xfe"):
@@ -75,8 +79,8 @@ def test_the_file_keeps_nothing_of_a_destroyed_key(tmp_path: Path) -> None:
 
 # Erasure from a complete database.
 def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
-    own = {"policy_number": number, "last_name": NAMES[number], "snils": SNILS[number]}
-    fields = {rule.name: rule.example for rule in mappings()["policy"].rule.fields} | own | changes
+    identity = {"policy_number": number, "last_name": NAMES[number], "snils": SNILS[number]}
+    fields = {rule.name: rule.example for rule in mappings()["policy"].rule.fields} | identity | changes
     return mappings()["policy"].write(side, fields, None)
 
 
@@ -90,90 +94,100 @@ def result(number: str) -> dict[str, Any]:
     return mappings()["result"].write(Side.EMIAS, fields, None)
 
 
-def app_of(here: Town, folder: Path) -> Any:
+def make_app(env: MemoryEnv, folder: Path) -> Any:
     """Return the parts of an `App` that the erasure operation uses."""
     config = SimpleNamespace(
         environment=SimpleNamespace(name="test"),
         legal=SimpleNamespace(operator=OPERATOR),
         folder=folder,
     )
-    return SimpleNamespace(context=here.context, database=here.database, config=config)
+    return SimpleNamespace(context=env.context, database=env.database, config=config)
 
 
-async def change_keys(here: Town) -> float:
+async def change_keys(env: MemoryEnv) -> float:
     """Rotate all data keys and return the time of the rotation."""
-    cipher, by = here.context.cipher, RotationAuthor("officer", "main", here.context.clock.now())
-    await here.database.write(
-        lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], by)
+    cipher, author = env.context.cipher, RotationAuthor("officer", "main", env.context.clock.now())
+    await env.database.write(
+        lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], author)
     )
-    kid = await here.database.read(lambda _: cipher.kid)
-    await rotation.convert_all_indexes(here.database, cipher, lambda _: None, rests=lambda: False)
-    await rotation.reencrypt_all(here.database, cipher, lambda *_: None, rests=lambda: False)
-    assert await here.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], by))
-    return by.at
+    kid = await env.database.read(lambda _: cipher.kid)
+    await rotation.convert_all_indexes(env.database, cipher, lambda _: None, rests=lambda: False)
+    await rotation.reencrypt_all(env.database, cipher, lambda *_: None, rests=lambda: False)
+    assert await env.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], author))
+    return author.at
 
 
-def renumber(here: Town) -> str:
+def renumber(env: MemoryEnv) -> str:
     """Change the number of Anna's policy in EMIAS and return the policy's ref."""
-    (ref,) = [one for one in here.emias.refs("policy") if NAMES[ANNA] in str(here.emias.doc("policy", one))]
-    here.emias.edit("policy", ref, **policy(Side.EMIAS, ANNA, policy_number=RENUMBERED))
+    (ref,) = [
+        candidate
+        for candidate in env.emias.refs("policy")
+        if NAMES[ANNA] in str(env.emias.doc("policy", candidate))
+    ]
+    env.emias.edit("policy", ref, **policy(Side.EMIAS, ANNA, policy_number=RENUMBERED))
     return ref
 
 
-async def settle_down(here: Town) -> None:
+async def populate_patients(env: MemoryEnv) -> None:
     """Link both patients and create a policy, a result and a conflict for each."""
     for number in (ANNA, BORIS):
-        refs = {side: here.systems[side].put("policy", policy(side, number)) for side in BOTH}
-        await here.settles()
-        await here.links(number)
-        here.emias.put("result", result(number))
-        await here.settles()
+        refs = {side: env.systems[side].put("policy", policy(side, number)) for side in BOTH}
+        await env.synchronize()
+        await env.link(number)
+        env.emias.put("result", result(number))
+        await env.synchronize()
         for side in BOTH:
-            here.systems[side].edit(
+            env.systems[side].edit(
                 "policy", refs[side], **policy(side, number, patronymic=f"{NAMES[number]}-{side}")
             )
-    await here.settles()
+    await env.synchronize()
 
     def propose(tx: Any) -> None:
         """Propose a bulk action whose reason contains one patient's name."""
         ids = [row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
-        how = {"reason": f"Так просит {NAMES[ANNA]}"}
-        one = Bulk(
-            act="pairs.release", number=2, proposed_by="o", proposed_at=1.0, items=ids, how=how, sums={}
+        params = {"reason": f"Так просит {NAMES[ANNA]}"}
+        bulk = Bulk(
+            act="pairs.release", number=2, proposed_by="o", proposed_at=1.0, items=ids, how=params, sums={}
         )
-        bulk_proposals.propose(tx, here.context.cipher, one)
+        bulk_proposals.propose(tx, env.context.cipher, bulk)
 
-    await here.database.write(propose)
+    await env.database.write(propose)
 
 
-async def erase(here: Town, act: Path) -> dict[str, Any]:
-    asked = {"policy": ANNA, "file": str(act), "reason": "Отзыв согласия", "actor": "officer"}
-    code, told = await operate(app_of(here, act.parent), "person.erase", asked)
+async def erase(env: MemoryEnv, certificate: Path) -> dict[str, Any]:
+    request = {"policy": ANNA, "file": str(certificate), "reason": "Отзыв согласия", "actor": "officer"}
+    code, result = await operate(make_app(env, certificate.parent), "person.erase", request)
     assert code == 0
-    return dict(told)
+    return dict(result)
 
 
-def shown(path: Path, people: Path, master: bytes = MASTER) -> set[str]:
+def readable_patients(path: Path, people: Path, master: bytes = MASTER_KEY) -> set[str]:
     """Return the patient names that these keys can decrypt in a copy of the database."""
-    text = path.read_bytes() + opened_bodies(path, people, master)
-    spelt = {
+    text = path.read_bytes() + decrypted_bodies(path, people, master)
+    encodings = {
         number: (name.encode(), ascii(name)[1:-1].encode(), number.encode()) for number, name in NAMES.items()
     }
-    return {NAMES[number] for number, words in spelt.items() if any(word in text for word in words)}
+    return {
+        NAMES[number]
+        for number, spellings in encodings.items()
+        if any(fragment in text for fragment in spellings)
+    }
 
 
 def restore(folder: Path, copy: str) -> None:
-    state = SimpleNamespace(on_server=False, path=folder / "state.db", key=MASTER, people="medmost.people")
-    ends = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
-    config: Any = SimpleNamespace(state=state, folder=folder, systems=ends, references={})
+    state = SimpleNamespace(
+        on_server=False, path=folder / "state.db", key=MASTER_KEY, people="medmost.people"
+    )
+    systems = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
+    config: Any = SimpleNamespace(state=state, folder=folder, systems=systems, references={})
     restore_state(config, folder / copy)
 
 
-KEPT = {"journal_pair", "booking", "comparison"}
+RETAINED_TABLES = {"journal_pair", "booking", "comparison"}
 """Tables that retain the history of an erased patient's records, but none of their contents."""
 
 
-def pairs_of(tx: Any, cipher: Cipher, number: str) -> list[int]:
+def patient_pair_ids(tx: Any, cipher: Cipher, number: str) -> list[int]:
     query = "SELECT id FROM pair WHERE patient_index = ?"
     return [id_ for (id_,) in tx.execute(query, (links.patient_index(cipher, number),))]
 
@@ -181,111 +195,119 @@ def pairs_of(tx: Any, cipher: Cipher, number: str) -> list[int]:
 def tables_with(tx: Any, pairs: list[int]) -> set[str]:
     """Return the tables that have a row for any of these pairs, including tables added in the future."""
     assert pairs
-    named = [table.name for table in metadata.sorted_tables if "pair" in table.columns]
+    tables = [table.name for table in metadata.sorted_tables if "pair" in table.columns]
     return {
         name
-        for name in named
+        for name in tables
         for pair in pairs
         if tx.execute(f"SELECT 1 FROM {name} WHERE pair = ?", (pair,)).fetchone()  # noqa: S608  # schema names
     }
 
 
-async def test_an_erased_person_is_found_nowhere(tmp_path: Path) -> None:
-    copy, act = tmp_path / "copy.db", tmp_path / "act.txt"
-    async with town(tmp_path, people=True) as here:
-        await settle_down(here)
-        assert len(await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))) == 2
-        await here.database.backup(copy)
+async def test_erased_patient_is_in_no_database_or_backup(tmp_path: Path) -> None:
+    copy, certificate = tmp_path / "copy.db", tmp_path / "act.txt"
+    async with memory_env(tmp_path, patient_keys=True) as env:
+        await populate_patients(env)
+        assert len(await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))) == 2
+        await env.database.backup(copy)
         shutil.copy(tmp_path / "medmost.people", tmp_path / "former.people")
-        pairs = await here.database.read(lambda tx: pairs_of(tx, here.context.cipher, ANNA))
-        here.context.behind.keep(PairRow(Pair(id=id_, kind="policy"), behind="E") for id_ in pairs)
-        told = await erase(here, act)
-        assert told["destroy_copies_before"] is None
-        assert here.context.behind.take(pairs) == {}
+        pairs = await env.database.read(lambda tx: patient_pair_ids(tx, env.context.cipher, ANNA))
+        env.context.behind.keep(PairRow(Pair(id=id_, kind="policy"), behind="E") for id_ in pairs)
+        result = await erase(env, certificate)
+        assert result["destroy_copies_before"] is None
+        assert env.context.behind.take(pairs) == {}
         assert LENSES["name"].quick.__self__ == {}, "names are remembered that were read"
-        assert await here.database.read(lambda tx: tables_with(tx, pairs)) <= KEPT
-        assert await here.database.read(lambda tx: journal.verify(tx, here.context.cipher)) == []
-        assert len(await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))) == 1
-        (here.systems[Side.EMIAS]).edit("result", here.emias.refs("result")[1], conclusion="новое")
-        await here.settles()  # Boris's records are still synchronized
-        assert "новое" in str([here.gosuslugi.doc("result", ref) for ref in here.gosuslugi.refs("result")])
-    people = tmp_path / "medmost.people"
+        assert await env.database.read(lambda tx: tables_with(tx, pairs)) <= RETAINED_TABLES
+        assert await env.database.read(lambda tx: journal.verify(tx, env.context.cipher)) == []
+        assert len(await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))) == 1
+        (env.systems[Side.EMIAS]).edit("result", env.emias.refs("result")[1], conclusion="новое")
+        await env.synchronize()  # Boris's records are still synchronized
+        assert "новое" in str([env.gosuslugi.doc("result", ref) for ref in env.gosuslugi.refs("result")])
+    key_file = tmp_path / "medmost.people"
     # The search works with the previous keys.
-    assert shown(copy, tmp_path / "former.people") == set(NAMES.values())
-    assert shown(copy, people) == {NAMES[BORIS]}
-    assert shown(tmp_path / "state.db", people) == {NAMES[BORIS]}
-    text = act.read_text()
+    assert readable_patients(copy, tmp_path / "former.people") == set(NAMES.values())
+    assert readable_patients(copy, key_file) == {NAMES[BORIS]}
+    assert readable_patients(tmp_path / "state.db", key_file) == {NAMES[BORIS]}
+    text = certificate.read_text()
     assert all(
-        word in text
-        for word in (NAMES[ANNA], ANNA, "Отзыв согласия", OPERATOR, "person.erase", told["id"], "officer")
+        fragment in text
+        for fragment in (
+            NAMES[ANNA],
+            ANNA,
+            "Отзыв согласия",
+            OPERATOR,
+            "person.erase",
+            result["id"],
+            "officer",
+        )
     )
     assert NAMES[BORIS] not in text
-    assert act.stat().st_mode & 0o777 == 0o600
+    assert certificate.stat().st_mode & 0o777 == 0o600
 
 
-async def test_copies_from_before_bring_nobody_back(tmp_path: Path) -> None:
+async def test_old_backups_do_not_restore_an_erased_patient(tmp_path: Path) -> None:
     """Restoring a backup of the database or of the key file does not restore an erased patient."""
-    async with town(tmp_path, people=True) as here:
-        await settle_down(here)
-        await here.database.backup(tmp_path / "copy.db")
+    async with memory_env(tmp_path, patient_keys=True) as env:
+        await populate_patients(env)
+        await env.database.backup(tmp_path / "copy.db")
         shutil.copy(tmp_path / "medmost.people", tmp_path / "former.people")
-        await erase(here, tmp_path / "act.txt")
-        systems = here.systems
+        await erase(env, tmp_path / "act.txt")
+        systems = env.systems
     shutil.copy(tmp_path / "former.people", tmp_path / "medmost.people")
-    async with town(tmp_path, people=True, systems=systems) as here:
-        await here.database.read(lambda tx: tx.execute("SELECT 1").fetchone())
-    assert shown(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
+    async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:
+        await env.database.read(lambda tx: tx.execute("SELECT 1").fetchone())
+    assert readable_patients(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
     restore(tmp_path, "copy.db")
-    async with town(tmp_path, people=True, systems=systems) as here:
-        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
+    async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:
+        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
         assert link.policy_number == BORIS
-    assert shown(tmp_path / "state.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
-    async with town(tmp_path, people=True, systems=systems) as here:
-        await here.settles()
-        assert (await here.states("policy"), await here.states("result")) == ({"conflict": 1}, {"level": 1})
-        renumber(here)
-        await here.settles()
-        assert await here.states("policy") == {"conflict": 1}
+    assert readable_patients(tmp_path / "state.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
+    async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:
+        await env.synchronize()
+        assert (await env.states("policy"), await env.states("result")) == ({"conflict": 1}, {"level": 1})
+        renumber(env)
+        await env.synchronize()
+        assert await env.states("policy") == {"conflict": 1}
 
 
-async def test_a_person_may_come_back(tmp_path: Path) -> None:
-    async with town(tmp_path, people=True) as here:
-        await settle_down(here)
-        await here.database.backup(tmp_path / "copy.db")
-        await erase(here, tmp_path / "act.txt")
-        with pytest.raises(Fatal) as refused:
-            await erase(here, tmp_path / "act.txt")
-        assert refused.value.code == "MM-ERASE-NOBODY"
-        await here.links(ANNA)
-        await here.settles()  # the systems have not changed since the erasure
-        assert (await here.states("result"))["level"] == 2
-    assert shown(tmp_path / "state.db", tmp_path / "medmost.people") == set(NAMES.values())
-    assert shown(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
+async def test_erased_patient_can_be_linked_again(tmp_path: Path) -> None:
+    async with memory_env(tmp_path, patient_keys=True) as env:
+        await populate_patients(env)
+        await env.database.backup(tmp_path / "copy.db")
+        await erase(env, tmp_path / "act.txt")
+        with pytest.raises(Fatal) as exc_info:
+            await erase(env, tmp_path / "act.txt")
+        assert exc_info.value.code == "MM-ERASE-NOBODY"
+        await env.link(ANNA)
+        await env.synchronize()  # the systems have not changed since the erasure
+        assert (await env.states("result"))["level"] == 2
+    assert readable_patients(tmp_path / "state.db", tmp_path / "medmost.people") == set(NAMES.values())
+    assert readable_patients(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
 
 
 @pytest.mark.parametrize("listed", [True, False], ids=["erased by this release", "by an earlier release"])
 async def test_relinking_reads_only_the_records_of_that_patient(tmp_path: Path, listed: bool) -> None:
-    async with town(tmp_path, people=True) as here:
-        await settle_down(here)
-        await erase(here, tmp_path / "act.txt")
-        skipped = here.emias.put("result", result(ANNA) | {"documentId": "another"})
-        await here.settles()
-        stored = await here.database.read(lambda tx: tx.execute("SELECT * FROM erased_record").fetchall())
+    async with memory_env(tmp_path, patient_keys=True) as env:
+        await populate_patients(env)
+        await erase(env, tmp_path / "act.txt")
+        skipped = env.emias.put("result", result(ANNA) | {"documentId": "another"})
+        await env.synchronize()
+        stored = await env.database.read(lambda tx: tx.execute("SELECT * FROM erased_record").fetchall())
         assert stored
         assert not any(skipped.encode() in body for _, body in stored)
         if not listed:
-            await here.database.write(lambda tx: tx.execute("DELETE FROM erased_record"))
-        await here.links(ANNA)
-        polled = await here.engine.poll_once()
+            await env.database.write(lambda tx: tx.execute("DELETE FROM erased_record"))
+        await env.link(ANNA)
+        polled = await env.engine.poll_once()
         assert (sum(cycle.read for cycle in polled.values()) == 0) is listed
-        await here.settles()
-        assert await here.states("result") == {"level": 3}
-        assert len(here.gosuslugi.refs("result")) == 3
-        assert await here.database.read(lambda tx: tx.execute("SELECT * FROM pending_read").fetchall()) == []
+        await env.synchronize()
+        assert await env.states("result") == {"level": 3}
+        assert len(env.gosuslugi.refs("result")) == 3
+        assert await env.database.read(lambda tx: tx.execute("SELECT * FROM pending_read").fetchall()) == []
 
 
 @pytest.mark.parametrize("place", ["a file with patients' keys", "a file", "a server"])
-async def test_medmost_does_not_collect_an_erased_person_again(
+async def test_erased_patient_is_not_ingested_again(
     tmp_path: Path, place: str, request: pytest.FixtureRequest
 ) -> None:
     """Updates, new records and a new policy number are all ignored, and an audit reports no findings."""
@@ -294,8 +316,8 @@ async def test_medmost_does_not_collect_an_erased_person_again(
     async def database() -> Database | None:
         return await PostgresqlDatabase(url).open() if url else None
 
-    async with town(tmp_path, people=people, database=await database()) as here:
-        await settle_down(here)
+    async with memory_env(tmp_path, patient_keys=people, database=await database()) as here:
+        await populate_patients(here)
         await erase(here, tmp_path / "act.txt")
         before = await here.states("policy"), await here.states("result")
         for side in BOTH:
@@ -303,99 +325,99 @@ async def test_medmost_does_not_collect_an_erased_person_again(
                 for ref in here.systems[side].refs(kind):
                     here.systems[side].edit(kind, ref)
         here.emias.put("result", result(ANNA) | {"documentId": "another"})
-        await here.settles()
+        await here.synchronize()
         assert (await here.states("policy"), await here.states("result")) == before
         ref = renumber(here)
-        await here.settles()
+        await here.synchronize()
         here.emias.put("result", result(ANNA) | {"documentId": "third", "policyNumber": RENUMBERED})
-        await here.settles()
+        await here.synchronize()
         assert (await here.states("policy"), await here.states("result")) == before
         kinds = ["policy", "result"]
         report = await audit(here.context, here.database, here.systems, kinds, lambda *_: None, pauses=(0,))
         assert report.findings == []
         systems = here.systems
-    async with town(tmp_path, people=people, systems=systems, database=await database()) as here:
+    async with memory_env(tmp_path, patient_keys=people, systems=systems, database=await database()) as here:
         await change_keys(here)  # the erasure also survives a key rotation and a restart
         here.emias.edit("policy", ref)
-        await here.settles()
+        await here.synchronize()
         assert await here.states("policy") == before[0]
-        await here.links(RENUMBERED)
-        await here.settles()
+        await here.link(RENUMBERED)
+        await here.synchronize()
         assert await here.states("policy") == before[0] | {"level": 1}
         assert await here.states("result") == {"level": 2}
 
 
-async def test_copies_from_before_the_patients_keys_are_named(tmp_path: Path) -> None:
+async def test_backups_that_predate_patient_keys_are_reported(tmp_path: Path) -> None:
     """An older database gets patient keys, and a key rotation re-encrypts all bodies with them."""
-    async with town(tmp_path) as here:
-        await settle_down(here)
-        await here.database.backup(tmp_path / "old.db")
-        systems = here.systems
-    async with town(tmp_path, people=True, systems=systems) as here:
-        assert await here.database.read(erasure.since) is None
-        changed_at = await change_keys(here)
-        await here.database.backup(tmp_path / "copy.db")
-        told = await erase(here, tmp_path / "act.txt")
-        assert told["destroy_copies_before"] is not None
-        assert await here.database.read(erasure.since) == changed_at
-    assert shown(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
+    async with memory_env(tmp_path) as env:
+        await populate_patients(env)
+        await env.database.backup(tmp_path / "old.db")
+        systems = env.systems
+    async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:
+        assert await env.database.read(erasure.since) is None
+        changed_at = await change_keys(env)
+        await env.database.backup(tmp_path / "copy.db")
+        result = await erase(env, tmp_path / "act.txt")
+        assert result["destroy_copies_before"] is not None
+        assert await env.database.read(erasure.since) == changed_at
+    assert readable_patients(tmp_path / "copy.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
     restore(tmp_path, "old.db")
-    assert shown(tmp_path / "state.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
-    async with town(tmp_path, people=True, systems=systems) as here:
-        assert await here.database.read(erasure.since) is None
+    assert readable_patients(tmp_path / "state.db", tmp_path / "medmost.people") == {NAMES[BORIS]}
+    async with memory_env(tmp_path, patient_keys=True, systems=systems) as env:
+        assert await env.database.read(erasure.since) is None
     (tmp_path / "medmost.people").unlink()
-    with pytest.raises(Fatal) as refused:
-        async with town(tmp_path, people=True, systems=systems):
+    with pytest.raises(Fatal) as exc_info:
+        async with memory_env(tmp_path, patient_keys=True, systems=systems):
             pass
-    assert refused.value.code == "MM-KEY-PEOPLE"
+    assert exc_info.value.code == "MM-KEY-PEOPLE"
 
 
-async def test_the_search_at_the_end_of_each_flow_finds_a_body_without_its_patients_key(
+async def test_leak_check_finds_a_body_encrypted_without_the_patient_key(
     tmp_path: Path,
 ) -> None:
     """The check decrypts each copy of the database with every remaining key and reports the erased data."""
     anna = {"policy_number": ANNA, "snils": SNILS[ANNA]}
-    (tmp_path / "medmost.key").write_text(base64.b64encode(MASTER).decode())
-    async with town(tmp_path, people=True) as here:
-        await settle_down(here)
-        assert left_of_erased(tmp_path, [anna]) == {}
+    (tmp_path / "medmost.key").write_text(base64.b64encode(MASTER_KEY).decode())
+    async with memory_env(tmp_path, patient_keys=True) as env:
+        await populate_patients(env)
+        assert traces_after_erasure(tmp_path, [anna]) == {}
 
         def plant(tx: Any) -> None:
-            cipher, text = here.context.cipher, f"полис {ANNA}"
+            cipher, text = env.context.cipher, f"полис {ANNA}"
             query = "SELECT id, patient_index FROM pair WHERE kind = 'result' AND patient_index != ?"
             pair, patient = tx.execute(query, (links.patient_index(cipher, ANNA),)).fetchone()
-            people, cipher.people = cipher.people, None
+            patient_keys, cipher.people = cipher.people, None
             body = cipher.seal("pair.g", pair, patient, text.encode())
-            cipher.people = people
+            cipher.people = patient_keys
             tx.execute("UPDATE pair SET g_body = ? WHERE id = ?", (body, pair))
 
-        await here.database.write(plant)
-    assert left_of_erased(tmp_path, [anna]) == {"before": {ANNA}, "after": {ANNA}}
+        await env.database.write(plant)
+    assert traces_after_erasure(tmp_path, [anna]) == {"before": {ANNA}, "after": {ANNA}}
 
 
 @pytest.mark.parametrize(("first_name", "remaining"), [(None, 0), ("Близнец", 1)])
 async def test_erasure_covers_other_policies_without_a_link(
     tmp_path: Path, first_name, remaining: int
 ) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         changes = {"first_name": first_name} if first_name else {}
-        here.emias.put("policy", policy(Side.EMIAS, ANNA))
-        here.emias.put("policy", policy(Side.EMIAS, ANNA, policy_number=RENUMBERED, **changes))
-        await here.settles()
-        await erase(here, tmp_path / "act.txt")
-        assert sum((await here.states("policy")).values()) == remaining
+        env.emias.put("policy", policy(Side.EMIAS, ANNA))
+        env.emias.put("policy", policy(Side.EMIAS, ANNA, policy_number=RENUMBERED, **changes))
+        await env.synchronize()
+        await erase(env, tmp_path / "act.txt")
+        assert sum((await env.states("policy")).values()) == remaining
 
 
 async def test_certificate_is_written_for_a_link_with_a_confirmed_policy(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await settle_down(here)
+    async with memory_env(tmp_path) as env:
+        await populate_patients(env)
 
         def confirm(tx) -> None:
-            cipher = here.context.cipher
+            cipher = env.context.cipher
             (link,) = links.of_patients(tx, cipher, [links.patient_index(cipher, ANNA)])
             link.confirmed[link.policy_pair] = link.holder
             links.save(tx, cipher, [link])
 
-        await here.database.write(confirm)
-        await erase(here, tmp_path / "act.txt")
+        await env.database.write(confirm)
+        await erase(env, tmp_path / "act.txt")
     assert NAMES[ANNA] in (tmp_path / "act.txt").read_text(encoding="utf-8")

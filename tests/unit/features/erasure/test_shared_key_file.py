@@ -17,7 +17,7 @@ from medmost.crypto.patient_key_file import PatientKeyFile
 from medmost.crypto.patient_keys import key_path_of
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from support.memory.app import town
+from support.memory.app import memory_env
 from support.memory.patients import ANNA, register_patients
 
 WORKERS = 8
@@ -45,7 +45,7 @@ def test_concurrent_erasures_all_reach_the_file(tmp_path: Path) -> None:
     path, barrier = tmp_path / "people", Barrier(WORKERS, timeout=60)
     (tmp_path / "people.new-crashed").write_bytes(b"keys")
 
-    def work(number: int) -> str:
+    def run_worker(number: int) -> str:
         barrier.wait()
         key_file = PatientKeyFile.create(path)
         for patient in PATIENTS[number::WORKERS]:
@@ -55,7 +55,7 @@ def test_concurrent_erasures_all_reach_the_file(tmp_path: Path) -> None:
         return key_file.keys.name
 
     with ThreadPoolExecutor(WORKERS) as pool:
-        assert len(set(pool.map(work, range(WORKERS)))) == 1
+        assert len(set(pool.map(run_worker, range(WORKERS)))) == 1
     keys = read(path).keys
     assert {keys.key(patient, 0) for patient in PATIENTS} == {None}
     assert keys.key(b"\xff" * 16, 0) is not None
@@ -77,16 +77,16 @@ def test_read_only_worker_continues_and_retries(tmp_path: Path, monkeypatch: pyt
 async def test_erasure_is_rejected_if_the_key_cannot_be_destroyed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with town(tmp_path, people=True) as here:
-        await register_patients(here)
-        before = await here.states("policy")
+    async with memory_env(tmp_path, patient_keys=True) as env:
+        await register_patients(env)
+        before = await env.states("policy")
         config = SimpleNamespace(
             environment=SimpleNamespace(name="test"), legal=SimpleNamespace(operator="-")
         )
-        app: Any = SimpleNamespace(context=here.context, database=here.database, config=config)
+        app: Any = SimpleNamespace(context=env.context, database=env.database, config=config)
         make_read_only(monkeypatch)
         request = {"policy": ANNA, "file": str(tmp_path / "act.txt"), "reason": "Отзыв", "actor": "officer"}
         with pytest.raises(Fatal, match="MM-KEY-READONLY"):
             await operate(app, "person.erase", request)
-        assert await here.states("policy") == before
+        assert await env.states("policy") == before
         assert not (tmp_path / "act.txt").exists()

@@ -13,7 +13,7 @@ from medmost.features.insurance.client import DeferredResponse, FerzlClient
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import FerzlSettings
 from medmost.systems.soap.envelope import Templates, build_envelope
-from support.fakes.ferzl import FOLDER, MISSING, body_of, later_misfits, misfits, person
+from support.fakes.ferzl import FOLDER, MISSING, async_schema_errors, body_of, person, schema_errors
 
 SETTINGS = FerzlSettings(url="https://register.example/ws", token="t-1")
 TYPES = "http://ffoms.ru/types"
@@ -84,7 +84,7 @@ async def test_requests_match_the_official_schema() -> None:
     await register.probe("q-1")
     await register.fetch("op-1", "q-1")
     query, probe, fetch = (body_of(request.body) for request in transport.sent)
-    assert misfits(query) == misfits(probe) == later_misfits(fetch) == []
+    assert schema_errors(query) == schema_errors(probe) == async_schema_errors(fetch) == []
 
 
 async def test_policy_number_is_the_only_personal_data_sent() -> None:
@@ -105,7 +105,7 @@ def test_sample_responses_match_the_official_schema() -> None:
     complete = person_data(policy(NUMBER, "Действующий"), attachment(CLINIC, branch="1.2.3"))
     error = "<c:errors><c:errorItem><c:code>1</c:code><c:message>Нет</c:message></c:errorItem></c:errors>"
     for content in (complete, "", error):
-        assert misfits(body_of(response(content))) == []
+        assert schema_errors(body_of(response(content))) == []
 
 
 @pytest.mark.parametrize(
@@ -148,7 +148,7 @@ async def test_namespace_can_include_a_release_number() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "status", "error", "code"),
+    ("outcome", "status", "error", "code"),
     [
         (NoResponse("TimeoutError", arrived=True), 200, Transient, "MM-FERZL-DOWN"),
         (b"<!DOCTYPE html><title>Works</title>", 200, Transient, "MM-FERZL-ANSWER"),
@@ -178,9 +178,9 @@ async def test_namespace_can_include_a_release_number() -> None:
     ids=("silent", "html", "gateway", "token", "another question's", "refused", "fault"),
 )
 async def test_failed_request_raises_a_specific_error(
-    given: Any, status: int, error: type, code: str
+    outcome: Any, status: int, error: type, code: str
 ) -> None:
-    register, _ = make_client(given, status)
+    register, _ = make_client(outcome, status)
     with pytest.raises(error) as raised:
         await register.ask(NUMBER, "q-1")
     assert raised.value.code == code

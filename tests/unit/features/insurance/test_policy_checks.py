@@ -29,12 +29,12 @@ from medmost.store.records.links import patient_index
 from medmost.sync.inbound.patient_links import close_link
 from support.databases import FreshDatabase
 from support.fakes.ferzl import Register, person
-from support.memory.app import HandClock, Town, mappings, town
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 ANNA, BORIS, NEW = "7756410834123459", "7752410895000045", "7756410834100001"
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
-EVERY = 30 * DAY
+CHECK_INTERVAL = 30 * DAY
 DOWN = Transient("MM-FERZL-DOWN", "ФЕРЗЛ: не отвечает", "ФЕРЗЛ: gives no answer")
 
 
@@ -47,91 +47,91 @@ def record(kind: str, side: Side, **changes: Any) -> dict[str, Any]:
 class Clinic:
     """A test application with a fake registry and a manual clock."""
 
-    town: Town
+    backend: MemoryEnv
     register: Register
     checker: PolicyChecker
-    clock: HandClock
+    clock: ManualClock
 
     def policy(self, number: str, **changes: Any) -> str:
-        return self.town.emias.put("policy", record("policy", E, policy_number=number, **changes))
+        return self.backend.emias.put("policy", record("policy", E, policy_number=number, **changes))
 
     async def run_checks(self, days: float = 0.0) -> list[str]:
         """Advance the clock by `days`, run the due checks and return the policy numbers that were queried."""
         self.clock.at += days * DAY + IDLE_POLL_SECONDS
-        before = len(self.register.asked)
+        before = len(self.register.requests)
         while await self.checker.run_next_query():
             continue
-        await self.town.settles()
-        return [number for number, _ in self.register.asked[before:]]
+        await self.backend.synchronize()
+        return [number for number, _ in self.register.requests[before:]]
 
     async def check(self) -> PolicyCheck:
         """Return the check status of the only linked patient."""
         query = "SELECT pair FROM policy_check"
-        ((pair,),) = await self.town.database.read(lambda tx: tx.execute(query).fetchall())
-        return (await self.town.database.read(lambda tx: policy_checks.of_pairs(tx, [pair])))[pair]
+        ((pair,),) = await self.backend.database.read(lambda tx: tx.execute(query).fetchall())
+        return (await self.backend.database.read(lambda tx: policy_checks.of_pairs(tx, [pair])))[pair]
 
     async def notification_count(self) -> int:
         """Return the number of operator notifications about differences."""
-        events = await self.town.database.read(lambda tx: event_log.events_after(tx, 0))
+        events = await self.backend.database.read(lambda tx: event_log.events_after(tx, 0))
         return sum(event[2] == "insurance" for event in events)
 
 
 @asynccontextmanager
-async def clinic(folder: Path, *linked: str, **options: Any) -> AsyncIterator[Clinic]:
+async def clinic(directory: Path, *linked: str, **options: Any) -> AsyncIterator[Clinic]:
     """Yield a clinic in which Anna and Boris have policies in EMIAS. The policies in `linked` are linked."""
-    clock, register = HandClock(), Register()
-    async with town(folder, clock=clock, **options) as here:
+    clock, register = ManualClock(), Register()
+    async with memory_env(directory, clock=clock, **options) as env:
         checker = PolicyChecker(
-            here.context, here.database, here.engine.pollers[E], register, every=EVERY, per_minute=60
+            env.context, env.database, env.engine.pollers[E], register, every=CHECK_INTERVAL, per_minute=60
         )
-        test_clinic = Clinic(here, register, checker, clock)
+        test_clinic = Clinic(env, register, checker, clock)
         test_clinic.policy(ANNA)
         test_clinic.policy(BORIS, first_name="Борис", snils="08765430300", birth_date="1990-07-01")
-        await here.settles()
-        await here.links(*linked)
+        await env.synchronize()
+        await env.link(*linked)
         for number in (ANNA, BORIS):
-            register.knows[number] = person((number, True), clinics=(CLINIC,))
+            register.responses[number] = person((number, True), clinics=(CLINIC,))
         yield test_clinic
 
 
 # ---------------------------------------------------------------- scheduling
 async def test_only_linked_patients_are_checked_and_at_most_once_a_day(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        assert await here.run_checks() == [ANNA]
-        assert await here.run_checks(0.9) == []
-        assert await here.run_checks(20) == []
-        assert await here.run_checks(10) == [ANNA]
-        await here.town.links(BORIS)
-        assert await here.run_checks() == [BORIS]
+    async with clinic(tmp_path, ANNA) as env:
+        assert await env.run_checks() == [ANNA]
+        assert await env.run_checks(0.9) == []
+        assert await env.run_checks(20) == []
+        assert await env.run_checks(10) == [ANNA]
+        await env.backend.link(BORIS)
+        assert await env.run_checks() == [BORIS]
 
 
 async def test_policy_that_arrives_after_its_link_is_checked_without_a_day_of_delay(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        await here.town.links(NEW)
-        assert await here.run_checks() == []
-        here.policy(NEW, first_name="Вера", snils="12345678964", birth_date="1970-03-02")
-        await here.town.settles()
-        assert await here.run_checks(0.01) == [NEW]
+    async with clinic(tmp_path) as env:
+        await env.backend.link(NEW)
+        assert await env.run_checks() == []
+        env.policy(NEW, first_name="Вера", snils="12345678964", birth_date="1970-03-02")
+        await env.backend.synchronize()
+        assert await env.run_checks(0.01) == [NEW]
 
 
 async def test_checks_of_existing_links_are_spread_over_the_period(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA, BORIS) as here:
-        here.clock.at += 10 * DAY
-        days = {number: day for day in range(31) for number in await here.run_checks(1 if day else 0)}
+    async with clinic(tmp_path, ANNA, BORIS) as env:
+        env.clock.at += 10 * DAY
+        days = {number: day for day in range(31) for number in await env.run_checks(1 if day else 0)}
         assert days.keys() == {ANNA, BORIS}
-        assert len(here.register.asked) == 2
+        assert len(env.register.requests) == 2
 
 
 async def test_patient_is_not_checked_after_the_link_ends(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        await here.town.database.write(lambda tx: close_link(tx, here.town.context, 1, "anna"))
-        assert await here.run_checks(40) == []
+    async with clinic(tmp_path, ANNA) as env:
+        await env.backend.database.write(lambda tx: close_link(tx, env.backend.context, 1, "anna"))
+        assert await env.run_checks(40) == []
         count = "SELECT COUNT(*) FROM policy_check"
-        assert await here.town.database.read(lambda tx: tx.execute(count).fetchone()[0]) == 0
+        assert await env.backend.database.read(lambda tx: tx.execute(count).fetchone()[0]) == 0
 
 
 @pytest.mark.parametrize(
-    ("changes", "asked"),
+    ("changes", "expected_queries"),
     [
         ({"status": "CLOSED"}, [ANNA]),
         ({"attachment": {"lpuOid": "1.2.643.9"}}, [ANNA]),
@@ -139,222 +139,226 @@ async def test_patient_is_not_checked_after_the_link_ends(tmp_path: Path) -> Non
     ],
 )
 async def test_changed_policy_is_checked_early(
-    tmp_path: Path, changes: dict[str, Any], asked: list[str]
+    tmp_path: Path, changes: dict[str, Any], expected_queries: list[str]
 ) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        await here.run_checks()
-        here.town.emias.edit("policy", here.town.emias.refs("policy")[0], **changes)
-        await here.town.settles()
-        assert await here.run_checks(0.5) == []
-        assert await here.run_checks(0.6) == asked
+    async with clinic(tmp_path, ANNA) as env:
+        await env.run_checks()
+        env.backend.emias.edit("policy", env.backend.emias.refs("policy")[0], **changes)
+        await env.backend.synchronize()
+        assert await env.run_checks(0.5) == []
+        assert await env.run_checks(0.6) == expected_queries
 
 
 async def test_identity_conflict_is_checked_early(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        await here.run_checks()
-        here.clock.at += 60
-        at_gosuslugi = here.town.gosuslugi.refs("policy")[0]
-        here.town.gosuslugi.edit("policy", at_gosuslugi, Имя="Алина")
-        here.town.emias.edit("policy", here.town.emias.refs("policy")[0], firstName="Полина")
-        await here.town.settles()
-        assert (await here.town.states("policy")).get("conflict") == 1
-        assert await here.run_checks(1) == [ANNA]
+    async with clinic(tmp_path, ANNA) as env:
+        await env.run_checks()
+        env.clock.at += 60
+        gosuslugi_ref = env.backend.gosuslugi.refs("policy")[0]
+        env.backend.gosuslugi.edit("policy", gosuslugi_ref, Имя="Алина")
+        env.backend.emias.edit("policy", env.backend.emias.refs("policy")[0], firstName="Полина")
+        await env.backend.synchronize()
+        assert (await env.backend.states("policy")).get("conflict") == 1
+        assert await env.run_checks(1) == [ANNA]
 
 
 async def test_rejection_of_the_patient_triggers_an_early_check(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        await here.run_checks()
-        patient = patient_index(here.town.context.cipher, ANNA)
-        await here.town.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
-        assert await here.run_checks(1) == [ANNA]
+    async with clinic(tmp_path, ANNA) as env:
+        await env.run_checks()
+        patient = patient_index(env.backend.context.cipher, ANNA)
+        await env.backend.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
+        assert await env.run_checks(1) == [ANNA]
 
 
 async def test_temporary_certificate_is_not_checked(tmp_path: Path) -> None:
-    async with clinic(tmp_path) as here:
-        here.policy("012345678", snils=None, last_name="Чижова")
-        await here.town.settles()
-        await here.town.links("012345678")
-        assert await here.run_checks(40) == []
+    async with clinic(tmp_path) as env:
+        env.policy("012345678", snils=None, last_name="Чижова")
+        await env.backend.synchronize()
+        await env.backend.link("012345678")
+        assert await env.run_checks(40) == []
 
 
 # ---------------------------------------------------------------- handling results
 async def test_matching_response_is_only_recorded(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        before = len(here.town.emias.effects)
-        await here.run_checks()
-        assert ((await here.check()).finding, await here.notification_count()) == ("agrees", 0)
-        assert len(here.town.emias.effects) == before
-        entries = await here.town.database.read(lambda tx: journal.newest(tx, act="policy.answer"))
+    async with clinic(tmp_path, ANNA) as env:
+        before = len(env.backend.emias.effects)
+        await env.run_checks()
+        assert ((await env.check()).finding, await env.notification_count()) == ("agrees", 0)
+        assert len(env.backend.emias.effects) == before
+        entries = await env.backend.database.read(lambda tx: journal.newest(tx, act="policy.answer"))
         assert '"finding":"agrees"' in entries[0]
         assert ANNA not in "".join(entries)
 
 
 @pytest.mark.parametrize(
-    ("said", "finding"),
+    ("registered", "finding"),
     [
         (person((ANNA, False)), "ended"),
         (person((ANNA, True), clinics=("1.2.643.9",)), "other_clinic"),
     ],
 )
 async def test_persistent_difference_is_reported_once(
-    tmp_path: Path, said: RegisteredPerson, finding: str
+    tmp_path: Path, registered: RegisteredPerson, finding: str
 ) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = said
-        await here.run_checks()
-        assert ((await here.check()).finding, await here.notification_count()) == (finding, 0)
-        assert await here.run_checks(NOTIFY_AFTER_SECONDS / DAY) == [ANNA]
-        assert await here.notification_count() == 1
-        await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
-        assert await here.notification_count() == 1
-        differing = await here.town.database.read(lambda tx: policy_checks.differing(tx, 0, 10))
-        assert differing == [(await here.check()).pair]
-        elsewhere = RecordFilter(clinic="1.2.643.0")
-        assert not await here.town.database.read(lambda tx: policy_checks.differing(tx, 0, 10, elsewhere))
-        here.register.knows[ANNA] = person((ANNA, True))
-        await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
-        assert await here.town.database.read(policy_checks.count_differing) == 0
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = registered
+        await env.run_checks()
+        assert ((await env.check()).finding, await env.notification_count()) == (finding, 0)
+        assert await env.run_checks(NOTIFY_AFTER_SECONDS / DAY) == [ANNA]
+        assert await env.notification_count() == 1
+        await env.run_checks(NOTIFY_AFTER_SECONDS / DAY)
+        assert await env.notification_count() == 1
+        differing = await env.backend.database.read(lambda tx: policy_checks.differing(tx, 0, 10))
+        assert differing == [(await env.check()).pair]
+        other_clinic = RecordFilter(clinic="1.2.643.0")
+        assert not await env.backend.database.read(
+            lambda tx: policy_checks.differing(tx, 0, 10, other_clinic)
+        )
+        env.register.responses[ANNA] = person((ANNA, True))
+        await env.run_checks(NOTIFY_AFTER_SECONDS / DAY)
+        assert await env.backend.database.read(policy_checks.count_differing) == 0
 
 
 async def test_emias_is_read_again_before_a_difference_is_recorded(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = person((ANNA, False))
-        here.town.emias.edit("policy", here.town.emias.refs("policy")[0], status="CLOSED")
-        await here.run_checks()  # EMIAS has not been polled since the edit
-        assert (await here.check()).finding == "agrees"
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = person((ANNA, False))
+        env.backend.emias.edit("policy", env.backend.emias.refs("policy")[0], status="CLOSED")
+        await env.run_checks()  # EMIAS has not been polled since the edit
+        assert (await env.check()).finding == "agrees"
 
 
 async def test_inconsistent_responses_are_not_reported(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = [
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = [
             person((ANNA, False)),
             person((ANNA, True), clinics=("1.2.643.9",)),
             person((ANNA, False)),
             person((ANNA, True), clinics=("1.2.643.8",)),
             person((ANNA, True), clinics=("1.2.643.9",)),
         ]
-        for turn in range(5):
-            assert await here.run_checks(NOTIFY_AFTER_SECONDS / DAY if turn else 0) == [ANNA]
-        assert await here.notification_count() == 0
+        for cycle in range(5):
+            assert await env.run_checks(NOTIFY_AFTER_SECONDS / DAY if cycle else 0) == [ANNA]
+        assert await env.notification_count() == 0
 
 
 async def test_new_policy_missing_from_emias_is_reported_immediately(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
-        await here.run_checks()
-        assert ((await here.check()).finding, await here.notification_count()) == ("other_policy", 1)
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = person((ANNA, False), (NEW, True))
+        await env.run_checks()
+        assert ((await env.check()).finding, await env.notification_count()) == ("other_policy", 1)
 
 
 async def test_unknown_status_notifies_an_operator_immediately(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = person((ANNA, None))
-        await here.run_checks()
-        assert ((await here.check()).finding, await here.notification_count()) == ("unknown_status", 1)
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = person((ANNA, None))
+        await env.run_checks()
+        assert ((await env.check()).finding, await env.notification_count()) == ("unknown_status", 1)
 
 
 async def test_link_extends_to_a_new_policy_with_another_last_name(tmp_path: Path) -> None:
     """Without the registry, an operator would have to confirm the owner of the new policy."""
-    async with clinic(tmp_path, ANNA) as here:
-        here.policy(NEW, last_name="Синицына")
-        here.town.emias.put("result", record("result", E, policy_number=NEW))
-        await here.town.settles()
-        assert here.town.gosuslugi.refs("result") == []
-        here.register.knows[ANNA] = here.register.knows[NEW] = person((ANNA, False), (NEW, True))
-        await here.run_checks()
-        await here.town.settles()
-        assert len(here.town.gosuslugi.refs("result")) == 1
-        assert ((await here.check()).finding, await here.notification_count()) == ("agrees", 0)
-        assert await here.run_checks(30) == [NEW]
+    async with clinic(tmp_path, ANNA) as env:
+        env.policy(NEW, last_name="Синицына")
+        env.backend.emias.put("result", record("result", E, policy_number=NEW))
+        await env.backend.synchronize()
+        assert env.backend.gosuslugi.refs("result") == []
+        env.register.responses[ANNA] = env.register.responses[NEW] = person((ANNA, False), (NEW, True))
+        await env.run_checks()
+        await env.backend.synchronize()
+        assert len(env.backend.gosuslugi.refs("result")) == 1
+        assert ((await env.check()).finding, await env.notification_count()) == ("agrees", 0)
+        assert await env.run_checks(30) == [NEW]
 
 
 @pytest.mark.parametrize("other", [{"snils": "08765430300"}, {"birth_date": "1990-07-01"}, {"snils": None}])
 async def test_link_never_extends_to_another_person(tmp_path: Path, other: dict[str, Any]) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.policy(NEW, **({"last_name": "Синицына"} | other))
-        here.town.emias.put("result", record("result", E, policy_number=NEW))
-        here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
-        await here.town.settles()
-        await here.run_checks()
-        await here.run_checks(NOTIFY_AFTER_SECONDS / DAY)
-        assert here.town.gosuslugi.refs("result") == []
-        assert await here.notification_count() == 1
+    async with clinic(tmp_path, ANNA) as env:
+        env.policy(NEW, **({"last_name": "Синицына"} | other))
+        env.backend.emias.put("result", record("result", E, policy_number=NEW))
+        env.register.responses[ANNA] = person((ANNA, False), (NEW, True))
+        await env.backend.synchronize()
+        await env.run_checks()
+        await env.run_checks(NOTIFY_AFTER_SECONDS / DAY)
+        assert env.backend.gosuslugi.refs("result") == []
+        assert await env.notification_count() == 1
 
 
 @pytest.mark.slow
 async def test_checks_work_on_postgresql(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     database = await PostgresqlDatabase(fresh_postgresql()).open()
-    async with clinic(tmp_path, ANNA, database=database) as here:
-        here.register.knows[ANNA] = [DeferredResponse("op-1"), person((ANNA, False), (NEW, True))]
-        here.register.kept = {"op-1": person((ANNA, False))}
-        assert await here.run_checks() == [ANNA]
-        assert await here.run_checks(0.01) == []
-        assert (await here.check()).finding == "ended"
-        here.town.emias.edit("policy", here.town.emias.refs("policy")[0], attachment={"lpuOid": "1.2.643.9"})
-        here.town.gosuslugi.edit("policy", here.town.gosuslugi.refs("policy")[0], Имя="Алина")
-        here.policy(NEW, last_name="Синицына")
-        await here.town.settles()
-        assert await here.run_checks(1) == [ANNA]
-        assert (await here.check()).finding == "agrees"
-        assert await here.town.database.read(policy_checks.count_differing) == 0
-        patient = patient_index(here.town.context.cipher, ANNA)
-        await here.town.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
-        await here.town.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
+    async with clinic(tmp_path, ANNA, database=database) as env:
+        env.register.responses[ANNA] = [DeferredResponse("op-1"), person((ANNA, False), (NEW, True))]
+        env.register.deferred = {"op-1": person((ANNA, False))}
+        assert await env.run_checks() == [ANNA]
+        assert await env.run_checks(0.01) == []
+        assert (await env.check()).finding == "ended"
+        env.backend.emias.edit(
+            "policy", env.backend.emias.refs("policy")[0], attachment={"lpuOid": "1.2.643.9"}
+        )
+        env.backend.gosuslugi.edit("policy", env.backend.gosuslugi.refs("policy")[0], Имя="Алина")
+        env.policy(NEW, last_name="Синицына")
+        await env.backend.synchronize()
+        assert await env.run_checks(1) == [ANNA]
+        assert (await env.check()).finding == "agrees"
+        assert await env.backend.database.read(policy_checks.count_differing) == 0
+        patient = patient_index(env.backend.context.cipher, ANNA)
+        await env.backend.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
+        await env.backend.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
 
 
 # ---------------------------------------------------------------- delayed and missing responses
 async def test_pending_result_is_fetched_later(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = DeferredResponse("op-1")
-        here.register.kept = {"op-1": [DeferredResponse("op-2")], "op-2": person((ANNA, True))}
-        assert await here.run_checks() == [ANNA]
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = DeferredResponse("op-1")
+        env.register.deferred = {"op-1": [DeferredResponse("op-2")], "op-2": person((ANNA, True))}
+        assert await env.run_checks() == [ANNA]
         for _ in range(3):
-            assert await here.run_checks(0.001) == []
-        assert here.register.fetched == ["op-1", "op-2"]
-        assert (await here.check()).finding == "agrees"
+            assert await env.run_checks(0.001) == []
+        assert env.register.fetched == ["op-1", "op-2"]
+        assert (await env.check()).finding == "agrees"
 
 
 async def test_pending_result_is_abandoned_after_a_day(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = [DeferredResponse("op-1"), person((ANNA, True))]
-        here.register.kept = {"op-1": [DOWN, DeferredResponse("op-1")]}
-        assert await here.run_checks() == [ANNA]
-        assert await here.run_checks(0.01) == await here.run_checks(0.01) == []
-        assert await here.run_checks(1) == [ANNA]
-        assert (await here.check()).finding == "agrees"
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = [DeferredResponse("op-1"), person((ANNA, True))]
+        env.register.deferred = {"op-1": [DOWN, DeferredResponse("op-1")]}
+        assert await env.run_checks() == [ANNA]
+        assert await env.run_checks(0.01) == await env.run_checks(0.01) == []
+        assert await env.run_checks(1) == [ANNA]
+        assert (await env.check()).finding == "agrees"
 
 
 async def test_unexpected_responses_are_ignored(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = [DOWN, person((ANNA, True))]
-        await here.run_checks()
-        await here.run_checks(1)
-        (_, lost), (_, answered) = here.register.asked
-        before = await here.check()
-        for request in (lost, answered, "another"):  # late, duplicate, unknown
-            outcome = await here.town.database.write(
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = [DOWN, person((ANNA, True))]
+        await env.run_checks()
+        await env.run_checks(1)
+        (_, lost), (_, retried) = env.register.requests
+        before = await env.check()
+        for request in (lost, retried, "another"):  # late, duplicate, unknown
+            outcome = await env.backend.database.write(
                 lambda tx, request=request: apply_response(
-                    tx, here.town.context, request, person((ANNA, False)), EVERY
+                    tx, env.backend.context, request, person((ANNA, False)), CHECK_INTERVAL
                 )
             )
             assert outcome is None
-        assert await here.check() == before
+        assert await env.check() == before
 
 
 async def test_response_after_the_link_ends_is_ignored(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = DOWN
-        await here.run_checks()
-        await here.town.database.write(lambda tx: close_link(tx, here.town.context, 1, "anna"))
-        request, response = here.register.asked[0][1], person((ANNA, False))
-        context = here.town.context
-        outcome = await here.town.database.write(
-            lambda tx: apply_response(tx, context, request, response, EVERY)
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = DOWN
+        await env.run_checks()
+        await env.backend.database.write(lambda tx: close_link(tx, env.backend.context, 1, "anna"))
+        request, response = env.register.requests[0][1], person((ANNA, False))
+        context = env.backend.context
+        outcome = await env.backend.database.write(
+            lambda tx: apply_response(tx, context, request, response, CHECK_INTERVAL)
         )
         assert outcome is None
 
 
 @pytest.mark.parametrize(
-    "trouble",
+    "error",
     [
         DOWN,
         Fatal("MM-FERZL-TOKEN", "токен", "token"),
@@ -362,34 +366,34 @@ async def test_response_after_the_link_ends_is_ignored(tmp_path: Path) -> None:
     ],
 )
 async def test_registry_error_is_retried_the_next_day_without_a_notification(
-    tmp_path: Path, trouble: Exception
+    tmp_path: Path, error: Exception
 ) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = trouble
-        assert await here.run_checks() == [ANNA]
-        assert await here.run_checks(0.5) == []
-        assert await here.run_checks(0.6) == [ANNA]
-        assert await here.notification_count() == 0
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = error
+        assert await env.run_checks() == [ANNA]
+        assert await env.run_checks(0.5) == []
+        assert await env.run_checks(0.6) == [ANNA]
+        assert await env.notification_count() == 0
 
 
 async def test_check_is_repeated_the_next_day_if_emias_is_down(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = person((ANNA, False), (NEW, True))
-        here.town.emias.goes_down()
-        assert await here.run_checks() == [ANNA]
-        here.town.emias.comes_back()
-        assert await here.notification_count() == 0
-        assert await here.run_checks(1) == [ANNA]
-        assert await here.notification_count() == 1
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = person((ANNA, False), (NEW, True))
+        env.backend.emias.start_outage()
+        assert await env.run_checks() == [ANNA]
+        env.backend.emias.end_outage()
+        assert await env.notification_count() == 0
+        assert await env.run_checks(1) == [ANNA]
+        assert await env.notification_count() == 1
 
 
 async def test_erasing_a_patient_deletes_the_check(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        await here.run_checks()
-        patient = links.patient_index(here.town.context.cipher, ANNA)
-        await here.town.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
+    async with clinic(tmp_path, ANNA) as env:
+        await env.run_checks()
+        patient = links.patient_index(env.backend.context.cipher, ANNA)
+        await env.backend.database.write(lambda tx: erasure.delete_rows(tx, [patient]))
         count = "SELECT COUNT(*) FROM policy_check"
-        assert await here.town.database.read(lambda tx: tx.execute(count).fetchone()[0]) == 0
+        assert await env.backend.database.read(lambda tx: tx.execute(count).fetchone()[0]) == 0
 
 
 # ---------------------------------------------------------------- the registry is only advisory
@@ -398,29 +402,29 @@ async def test_registry_does_not_affect_the_synchronized_records(tmp_path: Path,
     """Play the same scenario twice: with a registry that returns random responses, and without one."""
     final_records = []
     for with_register in (True, False):
-        folder = tmp_path / str(with_register)
-        folder.mkdir()
+        directory = tmp_path / str(with_register)
+        directory.mkdir()
         edit_rng, response_rng = random.Random(seed), random.Random(seed + 1000)
-        async with clinic(folder, ANNA) as here:
+        async with clinic(directory, ANNA) as env:
             for day in range(12):
-                _random_edit(here, edit_rng)
-                await here.town.settles()
+                _random_edit(env, edit_rng)
+                await env.backend.synchronize()
                 if with_register:
                     for number in (ANNA, BORIS, NEW):
-                        here.register.knows[number] = _random_response(response_rng)
-                    here.register.kept = dict.fromkeys(("op-1", "op-2"), _random_response(response_rng))
-                    await here.run_checks(1 if day else 0)
-            await here.town.settles(10)
-            assert with_register == bool(here.register.asked)
+                        env.register.responses[number] = _random_response(response_rng)
+                    env.register.deferred = dict.fromkeys(("op-1", "op-2"), _random_response(response_rng))
+                    await env.run_checks(1 if day else 0)
+            await env.backend.synchronize(10)
+            assert with_register == bool(env.register.requests)
             final_records.append(
-                {(side, kind): _records(here.town, side, kind) for side in BOTH for kind in mappings()}
+                {(side, kind): _records(env.backend, side, kind) for side in BOTH for kind in mappings()}
             )
     assert final_records[0] == final_records[1]
 
 
-def _random_edit(here: Clinic, rng: random.Random) -> None:
+def _random_edit(env: Clinic, rng: random.Random) -> None:
     """Make a random change in one of the systems."""
-    emias, gosuslugi = here.town.emias, here.town.gosuslugi
+    emias, gosuslugi = env.backend.emias, env.backend.gosuslugi
     policy = rng.choice(emias.refs("policy"))
     action = rng.randrange(5)
     if action == 0:
@@ -434,7 +438,7 @@ def _random_edit(here: Clinic, rng: random.Random) -> None:
         phone = f"+7(910)22064{rng.randrange(10, 100)}"
         gosuslugi.edit("policy", rng.choice(gosuslugi.refs("policy")), Телефон=phone)
     elif action == 4 and len(emias.refs("policy")) == 2:
-        here.policy(NEW, snils="00066666625", birth_date="2001-01-01", first_name="Олег")
+        env.policy(NEW, snils="00066666625", birth_date="2001-01-01", first_name="Олег")
 
 
 def _random_response(rng: random.Random) -> Any:
@@ -446,10 +450,10 @@ def _random_response(rng: random.Random) -> Any:
     return person(*policies, clinics=rng.choice([(), (CLINIC,), ("1.2.643.9",)]))
 
 
-def _records(here: Town, side: Side, kind: str) -> list[str]:
+def _records(env: MemoryEnv, side: Side, kind: str) -> list[str]:
     """Return the records of a system without generated IDs, versions and timestamps."""
     system, generated = (
-        here.systems[side],
+        env.systems[side],
         ("id", "version", "updatedAt", "originId", "редакция", "изменено", "внешнийИд"),
     )
     docs = (system.doc(kind, ref) for ref in system.refs(kind))
@@ -458,7 +462,7 @@ def _records(here: Town, side: Side, kind: str) -> list[str]:
 
 # ---------------------------------------------------------------- comparison
 @pytest.mark.parametrize(
-    ("status", "said", "finding", "other"),
+    ("status", "registered", "finding", "other"),
     [
         ("active", person((ANNA, True)), "agrees", ""),
         ("active", person((ANNA, True), (ANNA, False)), "agrees", ""),  # reissued with the same number
@@ -477,14 +481,16 @@ def _records(here: Town, side: Side, kind: str) -> list[str]:
         ("active", person((ANNA, True), clinics=("1.2",)), "other_clinic", ""),
     ],
 )
-def test_findings(status: str, said: RegisteredPerson, finding: str, other: str) -> None:
-    result = compare_policy({"policy_number": ANNA, "status": status, "clinic_oid": CLINIC}, said)
+def test_differences_produce_findings(
+    status: str, registered: RegisteredPerson, finding: str, other: str
+) -> None:
+    result = compare_policy({"policy_number": ANNA, "status": status, "clinic_oid": CLINIC}, registered)
     assert (result.finding, result.other) == (RegisterFinding(finding), other)
 
 
 async def test_a_death_in_the_register_suspends_the_link(tmp_path: Path) -> None:
-    async with clinic(tmp_path, ANNA) as here:
-        here.register.knows[ANNA] = RegisteredPerson(deceased=True)
-        await here.run_checks()
-        (link,) = await here.town.database.read(lambda tx: links.list_all(tx, here.town.context.cipher))
+    async with clinic(tmp_path, ANNA) as env:
+        env.register.responses[ANNA] = RegisteredPerson(deceased=True)
+        await env.run_checks()
+        (link,) = await env.backend.database.read(lambda tx: links.list_all(tx, env.backend.context.cipher))
         assert link.suspension == "deceased"

@@ -38,8 +38,10 @@ def new_key(private: Any = None) -> LocalSigningKey:
 KEY = new_key()
 
 
-def sign(tx: sqlite3.Connection, at: float, key: LocalSigningKey = KEY, keep_days: int = 1095) -> Checkpoint:
-    statement = checkpoints.current_statement(tx, CIPHER, at, keep_days)
+def sign(
+    tx: sqlite3.Connection, at: float, key: LocalSigningKey = KEY, retention_days: int = 1095
+) -> Checkpoint:
+    statement = checkpoints.current_statement(tx, CIPHER, at, retention_days)
     checkpoint = Checkpoint(
         statement=statement, key=key_fingerprint(key.public()), signature=key.sign(statement.encode())
     )
@@ -67,8 +69,8 @@ def tx(empty: Path) -> Iterator[sqlite3.Connection]:
         yield connection
 
 
-def exported(tx: sqlite3.Connection, folder: Path) -> Path:
-    file = JournalFile(folder / "journal.txt")
+def export_journal(tx: sqlite3.Connection, directory: Path) -> Path:
+    file = JournalFile(directory / "journal.txt")
     file.write_entries(tx)
     file.finish(checkpoints.created_after(tx, 0.0))
     return file.path
@@ -100,7 +102,7 @@ def rechain(lines: list[bytes]) -> list[bytes]:
 
 
 def test_unmodified_export_verifies(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    proof = check(exported(tx, tmp_path))
+    proof = check(export_journal(tx, tmp_path))
     assert (proof.broken, proof.entries, proof.until) == ([], 16, 8 * DAY + 60)
 
 
@@ -108,24 +110,24 @@ def test_ecdsa_key_can_sign_checkpoints(tx: sqlite3.Connection, tmp_path: Path) 
     tx.execute("DELETE FROM signed_checkpoint")
     other = new_key(generate_private_key(SECP256R1()))
     sign(tx, 9 * DAY, other)
-    assert check(exported(tx, tmp_path), key=other).broken == []
+    assert check(export_journal(tx, tmp_path), key=other).broken == []
 
 
-@pytest.mark.parametrize("place", range(16))
-def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Path, place: int) -> None:
-    """Change, duplicate or remove the entry at index `place`, with and without recomputing the hashes."""
-    path = exported(tx, tmp_path)
+@pytest.mark.parametrize("position", range(16))
+def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Path, position: int) -> None:
+    """Change, duplicate or remove the entry at index `position`, with and without recomputing the hashes."""
+    path = export_journal(tx, tmp_path)
     checkpoint_lines, lines = split_lines(path)
-    writer, seq = WRITERS[place // 8], place % 8 + 1
-    changed = lines[place].replace(b'"act":"test"', b'"act":"none"')
+    writer, seq = WRITERS[position // 8], position % 8 + 1
+    changed = lines[position].replace(b'"act":"test"', b'"act":"none"')
     for message, forged in (
-        (f"{writer}: entry {seq} was changed", [*lines[:place], changed, *lines[place + 1 :]]),
-        (f"{writer}: entry {seq} was added", [*lines[: place + 1], changed, *lines[place + 1 :]]),
+        (f"{writer}: entry {seq} was changed", [*lines[:position], changed, *lines[position + 1 :]]),
+        (f"{writer}: entry {seq} was added", [*lines[: position + 1], changed, *lines[position + 1 :]]),
         (
             f"{writer}: the end was cut off, entries 8–8"
             if seq == 8
             else f"{writer}: entry {seq} was removed",
-            [*lines[:place], *lines[place + 1 :]],
+            [*lines[:position], *lines[position + 1 :]],
         ),
     ):
         path.write_bytes(b"\n".join([*checkpoint_lines, *forged]) + b"\n")
@@ -146,7 +148,7 @@ def test_external_checkpoint_file_detects_truncation(tx: sqlite3.Connection, tmp
     add_checkpoints(external, checkpoints.created_after(tx, 0.0))
     tx.execute("DELETE FROM journal WHERE seq > 4")
     tx.execute("DELETE FROM signed_checkpoint WHERE at > ?", (5 * DAY,))
-    path = exported(tx, tmp_path)
+    path = export_journal(tx, tmp_path)
     assert check(path).broken == []  # the export alone cannot reveal the truncation
     broken = check(path, external).broken
     assert [problem.partition(" are missing")[0] for problem in broken] == [
@@ -156,19 +158,21 @@ def test_external_checkpoint_file_detects_truncation(tx: sqlite3.Connection, tmp
 
 def test_digest_from_a_notification_detects_truncation(tx: sqlite3.Connection, tmp_path: Path) -> None:
     digest = checkpoints.created_after(tx, 0.0)[-1].digest()
-    assert check(exported(tx, tmp_path), digests=[digest]).broken == []
+    assert check(export_journal(tx, tmp_path), digests=[digest]).broken == []
     tx.execute("DELETE FROM journal WHERE seq > 4")
     tx.execute("DELETE FROM signed_checkpoint WHERE at > ?", (5 * DAY,))
-    assert check(exported(tx, tmp_path), digests=[digest]).broken == [f"the checkpoint {digest} is missing"]
+    assert check(export_journal(tx, tmp_path), digests=[digest]).broken == [
+        f"the checkpoint {digest} is missing"
+    ]
 
 
 def test_checkpoint_signed_by_another_key_is_reported(tx: sqlite3.Connection, tmp_path: Path) -> None:
     other = new_key()
     sign(tx, 9 * DAY, other)
-    path = exported(tx, tmp_path)
+    path = export_journal(tx, tmp_path)
     assert [problem for problem in check(path).broken if "signed by another key" in problem]
-    both = [KEY.public(), other.public()]
-    assert verify_files([path], both).broken == []
+    public_keys = [KEY.public(), other.public()]
+    assert verify_files([path], public_keys).broken == []
     checkpoint_lines, lines = split_lines(path)
     name = key_fingerprint(KEY.public()).encode()
     forged = [line.replace(key_fingerprint(other.public()).encode(), name) for line in checkpoint_lines]
@@ -177,13 +181,13 @@ def test_checkpoint_signed_by_another_key_is_reported(tx: sqlite3.Connection, tm
 
 
 def test_export_without_a_checkpoint_fails_verification(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    path = exported(tx, tmp_path)
+    path = export_journal(tx, tmp_path)
     path.write_bytes(b"\n".join(split_lines(path)[1]))
     assert check(path).broken == ["no valid checkpoint was found"]
 
 
 def test_malformed_lines_are_reported(tx: sqlite3.Connection, tmp_path: Path) -> None:
-    path = exported(tx, tmp_path)
+    path = export_journal(tx, tmp_path)
     original = path.read_bytes()
     for line in (
         b"",
@@ -206,14 +210,14 @@ def test_journal_verifies_after_retention(tx: sqlite3.Connection, tmp_path: Path
     retention.purge_journal(tx, CIPHER, now - 1095 * DAY)  # deletes the first five entries
     sign(tx, now)
     add_checkpoints(external, checkpoints.created_after(tx, 0.0))
-    proof = check(exported(tx, tmp_path), external)
+    proof = check(export_journal(tx, tmp_path), external)
     assert (proof.broken, proof.deleted, proof.entries) == ([], 10, 6)
 
 
 def test_entries_deleted_too_early_are_detected(tx: sqlite3.Connection, tmp_path: Path) -> None:
     retention.purge_journal(tx, CIPHER, 6 * DAY)
     sign(tx, 10 * DAY)
-    assert [problem.partition(" were ")[0] for problem in check(exported(tx, tmp_path)).broken] == [
+    assert [problem.partition(" were ")[0] for problem in check(export_journal(tx, tmp_path)).broken] == [
         f"{writer}: entries up to 5" for writer in WRITERS
     ]
 
@@ -232,4 +236,4 @@ def test_external_file_gets_each_checkpoint_once(tx: sqlite3.Connection, tmp_pat
     add_checkpoints(external, stored)
     assert list(read_checkpoints(external)) == stored
     assert external.read_bytes().count(b"\n") == 3
-    assert check(exported(tx, tmp_path), external).broken == []
+    assert check(export_journal(tx, tmp_path), external).broken == []

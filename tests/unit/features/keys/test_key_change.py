@@ -32,11 +32,11 @@ from medmost.store.schema.tables import metadata
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link
 from support.console.conflicts import listed_conflicts
-from support.memory.app import MASTER, Town, mappings, town
+from support.memory.app import MASTER_KEY, MemoryEnv, mappings, memory_env
 from support.memory.citizen import citizen_pages, session_of
 
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
-PEOPLE: dict[str, dict[str, Any]] = {
+PATIENTS: dict[str, dict[str, Any]] = {
     ANNA: {
         "last_name": "Воробьёва",
         "first_name": "Алёна",
@@ -85,7 +85,9 @@ class Killed(BaseException):
 
 
 def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
-    fields = {rule.name: rule.example for rule in mappings()["policy"].rule.fields} | PEOPLE[number] | changes
+    fields = (
+        {rule.name: rule.example for rule in mappings()["policy"].rule.fields} | PATIENTS[number] | changes
+    )
     return mappings()["policy"].write(side, fields | {"policy_number": number}, None)
 
 
@@ -96,17 +98,17 @@ def result(number: str, document: str) -> dict[str, Any]:
     )
 
 
-def key_of(folder: Path) -> bytes:
+def read_master_key(folder: Path) -> bytes:
     return base64.b64decode((folder / "medmost.key").read_text())
 
 
-def app_of(here: Town, folder: Path, reference: str = "file:medmost.key") -> Any:
+def make_app(env: MemoryEnv, folder: Path, reference: str = "file:medmost.key") -> Any:
     """Return a stub with the `App` attributes that the operation uses."""
     config = SimpleNamespace(folder=folder, references={"state.key": reference})
     return SimpleNamespace(
-        context=here.context,
-        database=here.database,
-        engine=here.engine,
+        context=env.context,
+        database=env.database,
+        engine=env.engine,
         config=config,
         key_rotation_lock=asyncio.Lock(),
     )
@@ -114,34 +116,34 @@ def app_of(here: Town, folder: Path, reference: str = "file:medmost.key") -> Any
 
 async def populate(folder: Path) -> dict[Side, Any]:
     """Fill a database with a sample of each type of data, including a journal checkpoint."""
-    (folder / "medmost.key").write_text(base64.b64encode(MASTER).decode())
+    (folder / "medmost.key").write_text(base64.b64encode(MASTER_KEY).decode())
     (folder / "medmost.key").chmod(0o600)
-    async with town(folder) as here:
+    async with memory_env(folder) as env:
         refs = {
-            number: {side: here.systems[side].put("policy", policy(side, number)) for side in BOTH}
+            number: {side: env.systems[side].put("policy", policy(side, number)) for side in BOTH}
             for number in (ANNA, BORIS)
         }
-        await here.settles()
-        await here.links(ANNA, BORIS)
-        here.emias.put("policy", policy(Side.EMIAS, CLARA))  # she has not consented
-        here.emias.put("result", result(ANNA, "d-1"))
-        here.emias.put("result", result(BORIS, "d-2"))
-        await here.settles()
+        await env.synchronize()
+        await env.link(ANNA, BORIS)
+        env.emias.put("policy", policy(Side.EMIAS, CLARA))  # she has not consented
+        env.emias.put("result", result(ANNA, "d-1"))
+        env.emias.put("result", result(BORIS, "d-2"))
+        await env.synchronize()
         for side, name in zip(BOTH, ("Сойкина", "Грачёва"), strict=True):
-            here.systems[side].edit("policy", refs[ANNA][side], **policy(side, ANNA, last_name=name))
-        await here.settles()
+            env.systems[side].edit("policy", refs[ANNA][side], **policy(side, ANNA, last_name=name))
+        await env.synchronize()
 
         def add_checkpoint_and_previous_number(tx: Any) -> None:
-            journal.checkpoint(tx, here.context.cipher, here.context.clock.now())
+            journal.checkpoint(tx, env.context.cipher, env.context.clock.now())
             patients.add_previous_numbers(
-                tx, [(links.patient_index(here.context.cipher, "7700000000000000"), 1)]
+                tx, [(links.patient_index(env.context.cipher, "7700000000000000"), 1)]
             )
 
-        pages, boris = citizen_pages(here), session_of(here, BORIS)
+        pages, boris = citizen_pages(env), session_of(env, BORIS)
         (record,) = (await pages.story(boris, 0, "ru")).flowed
         await pages.report(boris, 0, record.id, citizen_reports.Topic.ERROR, "Неверная дата")
-        await here.database.write(add_checkpoint_and_previous_number)
-        return here.systems
+        await env.database.write(add_checkpoint_and_previous_number)
+        return env.systems
 
 
 def snapshot(tx: Any, cipher: Cipher) -> dict[str, Any]:
@@ -155,7 +157,7 @@ def snapshot(tx: Any, cipher: Cipher) -> dict[str, Any]:
         },
         "groups": {number: len(patients.group(tx, index)) for number, index in indexes.items()},
         "keys": pairs.ids_by_keys(tx, "result", [cipher.blind("key result", "d-1")]).popitem()[1],
-        "snils": patients.with_snils(tx, cipher, str(PEOPLE[ANNA]["snils"])),
+        "snils": patients.with_snils(tx, cipher, str(PATIENTS[ANNA]["snils"])),
         "links": links.list_all(tx, cipher),
         "reports": citizen_reports.of_author(tx, cipher, f"oid-{BORIS}")[0].contents,
         "accounts": len(links.of_accounts(tx, cipher, [f"oid-{ANNA}"])),
@@ -174,7 +176,7 @@ def old_key_leftovers(tx: Any, old_cipher: Cipher, new_cipher: Cipher) -> list[s
     old_indexes = {old_cipher.blind("patient", number) for number in (ANNA, BORIS, CLARA)}
     old_indexes |= {old_cipher.blind("account", f"oid-{number}") for number in (ANNA, BORIS)}
     old_indexes |= {
-        old_cipher.blind("snils", str(PEOPLE[ANNA]["snils"])),
+        old_cipher.blind("snils", str(PATIENTS[ANNA]["snils"])),
         old_cipher.blind("key result", "d-1"),
     }
     for table, column in INDEXES:
@@ -183,17 +185,17 @@ def old_key_leftovers(tx: Any, old_cipher: Cipher, new_cipher: Cipher) -> list[s
     return leftovers
 
 
-def kill_at(step: int, monkeypatch: pytest.MonkeyPatch, here: Town) -> list[str]:
+def kill_at(step: int, monkeypatch: pytest.MonkeyPatch, env: MemoryEnv) -> list[str]:
     """Raise `Killed` at kill point number `step`, and return the list that records the points passed.
 
     There is a kill point before and after each durable operation.
     """
-    done: list[str] = []
+    completed_steps: list[str] = []
 
     def kill_point(name: str) -> None:
-        if len(done) == step:
+        if len(completed_steps) == step:
             raise Killed
-        done.append(name)
+        completed_steps.append(name)
 
     def with_kill_points(name: str, operation: Callable[..., Any]) -> Callable[..., Any]:
         def run(*args: Any) -> Any:
@@ -204,7 +206,7 @@ def kill_at(step: int, monkeypatch: pytest.MonkeyPatch, here: Town) -> list[str]
 
         return run
 
-    write = here.database.write
+    write = env.database.write
 
     async def killable_write(work: Any) -> Any:
         kill_point("before a transaction")
@@ -212,56 +214,60 @@ def kill_at(step: int, monkeypatch: pytest.MonkeyPatch, here: Town) -> list[str]
         kill_point("after a transaction")
         return outcome
 
-    here.database.write = killable_write  # type: ignore[method-assign]
+    env.database.write = killable_write  # type: ignore[method-assign]
     for name in ("prepare", "replace"):
         monkeypatch.setattr(KeyFile, name, with_kill_points(name, getattr(KeyFile, name)))
     monkeypatch.setattr(
         "medmost.features.keys.key_file.os.link", with_kill_points("link", __import__("os").link)
     )
-    return done
+    return completed_steps
 
 
 async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
     first = tmp_path / "first"
     first.mkdir()
     systems = await populate(first)
-    async with town(first, systems=systems) as here:
-        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+    async with memory_env(first, systems=systems) as env:
+        before = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
     assert before["conflicts"]
     assert before["journal"] == []
     for step in range(1000):
-        folder = tmp_path / str(step)
-        shutil.copytree(first, folder)
+        directory = tmp_path / str(step)
+        shutil.copytree(first, directory)
         completed = False
-        async with town(folder, systems=systems) as here:
+        async with memory_env(directory, systems=systems) as env:
             with pytest.MonkeyPatch.context() as monkeypatch:
-                done = kill_at(step, monkeypatch, here)
+                completed_steps = kill_at(step, monkeypatch, env)
                 try:
-                    await operate(app_of(here, folder), "key.rotate", {})
+                    await operate(make_app(env, directory), "key.rotate", {})
                     completed = True
                 except Killed:
                     pass
-        async with town(folder, systems=systems, master=key_of(folder)) as here:
-            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before, done
-            assert here.context.cipher.marked(Cipher(MASTER).mark(1, 1)) == (1, 1)
+        async with memory_env(directory, systems=systems, master=read_master_key(directory)) as env:
+            assert await env.database.read(lambda tx: snapshot(tx, env.context.cipher)) == before, (
+                completed_steps
+            )
+            assert env.context.cipher.marked(Cipher(MASTER_KEY).mark(1, 1)) == (1, 1)
             if not completed:
-                assert (await operate(app_of(here, folder), "key.rotate", {}))[1]["done"], done
-            await here.settles()
-            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before, done
-            leftovers = await here.database.read(
-                lambda tx: old_key_leftovers(tx, Cipher(MASTER), here.context.cipher)
+                assert (await operate(make_app(env, directory), "key.rotate", {}))[1]["done"], completed_steps
+            await env.synchronize()
+            assert await env.database.read(lambda tx: snapshot(tx, env.context.cipher)) == before, (
+                completed_steps
             )
-            assert leftovers == [], done
-            assert await here.database.read(key_ring.master_key_names) == [LocalKey(key_of(folder)).name], (
-                done
+            leftovers = await env.database.read(
+                lambda tx: old_key_leftovers(tx, Cipher(MASTER_KEY), env.context.cipher)
             )
-        assert key_of(folder) != MASTER
+            assert leftovers == [], completed_steps
+            assert await env.database.read(key_ring.master_key_names) == [
+                LocalKey(read_master_key(directory)).name
+            ], completed_steps
+        assert read_master_key(directory) != MASTER_KEY
         with pytest.raises(Fatal) as raised:
-            async with town(folder):
+            async with memory_env(directory):
                 pass
         assert raised.value.code == "MM-KEY-OTHER"
         if completed:
-            assert len(done) > 20
+            assert len(completed_steps) > 20
             return
 
 
@@ -282,31 +288,31 @@ def test_rotation_covers_every_encrypted_column_and_index() -> None:
 async def test_document_names_survive_rotation(tmp_path: Path) -> None:
     """The names must not change, because documents are registered externally and signed only once."""
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
+    async with memory_env(tmp_path, systems=systems) as env:
 
         def name() -> str:
-            return document_uid(here.context, 7, 1, b"file")
+            return document_uid(env.context, 7, 1, b"file")
 
         before = name()
         for _ in range(2):
-            await operate(app_of(here, tmp_path), "key.rotate", {})
-            await here.database.read(lambda _: None)
+            await operate(make_app(env, tmp_path), "key.rotate", {})
+            await env.database.read(lambda _: None)
             assert name() == before
 
 
 async def test_page_read_before_rotation_finds_its_pairs(tmp_path: Path) -> None:
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
-        pages = [page async for page in here.emias.everything("result")]
+    async with memory_env(tmp_path, systems=systems) as env:
+        pages = [page async for page in env.emias.everything("result")]
         observations = [
-            here.context.map_observation(observation) for page in pages for observation in page.observations
+            env.context.map_observation(observation) for page in pages for observation in page.observations
         ]
-        await operate(app_of(here, tmp_path), "key.rotate", {})
-        ingested = await here.database.write(
-            lambda tx: ingest_mapped(tx, here.context, observations, act="poll.everything")
+        await operate(make_app(env, tmp_path), "key.rotate", {})
+        ingested = await env.database.write(
+            lambda tx: ingest_mapped(tx, env.context, observations, act="poll.everything")
         )
         assert ingested.number == 0
-        assert await here.states("result") == {"level": 2}
+        assert await env.states("result") == {"level": 2}
 
 
 async def test_new_key_can_come_from_another_source(tmp_path: Path) -> None:
@@ -314,66 +320,66 @@ async def test_new_key_can_come_from_another_source(tmp_path: Path) -> None:
     systems = await populate(tmp_path)
     next_key = bytes(range(32, 64))
     reference = "command:printf %s " + base64.b64encode(next_key).decode()
-    async with town(tmp_path, systems=systems) as here:
-        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
-        report = (await operate(app_of(here, tmp_path), "key.rotate", {"to": reference}))[1]
+    async with memory_env(tmp_path, systems=systems) as env:
+        before = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
+        report = (await operate(make_app(env, tmp_path), "key.rotate", {"to": reference}))[1]
         assert (report["done"], report["set"], report["former_key"]) == (True, reference, None)
         with pytest.raises(Fatal) as raised:
-            await operate(app_of(here, tmp_path, "env:KEY"), "key.rotate", {})
+            await operate(make_app(env, tmp_path, "env:KEY"), "key.rotate", {})
         assert raised.value.code == "MM-KEY-FILE"
         with pytest.raises(Fatal) as raised:
-            await operate(app_of(here, tmp_path), "key.rotate", {"to": "file:medmost.key"})
+            await operate(make_app(env, tmp_path), "key.rotate", {"to": "file:medmost.key"})
         assert raised.value.code == "MM-KEY-SAME"
-    for master, openers in ((MASTER, 2), (next_key, 1)):
-        async with town(tmp_path, systems=systems, master=master) as here:
-            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before
-            await here.database.write(lambda tx: key_ring.finish_rotation(tx, here.context.cipher))
-            assert len(await here.database.read(key_ring.master_key_names)) == openers
+    for master, expected_count in ((MASTER_KEY, 2), (next_key, 1)):
+        async with memory_env(tmp_path, systems=systems, master=master) as env:
+            assert await env.database.read(lambda tx: snapshot(tx, env.context.cipher)) == before
+            await env.database.write(lambda tx: key_ring.finish_rotation(tx, env.context.cipher))
+            assert len(await env.database.read(key_ring.master_key_names)) == expected_count
     with pytest.raises(Fatal, match="another key"):
-        async with town(tmp_path, systems=systems):
+        async with memory_env(tmp_path, systems=systems):
             pass
 
 
 async def test_second_rotation_retires_both_old_keys(tmp_path: Path) -> None:
     systems = await populate(tmp_path)
-    marks = []
-    async with town(tmp_path, systems=systems) as here:
-        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+    origin_ids = []
+    async with memory_env(tmp_path, systems=systems) as env:
+        before = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
         for _ in range(2):
-            marks.append(here.context.cipher.mark(1, 1))
-            old_cipher = here.context.cipher.with_keys(here.context.cipher.keys)
-            await operate(app_of(here, tmp_path), "key.rotate", {})
-            assert await here.database.read(lambda tx: snapshot(tx, here.context.cipher)) == before
+            origin_ids.append(env.context.cipher.mark(1, 1))
+            old_cipher = env.context.cipher.with_keys(env.context.cipher.keys)
+            await operate(make_app(env, tmp_path), "key.rotate", {})
+            assert await env.database.read(lambda tx: snapshot(tx, env.context.cipher)) == before
             assert (
-                await here.database.read(
-                    lambda tx, old_cipher=old_cipher: old_key_leftovers(tx, old_cipher, here.context.cipher)
+                await env.database.read(
+                    lambda tx, old_cipher=old_cipher: old_key_leftovers(tx, old_cipher, env.context.cipher)
                 )
                 == []
             )
-        assert [here.context.cipher.marked(mark) for mark in marks] == [(1, 1), (1, 1)]
+        assert [env.context.cipher.marked(origin_id) for origin_id in origin_ids] == [(1, 1), (1, 1)]
         # An old key is not valid for new origin IDs or signatures.
-        assert here.context.cipher.marked(Cipher(MASTER).mark(10**9, 1)) is None
-        forged = Cipher(MASTER).sign(b"heads")
-        assert not here.context.cipher.signed(b"heads", forged, here.context.clock.now() + 60)
+        assert env.context.cipher.marked(Cipher(MASTER_KEY).mark(10**9, 1)) is None
+        forged = Cipher(MASTER_KEY).sign(b"heads")
+        assert not env.context.cipher.signed(b"heads", forged, env.context.clock.now() + 60)
 
 
 async def test_records_synchronize_during_rotation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reencrypt, "PAGE", 1)  # gives a small database as many steps as a large one
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
-        here.engine.running = True
-        task = asyncio.create_task(operate(app_of(here, tmp_path), "key.rotate", {}))
+    async with memory_env(tmp_path, systems=systems) as env:
+        env.engine.running = True
+        task = asyncio.create_task(operate(make_app(env, tmp_path), "key.rotate", {}))
         synced = 0
         while not task.done():
             text = f"conclusion {synced}"
-            here.emias.edit("result", here.emias.refs("result")[0], conclusion=text)
-            await here.settles()
-            assert text in str([here.gosuslugi.doc("result", ref) for ref in here.gosuslugi.refs("result")])
+            env.emias.edit("result", env.emias.refs("result")[0], conclusion=text)
+            await env.synchronize()
+            assert text in str([env.gosuslugi.doc("result", ref) for ref in env.gosuslugi.refs("result")])
             synced += 1
         assert task.result()[1]["done"]
         assert synced > 1  # the first edit may precede the start of the rotation
-        leftovers = await here.database.read(
-            lambda tx: old_key_leftovers(tx, Cipher(MASTER), here.context.cipher)
+        leftovers = await env.database.read(
+            lambda tx: old_key_leftovers(tx, Cipher(MASTER_KEY), env.context.cipher)
         )
         assert leftovers == []
 
@@ -384,26 +390,29 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
     """Between any two batches, lookups give the same results."""
     monkeypatch.setattr(reindex, "BATCH_SIZE", 1)
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
-        cipher, by = here.context.cipher, rotation.RotationAuthor("officer", "main", here.context.clock.now())
+    async with memory_env(tmp_path, systems=systems) as env:
+        cipher, author = (
+            env.context.cipher,
+            rotation.RotationAuthor("officer", "main", env.context.clock.now()),
+        )
         doctor = cipher.steady(cipher.blind("doctor", "11223344595"))
         for _ in range(2):  # the first rotation adds the outer layer, and the second replaces it
-            before, batches = await here.database.read(lambda tx: snapshot(tx, cipher)), 0
-            await here.database.write(
-                lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], by)
+            before, batches = await env.database.read(lambda tx: snapshot(tx, cipher)), 0
+            await env.database.write(
+                lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], author)
             )
-            kid = await here.database.read(lambda _: cipher.kid)
-            assert not await here.database.write(
-                partial(rotation.end, cipher=cipher, kid=kid, outside=[], by=by)
+            kid = await env.database.read(lambda _: cipher.kid)
+            assert not await env.database.write(
+                partial(rotation.end, cipher=cipher, kid=kid, outside=[], by=author)
             )
-            while await here.database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 1:
+            while await env.database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 1:
                 batches += 1
-                assert await here.database.read(lambda tx: snapshot(tx, cipher)) == before
+                assert await env.database.read(lambda tx: snapshot(tx, cipher)) == before
             assert batches > 10
-            await rotation.reencrypt_all(here.database, cipher, lambda *_: None, rests=lambda: False)
-            end = partial(rotation.end, cipher=cipher, kid=kid, outside=[cipher.outside], by=by)
-            assert await here.database.write(end)
-            assert await here.database.read(lambda tx: snapshot(tx, cipher)) == before
+            await rotation.reencrypt_all(env.database, cipher, lambda *_: None, rests=lambda: False)
+            end_rotation = partial(rotation.end, cipher=cipher, kid=kid, outside=[cipher.outside], by=author)
+            assert await env.database.write(end_rotation)
+            assert await env.database.read(lambda tx: snapshot(tx, cipher)) == before
         assert cipher.steady(cipher.blind("doctor", "11223344595")) == doctor
 
 
@@ -417,14 +426,14 @@ async def test_rotation_yields_to_other_work(tmp_path: Path, monkeypatch: pytest
 
     monkeypatch.setattr(rotation, "reencrypt_all", recording_reencrypt)
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
-        for here.engine.running, here.database.shared in ((False, False), (True, False), (False, True)):
-            await operate(app_of(here, tmp_path), "key.rotate", {})
+    async with memory_env(tmp_path, systems=systems) as env:
+        for env.engine.running, env.database.shared in ((False, False), (True, False), (False, True)):
+            await operate(make_app(env, tmp_path), "key.rotate", {})
     assert pauses == [False, True, True]
 
 
 async def test_key_can_be_read_from_a_command(tmp_path: Path) -> None:
-    assert read_key(tmp_path, {}, "command:printf %s " + base64.b64encode(MASTER).decode()) == MASTER
+    assert read_key(tmp_path, {}, "command:printf %s " + base64.b64encode(MASTER_KEY).decode()) == MASTER_KEY
     for command in ("false", "no-such-program-here", "printf %s-%s secret answer", "'", ""):
         with pytest.raises(Fatal) as raised:
             read_key(tmp_path, {}, f"command:{command}")
@@ -435,46 +444,50 @@ async def test_key_can_be_read_from_a_command(tmp_path: Path) -> None:
 async def test_backup_from_before_rotation_is_restored(tmp_path: Path) -> None:
     """The backup uses the old key. Later withdrawals are reapplied, and later origin IDs stay valid."""
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
-        before = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
-        await here.database.backup(tmp_path / "copy.db")
-        await operate(app_of(here, tmp_path), "key.rotate", {})
-        await here.database.write(lambda tx: close_link(tx, here.context, before["links"][1].id, "officer"))
-        mark = here.context.cipher.mark(3, 1)
+    async with memory_env(tmp_path, systems=systems) as env:
+        before = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
+        await env.database.backup(tmp_path / "copy.db")
+        await operate(make_app(env, tmp_path), "key.rotate", {})
+        await env.database.write(lambda tx: close_link(tx, env.context, before["links"][1].id, "officer"))
+        origin_id = env.context.cipher.mark(3, 1)
     state = SimpleNamespace(
-        on_server=False, path=tmp_path / "state.db", key=key_of(tmp_path), people="medmost.people"
+        on_server=False, path=tmp_path / "state.db", key=read_master_key(tmp_path), people="medmost.people"
     )
     system_settings = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
     config: Any = SimpleNamespace(
         state=state, folder=tmp_path, systems=system_settings, references={"state.key": "file:medmost.key"}
     )
     assert restore_state(config, tmp_path / "copy.db").revoked == 1
-    async with town(tmp_path, systems=systems, master=key_of(tmp_path)) as here:
-        after = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+    async with memory_env(tmp_path, systems=systems, master=read_master_key(tmp_path)) as env:
+        after = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
         assert [link.state for link in after["links"]] == ["active", "revoked"]
         assert (after["people"], after["conflicts"], after["journal"]) == (
             before["people"],
             before["conflicts"],
             [],
         )
-        assert here.context.cipher.marked(mark) == (3, 1)
-        assert await here.database.read(key_ring.master_key_names) == [LocalKey(key_of(tmp_path)).name]
+        assert env.context.cipher.marked(origin_id) == (3, 1)
+        assert await env.database.read(key_ring.master_key_names) == [
+            LocalKey(read_master_key(tmp_path)).name
+        ]
 
 
 async def test_file_copy_of_a_running_database_is_restored_completely(tmp_path: Path) -> None:
     """The latest commits are in the write-ahead log, which is copied alongside the database file."""
     systems = await populate(tmp_path)
-    async with town(tmp_path, systems=systems) as here:
-        second = (await here.database.read(lambda tx: snapshot(tx, here.context.cipher)))["links"][1].id
-        await here.database.write(lambda tx: close_link(tx, here.context, second, "officer"))
+    async with memory_env(tmp_path, systems=systems) as env:
+        second = (await env.database.read(lambda tx: snapshot(tx, env.context.cipher)))["links"][1].id
+        await env.database.write(lambda tx: close_link(tx, env.context, second, "officer"))
         (tmp_path / "copies").mkdir()
         for name in ("state.db", "state.db-wal"):
             shutil.copyfile(tmp_path / name, tmp_path / "copies" / name)
     (tmp_path / "state.db").unlink()
-    state = SimpleNamespace(on_server=False, path=tmp_path / "state.db", key=MASTER, people="medmost.people")
+    state = SimpleNamespace(
+        on_server=False, path=tmp_path / "state.db", key=MASTER_KEY, people="medmost.people"
+    )
     system_settings = SimpleNamespace(gosuslugi=SimpleNamespace(system=""), emias=SimpleNamespace(system=""))
     config: Any = SimpleNamespace(state=state, folder=tmp_path, systems=system_settings, references={})
     restore_state(config, tmp_path / "copies" / "state.db")
-    async with town(tmp_path, systems=systems) as here:
-        after = await here.database.read(lambda tx: snapshot(tx, here.context.cipher))
+    async with memory_env(tmp_path, systems=systems) as env:
+        after = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
         assert [link.state for link in after["links"]] == ["active", "revoked"]

@@ -17,7 +17,7 @@ from medmost.features.links.row_validation import read_row
     ["нет", "Нет.", "-нет-", "не подписано", "Не согласен", "отказался 12.05.2026", "согласие не получено",
      "нет данных", "—", "___", "...", "☐", "0", "n/a", "No", "not signed", "declined", "FALSE", " "],
 )  # fmt: skip
-def test_no_consent_is_known(text: str) -> None:
+def test_negative_text_is_not_a_consent(text: str) -> None:
     assert not is_consent({"text": text})
 
 
@@ -36,7 +36,7 @@ def test_no_consent_is_known(text: str) -> None:
         "0017",
     ],
 )
-def test_words_and_numbers_of_a_consent_are_one(text: str) -> None:
+def test_affirmative_text_or_number_is_a_consent(text: str) -> None:
     assert is_consent({"text": text})
 
 

@@ -13,25 +13,25 @@ from medmost.features.links import cli as links
 from medmost.features.links.schemas import ImportLinks
 
 
-def test_a_long_list_goes_in_parts(
+def test_long_list_is_sent_in_batches(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    seen: list[int] = []
+    batch_sizes: list[int] = []
 
     def perform(_: Path | None, request: ImportLinks) -> tuple[int, Any]:
         rows = request.rows
-        seen.append(len(rows))
-        refusal = {"policy_number": "", "code": "MM-LINK-POLICY", "ru": "", "en": ""}
-        wrong = [
-            refusal | {name: row[name] for name in ("row", "line")}
+        batch_sizes.append(len(rows))
+        rejection = {"policy_number": "", "code": "MM-LINK-POLICY", "ru": "", "en": ""}
+        rejected = [
+            rejection | {name: row[name] for name in ("row", "line")}
             for row in rows
             if row["policy_number"] == "7"
         ]
         linked = [row["row"] for row in rows if row["policy_number"] != "7"]
-        return int(bool(wrong)), {
+        return int(bool(rejected)), {
             "linked": linked,
             "present": 0,
-            "refused": wrong,
+            "refused": rejected,
             "later": None,
             "rounded": False,
         }
@@ -41,12 +41,12 @@ def test_a_long_list_goes_in_parts(
     file = tmp_path / "list.csv"
     rows = [f"{number},{number},на бумаге\n" for number in range(1, 41)]
     file.write_text("oid,policy_number,consent\n" + "".join(rows) + "1,2,3,4\n")
-    with pytest.raises(typer.Exit) as ended:
+    with pytest.raises(typer.Exit) as exc_info:
         links.import_(file)
-    told = orjson.loads(capsys.readouterr().out)
-    assert ended.value.exit_code == 1
-    assert (len(seen) > 2, sum(seen), len(told["linked"])) == (True, 40, 39)
-    assert [(one["row"], one["line"], one["code"]) for one in told["refused"]] == [
+    output = orjson.loads(capsys.readouterr().out)
+    assert exc_info.value.exit_code == 1
+    assert (len(batch_sizes) > 2, sum(batch_sizes), len(output["linked"])) == (True, 40, 39)
+    assert [(item["row"], item["line"], item["code"]) for item in output["refused"]] == [
         (7, 8, "MM-LINK-POLICY"),
         (41, 42, "MM-LINK-ROW"),
     ]

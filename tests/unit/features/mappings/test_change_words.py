@@ -13,7 +13,7 @@ from medmost.operations.results import RuleChange
 POLICY = load_mappings()["policy"].kind
 
 
-def test_a_moved_field_is_told_by_its_title() -> None:
+def test_moved_field_is_described_by_its_title() -> None:
     moved = [
         RuleChange("valid_to", "emias.at", "validTo", "validUntil"),
         RuleChange("valid_to", "required", True, False),
@@ -26,17 +26,17 @@ def test_a_moved_field_is_told_by_its_title() -> None:
 
 
 def test_a_new_field_takes_one_line() -> None:
-    made = [
+    changes = [
         RuleChange("blood_group", "emias", None, {"at": "bloodGroup", "as": "text"}),
         RuleChange("blood_group", "owner", None, "emias"),
         RuleChange("blood_group", "gosuslugi", None, {"at": "Группа крови", "as": "text"}),
     ]
-    assert describe_changes(made, POLICY, "ru") == [
+    assert describe_changes(changes, POLICY, "ru") == [
         "blood_group: новое поле (ЕМИАС bloodGroup, Госуслуги Группа крови)"
     ]
 
 
-def test_what_becomes_of_records_is_told_in_words() -> None:
+def test_effect_on_records_is_described() -> None:
     assert describe_outcome("carry gosuslugi phone", POLICY, "ru") == "Госуслуги, Телефон: будет передано"
     assert describe_outcome("create emias", POLICY, "en") == "EMIAS: will be created"
 
@@ -45,7 +45,7 @@ VISIT = load_mappings()["visit"].kind
 
 
 @pytest.mark.parametrize(
-    ("change", "words"),
+    ("change", "description"),
     [
         (
             RuleChange("", "key", ["policy_number"], ["policy_number", "starts_at"]),
@@ -84,14 +84,14 @@ VISIT = load_mappings()["visit"].kind
         ),
     ],
 )
-def test_every_word_of_the_language_is_told_in_words(change: RuleChange, words: str) -> None:
-    assert describe_changes([change], VISIT, "ru") == [words]
+def test_every_type_of_change_is_described(change: RuleChange, description: str) -> None:
+    assert describe_changes([change], VISIT, "ru") == [description]
 
 
-def test_each_word_has_a_name_for_people() -> None:
-    told = [meaning(one.rule) for one in load_mappings().values()]
-    fields = [field for one in told for field in one["fields"]]
-    known = {word for one in [*told, *fields] for word in one} - {
+def test_every_keyword_has_a_label() -> None:
+    rules = [meaning(item.rule) for item in load_mappings().values()]
+    fields = [field for item in rules for field in item["fields"]]
+    known = {keyword for item in [*rules, *fields] for keyword in item} - {
         "kind",
         "name",
         "fields",
@@ -99,5 +99,7 @@ def test_each_word_has_a_name_for_people() -> None:
         *SYSTEM_NAMES,
     }
     assert {
-        word for word in known if word in describe_changes([RuleChange("", word, 1, 2)], VISIT, "ru")[0]
+        keyword
+        for keyword in known
+        if keyword in describe_changes([RuleChange("", keyword, 1, 2)], VISIT, "ru")[0]
     } == set()

@@ -21,28 +21,28 @@ DOCS = ROOT / "docs"
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_page_names_every_place(lang: str) -> None:
+def test_page_lists_every_field_path(lang: str) -> None:
     page = markdown(MAPPINGS, lang)
     for mapping in MAPPINGS.values():
         assert f"`{mapping.kind.name}`" in page
         for field in mapping.rule.fields:
-            for place in (field.gosuslugi, field.emias):
-                assert place is None or f"`{place.at}`" in page
+            for location in (field.gosuslugi, field.emias):
+                assert location is None or f"`{location.at}`" in page
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_tables_have_even_rows(lang: str) -> None:
+def test_table_rows_have_the_same_number_of_cells(lang: str) -> None:
     rows = [line for line in markdown(MAPPINGS, lang).splitlines() if line.startswith("|")]
     assert {row.replace("\\|", "").count("|") for row in rows} == {8}
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_page_in_docs_is_fresh(lang: str) -> None:
+def test_page_in_docs_is_up_to_date(lang: str) -> None:
     assert (DOCS / lang / "mapping.md").read_text(encoding="utf-8") == markdown(MAPPINGS, lang)
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
-def test_every_form_holds_the_same_cells(tmp_path: Path, lang: str) -> None:
+def test_every_format_contains_the_same_cells(tmp_path: Path, lang: str) -> None:
     page = html(MAPPINGS, lang)
     write_xlsx(tmp_path / "tables.xlsx", MAPPINGS, lang)
     with zipfile.ZipFile(tmp_path / "tables.xlsx") as book:
@@ -64,8 +64,10 @@ def test_every_field_has_its_classes() -> None:
         assert [row for row in table.rows if not row[4] or not row[5]] == []
 
 
-def test_docs_command_writes_all_forms(tmp_path: Path) -> None:
-    ran = CliRunner().invoke(app, ["mapping", "docs", str(tmp_path / "out"), "--config", "/nonexistent"])
-    assert ran.exit_code == 0
-    made = sorted(path.name for path in (tmp_path / "out").iterdir())
-    assert made == [f"mapping.{lang}.{form}" for lang in ("en", "ru") for form in ("html", "md", "xlsx")]
+def test_docs_command_writes_all_formats(tmp_path: Path) -> None:
+    result = CliRunner().invoke(app, ["mapping", "docs", str(tmp_path / "out"), "--config", "/nonexistent"])
+    assert result.exit_code == 0
+    created_files = sorted(path.name for path in (tmp_path / "out").iterdir())
+    assert created_files == [
+        f"mapping.{lang}.{form}" for lang in ("en", "ru") for form in ("html", "md", "xlsx")
+    ]

@@ -20,13 +20,17 @@ from medmost.features.notifications.sender import apprise_send
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 PUBLIC = "93.184.215.14"
-HERE = "127.0.0.1"
+LOOPBACK = "127.0.0.1"
 
 
 @pytest.fixture(autouse=True)
 def names(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     """Resolve host names from the returned table only, so that no DNS query leaves the machine."""
-    addresses = {"hooks.example.org": PUBLIC, "mail.clinic.example": "10.0.0.5", "proxy.clinic.example": HERE}
+    addresses = {
+        "hooks.example.org": PUBLIC,
+        "mail.clinic.example": "10.0.0.5",
+        "proxy.clinic.example": LOOPBACK,
+    }
     real_getaddrinfo = socket.getaddrinfo
 
     def fake_getaddrinfo(host: Any, port: Any, *args: Any, **options: Any) -> Any:
@@ -66,16 +70,16 @@ def server(
         def log_message(self, *args: Any) -> None:
             pass
 
-    with ThreadingHTTPServer((HERE, 0), Handler) as http_server:
+    with ThreadingHTTPServer((LOOPBACK, 0), Handler) as http_server:
         Thread(target=http_server.serve_forever, daemon=True).start()
         yield http_server.server_port, requests
         http_server.shutdown()
 
 
 async def send(
-    url: str, destinations: Destinations = PUBLIC_HOSTS, *, entered: bool = True, unchecked: bool = False
+    url: str, destinations: Destinations = PUBLIC_HOSTS, *, user_entered: bool = True, unchecked: bool = False
 ) -> bool:
-    with destinations.watch(entered=entered, unchecked=unchecked):
+    with destinations.watch(entered=user_entered, unchecked=unchecked):
         return await apprise_send(url, "Проверка", "Текст")
 
 
@@ -134,7 +138,7 @@ async def test_dns_rebinding_to_a_private_address_is_blocked(names: dict[str, st
     with server() as (port, requests):
         url = f"json://hooks.example.org:{port}/x"
         PUBLIC_HOSTS.check(url)
-        names["hooks.example.org"] = HERE
+        names["hooks.example.org"] = LOOPBACK
         assert not await send(url)
         assert requests == []
         assert await send(url, Destinations(hosts=("hooks.example.org",)))
@@ -143,31 +147,33 @@ async def test_dns_rebinding_to_a_private_address_is_blocked(names: dict[str, st
 
 async def test_simulator_environment_allows_loopback() -> None:
     with server() as (port, requests):
-        assert not await send(f"json://{HERE}:{port}/x")
-        assert await send(f"json://{HERE}:{port}/x", Destinations(stand=True))
+        assert not await send(f"json://{LOOPBACK}:{port}/x")
+        assert await send(f"json://{LOOPBACK}:{port}/x", Destinations(stand=True))
     assert requests == ["/x"]
 
 
 async def test_configured_and_legacy_addresses_still_work() -> None:
     with server() as (port, requests):
-        assert await send(f"json://{HERE}:{port}/file", entered=False)
-        assert await send(f"json://{HERE}:{port}/before", unchecked=True)
-        assert not await send(f"json://{HERE}:{port}/before", Destinations(hosts=()), unchecked=True)
+        assert await send(f"json://{LOOPBACK}:{port}/file", user_entered=False)
+        assert await send(f"json://{LOOPBACK}:{port}/before", unchecked=True)
+        assert not await send(f"json://{LOOPBACK}:{port}/before", Destinations(hosts=()), unchecked=True)
     assert requests == ["/file", "/before"]
     for address in ("169.254.169.254", "::ffff:169.254.169.254"):
         assert not PUBLIC_HOSTS.allows(address, unchecked=True)
 
 
-@pytest.mark.parametrize("entered", [True, False])
-async def test_redirect_to_another_host_is_blocked(names: dict[str, str], entered: bool) -> None:
-    names["hooks.example.org"] = HERE
+@pytest.mark.parametrize("user_entered", [True, False])
+async def test_redirect_to_another_host_is_blocked(names: dict[str, str], user_entered: bool) -> None:
+    names["hooks.example.org"] = LOOPBACK
     with ExitStack() as stack:
         other_port, other_requests = stack.enter_context(server())
-        redirects = {"/away": (307, f"http://{HERE}:{other_port}/"), "/on": (307, "/here")}
+        redirects = {"/away": (307, f"http://{LOOPBACK}:{other_port}/"), "/on": (307, "/here")}
         port, requests = stack.enter_context(server(lambda path: redirects.get(path, (200, ""))))
         destinations = Destinations(hosts=("hooks.example.org",))
-        assert not await send(f"json://hooks.example.org:{port}/away", destinations, entered=entered)
-        assert await send(f"json://hooks.example.org:{port}/on", destinations, entered=entered)
+        assert not await send(
+            f"json://hooks.example.org:{port}/away", destinations, user_entered=user_entered
+        )
+        assert await send(f"json://hooks.example.org:{port}/on", destinations, user_entered=user_entered)
         assert (other_requests, requests) == ([], ["/away", "/on", "/here"])
 
 

@@ -10,13 +10,13 @@ from structlog.testing import capture_logs
 from tools import certificates
 
 from medmost.config.settings import Contacts, Notices, Person
-from support.console.server import office
-from support.e2e.smtp_server import Letters, mail_server, mailbox
+from support.console.server import console_env
+from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 
 
-class BusyServer(Letters):
+class BusyServer(MailHandler):
     busy, attempts = True, 0
 
     async def handle_DATA(self, server, session, envelope):  # noqa: N802  # aiosmtpd's name
@@ -33,10 +33,10 @@ def contacts(url: str) -> Contacts:
 async def test_server_response_is_logged_once_per_incident(tmp_path: Path) -> None:
     server = BusyServer()
     with mail_server(server) as port:
-        async with office(tmp_path, contacts=contacts(mailbox(port))) as here:
+        async with console_env(tmp_path, contacts=contacts(mailbox(port))) as env:
             with capture_logs() as logs:
                 for server.busy in (True, True, False, True):
-                    await here.does("notices.test")
+                    await env.operate("notices.test")
     assert [entry["event"] for entry in logs] == [
         "notification not delivered",
         "notification delivery resumed",
@@ -48,14 +48,14 @@ async def test_server_response_is_logged_once_per_incident(tmp_path: Path) -> No
 
 @pytest.mark.parametrize("trusted", [False, True])
 async def test_private_ca_is_trusted_only_if_configured(tmp_path: Path, trusted: bool) -> None:
-    files, inbox = certificates.make(tmp_path), Letters()
+    files, inbox = certificates.make(tmp_path), MailHandler()
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files["both"])
-    notices = Notices(ca=str(files["ca"]) if trusted else "")
+    settings = Notices(ca=str(files["ca"]) if trusted else "")
     with mail_server(inbox, tls_context=context) as port:
         url = mailbox(port).replace("insecure", "starttls")
-        async with office(tmp_path, contacts=contacts(url), notices=notices) as here:
+        async with console_env(tmp_path, contacts=contacts(url), notices=settings) as env:
             with capture_logs() as logs:
-                await here.does("notices.test")
-    assert len(inbox.taken) == trusted
+                await env.operate("notices.test")
+    assert len(inbox.messages) == trusted
     assert ["notices.ca" in entry["why"] for entry in logs] == ([] if trusted else [True])

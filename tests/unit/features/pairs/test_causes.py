@@ -15,94 +15,94 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.mapping.amendments import Amendment, amended
 from medmost.sync.engine.mapping_versions import check_mapping_versions
-from support.console import server as console_office
-from support.console.server import Office, policy
+from support.console import server as console_server
+from support.console.server import ConsoleEnv, policy
 
 
 @asynccontextmanager
-async def office(folder: Path, **settings: Any) -> AsyncIterator[Office]:
+async def office(directory: Path, **settings: Any) -> AsyncIterator[ConsoleEnv]:
     """Yield a test console after the startup steps that load amendments and check mapping versions."""
-    async with console_office.office(folder, **settings) as here:
-        await here.app.amended.check()
-        await check_mapping_versions(here.town.context, here.town.database)
-        yield here
+    async with console_server.console_env(directory, **settings) as env:
+        await env.app.amended.check()
+        await check_mapping_versions(env.backend.context, env.backend.database)
+        yield env
 
 
-async def add_invalid_policies(here: Office, count: int = 3) -> None:
+async def add_invalid_policies(env: ConsoleEnv, count: int = 3) -> None:
     """Add `count` policies with an unknown status to EMIAS, and one with an invalid birth date."""
     for number in range(count):
-        here.town.emias.put("policy", policy(number) | {"status": "PAUSED"})
-    here.town.emias.put("policy", policy(count) | {"birthDate": "31.02.1980"})
-    await here.town.settles()
+        env.backend.emias.put("policy", policy(number) | {"status": "PAUSED"})
+    env.backend.emias.put("policy", policy(count) | {"birthDate": "31.02.1980"})
+    await env.backend.synchronize()
 
 
 async def test_causes_report_the_invalid_value_and_its_count(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        await add_invalid_policies(here)
-        _, (code, date) = await here.does("pairs.causes", values=True)
+    async with office(tmp_path) as env:
+        await add_invalid_policies(env)
+        _, (code, date) = await env.operate("pairs.causes", values=True)
         assert (code["count"], code["field"], code["code"], code["side"]) == (3, "status", "PAUSED", "emias")
         assert "Действует" in code["codes"]
         assert len(code["refs"]) == 3
         assert (date["count"], date["field"], date["rows"][0]["value"]) == (1, "birth_date", "31.02.1980")
-        assert "value" not in (await here.does("pairs.causes"))[1][1]["rows"][0]
+        assert "value" not in (await env.operate("pairs.causes"))[1][1]["rows"][0]
 
 
-async def amend_and_approve(here: Office, **amendment: str) -> None:
+async def amend_and_approve(env: ConsoleEnv, **amendment: str) -> None:
     """Propose an amendment as one user and approve it as another."""
-    await here.does("mapping.amend", **amendment, actor="vera")
-    await here.does("mapping.apply", kind=amendment["kind"], actor="gleb", alone=False)
-    await here.town.settles()
+    await env.operate("mapping.amend", **amendment, actor="vera")
+    await env.operate("mapping.apply", kind=amendment["kind"], actor="gleb", alone=False)
+    await env.backend.synchronize()
 
 
 async def test_added_code_unblocks_its_records(tmp_path: Path) -> None:
     """The new code is defined by the other system's equivalent, and it survives a restart."""
-    async with office(tmp_path) as here:
-        await add_invalid_policies(here)
-        _, (code, _) = await here.does("pairs.causes")
+    async with office(tmp_path) as env:
+        await add_invalid_policies(env)
+        _, (code, _) = await env.operate("pairs.causes")
         active = next(iter(code["codes"]))
         amendment = {"kind": "policy", "field": "status", "side": "emias", "value": "PAUSED"}
-        await here.does("mapping.amend", **amendment, means=active, actor="vera")
-        assert (await here.does("pairs.causes"))[1][0]["proposed"] == {"means": active, "by": "vera"}
+        await env.operate("mapping.amend", **amendment, means=active, actor="vera")
+        assert (await env.operate("pairs.causes"))[1][0]["proposed"] == {"means": active, "by": "vera"}
         with pytest.raises(Fatal, match="MM-MAP-SAME"):
-            await here.does("mapping.apply", kind="policy", actor="vera", alone=False)
-        assert here.town.gosuslugi.refs("policy") == []
-        assert (await here.does("mapping.apply", kind="policy", actor="gleb"))[1] == {"applied": ["policy"]}
-        await here.town.settles()
-        assert len(here.town.gosuslugi.refs("policy")) == 3
-        assert [cause["field"] for cause in (await here.does("pairs.causes"))[1]] == ["birth_date"]
-        assert (await here.does("stage.show"))[1]["policy"]["brake"] == ""
+            await env.operate("mapping.apply", kind="policy", actor="vera", alone=False)
+        assert env.backend.gosuslugi.refs("policy") == []
+        assert (await env.operate("mapping.apply", kind="policy", actor="gleb"))[1] == {"applied": ["policy"]}
+        await env.backend.synchronize()
+        assert len(env.backend.gosuslugi.refs("policy")) == 3
+        assert [cause["field"] for cause in (await env.operate("pairs.causes"))[1]] == ["birth_date"]
+        assert (await env.operate("stage.show"))[1]["policy"]["brake"] == ""
         with pytest.raises(Fatal, match="MM-MAP-AMEND"):
-            await here.does("mapping.amend", **amendment, means=list(code["codes"])[-1])
-        systems = here.town.systems
-    async with office(tmp_path, systems=systems) as here:
-        here.town.emias.put("policy", policy(9) | {"status": "PAUSED"})
-        await here.town.settles()
-        assert len(here.town.gosuslugi.refs("policy")) == 4
+            await env.operate("mapping.amend", **amendment, means=list(code["codes"])[-1])
+        systems = env.backend.systems
+    async with office(tmp_path, systems=systems) as env:
+        env.backend.emias.put("policy", policy(9) | {"status": "PAUSED"})
+        await env.backend.synchronize()
+        assert len(env.backend.gosuslugi.refs("policy")) == 4
 
 
 async def test_code_new_to_both_systems_is_synchronized_both_ways(tmp_path: Path) -> None:
     """The Gosuslugi equivalent is also unmapped, so it is suggested from the records that contain it."""
-    async with office(tmp_path) as here:
-        await add_invalid_policies(here)
-        sample = here.town.context.mappings["policy"].rule.sample.gosuslugi
-        here.town.gosuslugi.put("policy", sample | {"Статус": "Приостановлен"})
-        await here.town.settles()
-        _, causes = await here.does("pairs.causes")
+    async with office(tmp_path) as env:
+        await add_invalid_policies(env)
+        sample = env.backend.context.mappings["policy"].rule.sample.gosuslugi
+        env.backend.gosuslugi.put("policy", sample | {"Статус": "Приостановлен"})
+        await env.backend.synchronize()
+        _, causes = await env.operate("pairs.causes")
         code = next(cause for cause in causes if cause["code"] == "PAUSED")
         assert code["new_codes"] == ["Приостановлен"]
         await amend_and_approve(
-            here, kind="policy", field="status", side="emias", value="PAUSED", means="Приостановлен"
+            env, kind="policy", field="status", side="emias", value="PAUSED", means="Приостановлен"
         )
         statuses = [
-            here.town.gosuslugi.doc("policy", ref)["Статус"] for ref in here.town.gosuslugi.refs("policy")
+            env.backend.gosuslugi.doc("policy", ref)["Статус"] for ref in env.backend.gosuslugi.refs("policy")
         ]
         assert statuses == ["Приостановлен"] * 4
         statuses = [
-            here.town.emias.doc("policy", ref).get("status") for ref in here.town.emias.refs("policy")
+            env.backend.emias.doc("policy", ref).get("status") for ref in env.backend.emias.refs("policy")
         ]
         assert statuses.count("PAUSED") == 4
-        assert [cause["field"] for cause in (await here.does("pairs.causes"))[1]] == ["birth_date"]
-        assert (await here.does("mapping.drift"))[1]["codes"] == []
+        assert [cause["field"] for cause in (await env.operate("pairs.causes"))[1]] == ["birth_date"]
+        assert (await env.operate("mapping.drift"))[1]["codes"] == []
 
 
 def test_new_status_needs_a_position_in_the_status_order() -> None:
@@ -119,35 +119,35 @@ def test_new_status_needs_a_position_in_the_status_order() -> None:
 
 
 async def test_field_rename_applies_after_a_second_user_approves(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        ref = here.town.emias.put("policy", policy(1))
-        await here.town.settles()
-        (gosuslugi_ref,) = here.town.gosuslugi.refs("policy")
-        async with here.browser("senior") as senior, here.browser("admin") as admin:
+    async with office(tmp_path) as env:
+        ref = env.backend.emias.put("policy", policy(1))
+        await env.backend.synchronize()
+        (gosuslugi_ref,) = env.backend.gosuslugi.refs("policy")
+        async with env.browser("senior") as senior, env.browser("admin") as admin:
             amend = {"field": "phone", "side": "emias", "value": "phoneNumber"}
-            assert (await senior.ask("POST", "/api/v1/mappings/policy/amend", amend))[0] == 200
-            (pending,) = (await here.does("mapping.diff"))[1]
+            assert (await senior.request("POST", "/api/v1/mappings/policy/amend", amend))[0] == 200
+            (pending,) = (await env.operate("mapping.diff"))[1]
             assert "phoneNumber" in str(pending["words"]["ru"]["rules"])
-            assert (await here.does("counts"))[1]["mappings"] == 1
-            status, problem = await senior.ask("POST", "/api/v1/mappings/changes", {"kind": "policy"})
+            assert (await env.operate("counts"))[1]["mappings"] == 1
+            status, problem = await senior.request("POST", "/api/v1/mappings/changes", {"kind": "policy"})
             assert (status, problem["code"]) == (403, "MM-MAP-SAME")
-            status, result = await admin.ask("POST", "/api/v1/mappings/changes", {"kind": "policy"})
+            status, result = await admin.request("POST", "/api/v1/mappings/changes", {"kind": "policy"})
             assert (status, result) == (200, {"applied": ["policy"]})
-        assert (await here.does("stage.show"))[1]["policy"]["brake"] == ""
-        here.town.emias.edit("policy", ref, phoneNumber="+79161112233")
-        await here.town.settles()
-        assert here.town.gosuslugi.doc("policy", gosuslugi_ref)["Телефон"] == "+7(916)1112233"
+        assert (await env.operate("stage.show"))[1]["policy"]["brake"] == ""
+        env.backend.emias.edit("policy", ref, phoneNumber="+79161112233")
+        await env.backend.synchronize()
+        assert env.backend.gosuslugi.doc("policy", gosuslugi_ref)["Телефон"] == "+7(916)1112233"
 
 
 async def test_rejected_rename_leaves_the_mapping_unchanged(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
-        here.town.emias.put("policy", policy(1))
-        await here.town.settles()
-        before = here.town.context.mappings["policy"].rule
-        await here.does("mapping.amend", kind="policy", field="phone", side="emias", value="telefon")
-        assert len((await here.does("mapping.diff"))[1]) == 1
-        await here.does("mapping.reject", kind="policy")
-        assert (await here.does("mapping.diff"))[1] == []
-        assert here.town.context.mappings["policy"].rule == before
+    async with office(tmp_path) as env:
+        env.backend.emias.put("policy", policy(1))
+        await env.backend.synchronize()
+        before = env.backend.context.mappings["policy"].rule
+        await env.operate("mapping.amend", kind="policy", field="phone", side="emias", value="telefon")
+        assert len((await env.operate("mapping.diff"))[1]) == 1
+        await env.operate("mapping.reject", kind="policy")
+        assert (await env.operate("mapping.diff"))[1] == []
+        assert env.backend.context.mappings["policy"].rule == before
         with pytest.raises(Fatal, match="MM-MAP-NONE"):
-            await here.does("mapping.reject", kind="policy")
+            await env.operate("mapping.reject", kind="policy")

@@ -44,58 +44,58 @@ def refs(bench: Bench) -> list[tuple[str | None, str | None]]:
 
 # ---------------------------------------------------------------- origin IDs
 def test_copy_restored_with_a_new_id_and_number_is_matched_by_origin_id(bench: Bench) -> None:
-    g, e = bench.level()
-    copy = bench.systems[E].seen("policy", e)
+    g, e = bench.synced_policy()
+    copy = bench.systems[E].observation("policy", e)
     bench.systems[E].remove("policy", e)
-    bench.sees(E)
+    bench.poll_policies(E)
     doc = (copy.doc or {}) | {"policyNumber": OTHER_NUMBERS[0]}
-    bench.hears(msgspec.structs.replace(copy, ref="restored", doc=doc))
+    bench.receive(msgspec.structs.replace(copy, ref="restored", doc=doc))
     assert refs(bench) == [(g, "restored")]
 
 
 def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
-    g, e = bench.level()
-    copy = bench.systems[E].seen("policy", e)
+    g, e = bench.synced_policy()
+    copy = bench.systems[E].observation("policy", e)
     bench.systems[E].remove("policy", e)
-    bench.sees(E)
-    bench.hears(msgspec.structs.replace(copy, ref="restored"))
+    bench.poll_policies(E)
+    bench.receive(msgspec.structs.replace(copy, ref="restored"))
     assert (refs(bench), bench.row.state) == ([(g, "restored")], "level")
 
 
 @pytest.mark.parametrize("pair", [1, 99])
 def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int) -> None:
     """The pair ID in the origin ID now belongs to another record, or has not been assigned yet."""
-    bench.level()
-    bench.hears(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(pair, 0)))
+    bench.synced_policy()
+    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(pair, 0)))
     assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", None)]
 
 
 def test_copy_edited_before_it_is_read_is_matched_by_origin_id(bench: Bench) -> None:
     """The origin ID identifies the pair even if most of the personal data has changed."""
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.step(task, Transient(*LOST))
     (e,) = bench.systems[E].refs("policy")
     other = bench.users.document("policy", E, bench.users.new_fields("policy", OTHER_NUMBERS[0]))
     bench.systems[E].put("policy", other | {"birthDate": "1950-01-01", "firstName": "Пётр"}, e)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert bench.row.pair.hold is None
 
 
 def test_restored_record_does_not_rejoin_its_previous_patient(bench: Bench) -> None:
     """The origin ID still refers to the previous patient, who has a new copy (rule: patient-stays)."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "a"))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "a"))
     copy = msgspec.structs.replace(visit(bench, E, "1"), origin=CIPHER.mark(1, 0))
     corrected = visit(bench, E, "1", policy_number=OTHER_NUMBERS[0]).doc
     for version, doc in ((1, copy.doc), (2, corrected), (3, None)):
-        bench.hears(msgspec.structs.replace(copy, version=version, doc=doc))
+        bench.receive(msgspec.structs.replace(copy, version=version, doc=doc))
     bench.resolve_conflict(0, G)  # keep the previous patient's visit
-    bench.ends(bench.begins(E))
+    bench.complete(bench.start_delivery(E))
     (recreated,) = bench.systems[E].refs("visit")
-    bench.hears(msgspec.structs.replace(copy, version=4, doc=corrected))
+    bench.receive(msgspec.structs.replace(copy, version=4, doc=corrected))
     assert refs(bench) == [("a", recreated), (None, "1")]
 
 
@@ -105,19 +105,19 @@ def test_record_of_an_erased_patient_gets_no_pair(bench: Bench, monkeypatch: pyt
         CIPHER, "erased", frozenset({CIPHER.erasure_marker(patient_index(CIPHER, UNLINKED_PATIENT))})
     )
     bench.enter(G, UNLINKED_PATIENT)
-    bench.sees(G)
+    bench.poll_policies(G)
     assert refs(bench) == []
 
 
 @pytest.mark.parametrize(("status", "hold"), [("booked", "duplicate"), ("cancelled", None)])
 def test_visit_mistaken_for_the_copy_gets_its_own_pair(bench: Bench, status: str, hold: str | None) -> None:
     """The real copy takes over the pair. The other visit is a duplicate unless it was canceled."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "a"))
-    bench.begins(E)
-    bench.hears(visit(bench, E, "own"))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "own", status=status), version=2))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "ours"), origin=CIPHER.mark(1, 0)))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "a"))
+    bench.start_delivery(E)
+    bench.receive(visit(bench, E, "own"))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "own", status=status), version=2))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "ours"), origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [("a", "ours"), (None, "own")]
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
@@ -125,8 +125,8 @@ def test_visit_mistaken_for_the_copy_gets_its_own_pair(bench: Bench, status: str
 def test_late_copy_that_is_deleted_immediately_opens_a_conflict(bench: Bench) -> None:
     """The create was abandoned, so medmost no longer expects the copy."""
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=True)
     assert task.at is not None
     arrive = task.at.arrive
@@ -134,31 +134,31 @@ def test_late_copy_that_is_deleted_immediately_opens_a_conflict(bench: Bench) ->
     bench.step(task, Transient(*LOST))
     bench.commit_results()
     bench.clock.at += 60.0
-    bench.systems[E].refuses("policy", times=1)
-    bench.ends(*bench.deliver(E))
+    bench.systems[E].reject_writes("policy", times=1)
+    bench.complete(*bench.deliver(E))
     arrive()
     bench.systems[E].remove("policy", *bench.systems[E].refs("policy"))
-    bench.sees(E)
+    bench.poll_policies(E)
     assert (bench.row.state, bench.open()) == ("conflict", ["*"])
 
 
 def test_copy_deleted_before_it_is_read_deletes_its_source(bench: Bench) -> None:
     """A user deleted the copy, so the delete is propagated (rule: unanswered-until-seen)."""
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     bench.drop(task, leaves=False)
     bench.systems[E].remove("policy", *bench.systems[E].refs("policy"))
-    bench.sees(E)
+    bench.poll_policies(E)
     assert ("gosuslugi", "due") in bench.due()
 
 
 def test_deleting_a_second_copy_does_not_delete_the_record(bench: Bench) -> None:
     """A system that duplicates a record also duplicates its origin ID."""
-    g, e = bench.level()
-    copy = msgspec.structs.replace(bench.systems[E].seen("policy", e), ref="copy", version=5, doc=None)
-    bench.hears(copy)
+    g, e = bench.synced_policy()
+    copy = msgspec.structs.replace(bench.systems[E].observation("policy", e), ref="copy", version=5, doc=None)
+    bench.receive(copy)
     assert (refs(bench), bench.row.state) == ([(g, e)], "level")
 
 
@@ -178,39 +178,39 @@ def reassign_visit(bench: Bench, side: Side) -> None:
 @pytest.mark.parametrize("patient", [NUMBER, OTHER_NUMBERS[0]])
 def test_origin_id_of_a_reassigned_visit_is_ignored(bench: Bench, patient: str) -> None:
     """The copy now belongs to another patient, so its duplicate is a new visit (rule: patient-stays)."""
-    bench.hears(visit(bench, G, "a"))
-    bench.hears(visit(bench, E, "1"))
+    bench.receive(visit(bench, G, "a"))
+    bench.receive(visit(bench, E, "1"))
     reassign_visit(bench, E)
     moved = visit(bench, E, "2", policy_number=patient, **bench.users.time_slot())
-    bench.hears(msgspec.structs.replace(moved, origin=CIPHER.mark(1, 0)))
+    bench.receive(msgspec.structs.replace(moved, origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [("a", None), (None, "2")]
 
 
 def test_late_copy_for_the_previous_patient_joins_its_pair(bench: Bench) -> None:
     """The copy joins the old pair so that it can be deleted (rule: patient-stays)."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "a"))
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "a"))
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     reassign_visit(bench, G)
-    bench.hears(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.mark(1, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.mark(1, 0)))
     assert refs(bench) == [(None, "late")]
 
 
 def test_out_of_order_tombstones_do_not_revive_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    alive = bench.systems[G].seen("policy", bench.enter(G))
+    alive = bench.systems[G].observation("policy", bench.enter(G))
     for version, doc in ((5, None), (3, None), (4, alive.doc)):
-        bench.hears(msgspec.structs.replace(alive, version=version, doc=doc))
+        bench.receive(msgspec.structs.replace(alive, version=version, doc=doc))
     assert refs(bench) == []
 
 
 def test_only_a_version_newer_than_the_latest_tombstone_revives_a_record(bench: Bench) -> None:
     """rule: tombstones-stay"""
-    alive = bench.systems[G].seen("policy", bench.enter(G))
+    alive = bench.systems[G].observation("policy", bench.enter(G))
     pair_counts = []
     for version, doc in ((3, None), (5, None), (4, alive.doc), (6, alive.doc)):
-        bench.hears(msgspec.structs.replace(alive, version=version, doc=doc))
+        bench.receive(msgspec.structs.replace(alive, version=version, doc=doc))
         pair_counts.append(len(bench.rows()))
     assert pair_counts == [0, 0, 0, 1]
 
@@ -221,51 +221,51 @@ def test_same_number_for_two_people_is_held_for_review(bench: Bench, before: str
     """rule: never-by-name"""
     if before == "nothing":
         bench.enter(G)
-        bench.sees(G)
+        bench.poll_policies(G)
     else:
-        _, e = bench.level()
+        _, e = bench.synced_policy()
         bench.systems[E].remove("policy", e)
-        bench.sees(E)
+        bench.poll_policies(E)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
     doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER))
-    bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc | person))
+    bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc | person))
     assert bench.row.pair.hold == "identity"
 
 
-def renumbered(bench: Bench, side: Side = G) -> str:
+def create_and_renumber(bench: Bench, side: Side = G) -> str:
     """Create a policy in one system only, change its number and return its ID."""
     ref = bench.enter(side)
-    bench.sees()
+    bench.poll_policies()
     bench.edit(side, ref, "key", OTHER_NUMBERS[0])
-    bench.sees(side)
+    bench.poll_policies(side)
     return ref
 
 
 def test_policy_is_matched_by_its_previous_number(bench: Bench) -> None:
     """EMIAS does not have the new number yet (rule: former-numbers-count)."""
-    g, e = renumbered(bench), bench.enter(E)
-    bench.sees(E)
+    g, e = create_and_renumber(bench), bench.enter(E)
+    bench.poll_policies(E)
     assert refs(bench) == [(g, e)]
 
 
 def test_policy_reentered_with_its_previous_number_is_matched(bench: Bench) -> None:
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "key", OTHER_NUMBERS[0])
-    bench.sees(G)
+    bench.poll_policies(G)
     bench.systems[E].remove("policy", e)
-    bench.sees(E)
+    bench.poll_policies(E)
     reentered = bench.enter(E)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert refs(bench) == [(g, reentered)]
 
 
 def test_invalid_record_with_a_previous_number_is_not_held_for_review(bench: Bench) -> None:
     """The patient's identity can be reviewed only after the record becomes valid."""
-    _, e = bench.level()
-    doc = bench.shown(E, e)
+    _, e = bench.synced_policy()
+    doc = bench.remote_doc(E, e)
     bench.edit(E, e, "key", OTHER_NUMBERS[0])
-    bench.sees(E)
-    bench.hears(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | {"birthDate": "вчера"}))
+    bench.poll_policies(E)
+    bench.receive(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | {"birthDate": "вчера"}))
     assert [(row.state, row.pair.hold) for row in bench.rows()][1] == ("invalid", None)
 
 
@@ -283,56 +283,56 @@ def test_second_policy_with_the_persons_previous_number_is_held_for_review(
     bench: Bench, person: dict[str, str], hold: str | None
 ) -> None:
     """Either a merge of two policies was undone, or the person has two policies."""
-    _, e = bench.level()
-    doc = bench.shown(E, e)
+    _, e = bench.synced_policy()
+    doc = bench.remote_doc(E, e)
     bench.edit(E, e, "key", OTHER_NUMBERS[0])
-    bench.sees(E)
-    bench.hears(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | person))
+    bench.poll_policies(E)
+    bench.receive(Observation(side=E, kind="policy", ref="new", version=1, doc=doc | person))
     assert bench.rows()[1].pair.hold == hold
 
 
 def test_update_sent_to_a_deleted_record_does_not_apply_to_its_replacement(bench: Bench) -> None:
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.begins(E)
+    bench.poll_policies(G)
+    bench.start_delivery(E)
     bench.systems[E].remove("policy", e)
-    bench.sees(E)
+    bench.poll_policies(E)
     bench.enter(E)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert bench.row.pair.emias.sent is None
 
 
 def test_previous_number_does_not_match_a_held_pair(bench: Bench) -> None:
     """Otherwise, a new patient's record would wait for a decision about two other patients."""
     bench.enter(G, OTHER_NUMBERS[0])
-    bench.settles(3)
-    e = renumbered(bench, E)
+    bench.synchronize(3)
+    e = create_and_renumber(bench, E)
     assert [row.state for row in bench.rows()] == ["ambiguous", "ambiguous"]
     new = bench.enter(G)
-    bench.sees(G)
+    bench.poll_policies(G)
     assert (refs(bench)[1:], bench.rows()[2].pair.hold) == ([(None, e), (new, None)], None)
 
 
 def test_only_the_number_that_was_sent_matches_a_pending_create(bench: Bench) -> None:
     """The policy had an earlier number, which now belongs to another person."""
-    g = renumbered(bench)
-    bench.begins(E)
+    g = create_and_renumber(bench)
+    bench.start_delivery(E)
     bench.edit(G, g, "key", OTHER_NUMBERS[1])
-    bench.sees(G)
+    bench.poll_policies(G)
     e = bench.enter(E)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert refs(bench) == [(g, None), (None, e)]
 
 
 def test_second_record_with_the_number_that_was_sent_displaces_nothing(bench: Bench) -> None:
     g = bench.enter(G)
-    bench.sees()
-    bench.begins(E)
+    bench.poll_policies()
+    bench.start_delivery(E)
     bench.edit(G, g, "key", OTHER_NUMBERS[0])
-    bench.sees(G)
+    bench.poll_policies(G)
     first, second = bench.enter(E), bench.enter(E)
-    bench.sees(E)
+    bench.poll_policies(E)
     assert refs(bench) == [(g, first), (None, second)]
 
 
@@ -359,17 +359,17 @@ def test_booking_after_a_cancellation_is_a_separate_visit(
     for side in (first, first.other):
         observation, hour = observations[side]
         stamp = None if hour is None else datetime(2026, 11, 1, hour, tzinfo=UTC)
-        bench.hears(msgspec.structs.replace(observation, stamp=stamp))
+        bench.receive(msgspec.structs.replace(observation, stamp=stamp))
     assert len(bench.rows()) == visits
 
 
 @pytest.mark.parametrize("copy", [None, "booked", "arrived"])
 def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, copy: str | None) -> None:
     """One system has both visits and reports the new one first. The patient may already have arrived."""
-    bench.hears(visit(bench, G, "new"))
+    bench.receive(visit(bench, G, "new"))
     if copy is not None:
-        bench.hears(visit(bench, E, "copy", status=copy))
-    bench.hears(visit(bench, G, "old", status="cancelled"))
+        bench.receive(visit(bench, E, "copy", status=copy))
+    bench.receive(visit(bench, G, "old", status="cancelled"))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
     accounts = bench.database.read_sync(lambda tx: tx.execute("SELECT account FROM books").fetchall())
     assert ("ambiguous",) not in accounts
@@ -377,81 +377,81 @@ def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, cop
 
 def test_reentered_visit_of_an_unlinked_patient_rejoins_its_pair(bench: Bench) -> None:
     """The match uses the visit's time, which is stored only as a blind index (rule: one-pair-per-record)."""
-    bench.hears(visit(bench, E, "1", policy_number=UNLINKED_PATIENT))
+    bench.receive(visit(bench, E, "1", policy_number=UNLINKED_PATIENT))
     original = visit(bench, G, "a", policy_number=UNLINKED_PATIENT)
-    bench.hears(original)
-    bench.hears(msgspec.structs.replace(original, version=2, doc=None))
-    bench.hears(visit(bench, G, "b", policy_number=UNLINKED_PATIENT))
+    bench.receive(original)
+    bench.receive(msgspec.structs.replace(original, version=2, doc=None))
+    bench.receive(visit(bench, G, "b", policy_number=UNLINKED_PATIENT))
     assert refs(bench) == [("b", "1")]
 
 
 def test_record_does_not_join_a_held_pair(bench: Bench) -> None:
     """Each system has two visits at the same time."""
     for side, ref in ((E, "1"), (E, "2"), (G, "a"), (G, "b")):
-        bench.hears(visit(bench, side, ref))
+        bench.receive(visit(bench, side, ref))
     assert refs(bench) == [("a", "1"), (None, "2"), ("b", None)]
 
 
 # ---------------------------------------------------------------- rescheduled visits
 def moved_away(bench: Bench, version: int = 2) -> Observation:
     """Return the first visit as EMIAS reports it after it was moved."""
-    ended = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=version)
-    return msgspec.structs.replace(ended, doc={**(ended.doc or {}), "movedTo": "2"})
+    cancelled = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=version)
+    return msgspec.structs.replace(cancelled, doc={**(cancelled.doc or {}), "movedTo": "2"})
 
 
-@pytest.mark.parametrize("heard", ["12a", "21a", "a12", "a21", "1a2"])
-def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, heard: str) -> None:
+@pytest.mark.parametrize("order", ["12a", "21a", "a12", "a21", "1a2"])
+def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, order: str) -> None:
     """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
     observations = {
         "1": moved_away(bench),
         "2": visit(bench, E, "2", **bench.users.time_slot()),
         "a": visit(bench, G, "a"),
     }
-    for ref in heard:
-        bench.hears(observations[ref])
+    for ref in order:
+        bench.receive(observations[ref])
     assert refs(bench) == [("a", "2")]
 
 
 def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) -> None:
-    bench.hears(visit(bench, E, "1"))
-    bench.hears(moved_away(bench))
-    bench.hears(visit(bench, E, "2", **bench.users.time_slot()))
-    bench.hears(moved_away(bench, version=3))
+    bench.receive(visit(bench, E, "1"))
+    bench.receive(moved_away(bench))
+    bench.receive(visit(bench, E, "2", **bench.users.time_slot()))
+    bench.receive(moved_away(bench, version=3))
     assert bench.row.pair.emias.now is not None
 
 
 def test_visit_moved_from_an_unknown_visit_is_new(bench: Bench) -> None:
     moved = visit(bench, E, "2")
-    bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
+    bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2")]
 
 
 def test_second_successor_of_a_moved_visit_gets_its_own_pair(bench: Bench) -> None:
-    bench.hears(visit(bench, E, "1"))
+    bench.receive(visit(bench, E, "1"))
     for ref in ("2", "3"):
         moved = visit(bench, E, ref, **bench.users.time_slot())
-        bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
+        bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2"), (None, "3")]
 
 
 def test_visit_moved_from_a_deleted_visit_is_new(bench: Bench) -> None:
     old = visit(bench, E, "1")
-    bench.hears(old)
-    bench.hears(msgspec.structs.replace(old, version=2, doc=None))
+    bench.receive(old)
+    bench.receive(msgspec.structs.replace(old, version=2, doc=None))
     assert refs(bench) == []
     moved = visit(bench, E, "2", **bench.users.time_slot())
-    bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
+    bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     assert refs(bench) == [(None, "2")]
 
 
 @pytest.mark.parametrize("hour", ["shown", "not shown"])
 def test_pair_continues_with_the_successor_named_in_its_record(bench: Bench, hour: str) -> None:
-    bench.hears(visit(bench, E, "1"))
-    ended = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
-    doc = {**(ended.doc or {}), "movedTo": "2"}
+    bench.receive(visit(bench, E, "1"))
+    cancelled = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
+    doc = {**(cancelled.doc or {}), "movedTo": "2"}
     if hour == "not shown":
         del doc["startTime"]
-    bench.hears(msgspec.structs.replace(ended, doc=doc))
+    bench.receive(msgspec.structs.replace(cancelled, doc=doc))
     assert refs(bench) == [(None, "2")]
 
 
@@ -459,10 +459,10 @@ def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Benc
     """Both visits were synchronized separately before EMIAS reported that one replaced the other."""
     later = bench.users.time_slot()
     for side, first, second in ((E, "1", "2"), (G, "a", "b")):
-        bench.hears(visit(bench, side, first))
-        bench.hears(visit(bench, side, second, **later))
-    ended = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
-    bench.hears(msgspec.structs.replace(ended, doc={**(ended.doc or {}), "movedTo": "2"}))
+        bench.receive(visit(bench, side, first))
+        bench.receive(visit(bench, side, second, **later))
+    cancelled = msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2)
+    bench.receive(msgspec.structs.replace(cancelled, doc={**(cancelled.doc or {}), "movedTo": "2"}))
     assert (refs(bench), bench.due()) == ([("a", "1"), ("b", "2")], [("gosuslugi", "due")])
 
 
@@ -470,26 +470,26 @@ def test_moved_visit_is_canceled_if_its_successor_already_has_a_copy(bench: Benc
 def test_time_freed_by_a_moved_visit_can_be_booked_again(bench: Bench, copy: str) -> None:
     later = bench.users.time_slot()
     for side, ref in ((E, "1"), (G, "a")):
-        bench.hears(visit(bench, side, ref))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", **later), version=2))
+        bench.receive(visit(bench, side, ref))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "1", **later), version=2))
     moved = msgspec.structs.replace(visit(bench, G, "a", **later), version=2)
-    bench.hears(moved if copy == "moved" else msgspec.structs.replace(moved, doc=None))
-    bench.hears(visit(bench, G, "b"))
+    bench.receive(moved if copy == "moved" else msgspec.structs.replace(moved, doc=None))
+    bench.receive(visit(bench, G, "b"))
     assert (refs(bench), bench.rows()[1].pair.hold) == ([("a", "1"), ("b", None)], None)
 
 
 def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, E, "1"))
-    task = bench.begins(G)
-    bench.hears(moved_away(bench))
-    bench.hears(visit(bench, E, "3", **bench.users.time_slot()))
-    between = visit(bench, E, "2", status="cancelled")
-    bench.hears(msgspec.structs.replace(between, doc={**(between.doc or {}), "movedTo": "3"}))
-    bench.ends(task)
+    bench.poll_both("visit")
+    bench.receive(visit(bench, E, "1"))
+    task = bench.start_delivery(G)
+    bench.receive(moved_away(bench))
+    bench.receive(visit(bench, E, "3", **bench.users.time_slot()))
+    intermediate = visit(bench, E, "2", status="cancelled")
+    bench.receive(msgspec.structs.replace(intermediate, doc={**(intermediate.doc or {}), "movedTo": "3"}))
+    bench.complete(task)
     for due in bench.deliver(G):
-        bench.ends(due)
+        bench.complete(due)
     docs = [bench.systems[G].doc("visit", ref) for ref in bench.systems[G].refs("visit")]
     assert [doc["Статус записи"] for doc in docs] == ["Отменена", "Записан"]
     assert bench.due() == []
@@ -497,7 +497,7 @@ def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) ->
 
 def test_visit_moved_before_its_copy_is_read_is_paired(bench: Bench) -> None:
     """Gosuslugi still has the old time (rule: moved-visit-stays-paired)."""
-    bench.hears(visit(bench, E, "1"))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", **bench.users.time_slot()), version=2))
-    bench.hears(visit(bench, G, "a"))
+    bench.receive(visit(bench, E, "1"))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "1", **bench.users.time_slot()), version=2))
+    bench.receive(visit(bench, G, "a"))
     assert refs(bench) == [("a", "1")]

@@ -10,22 +10,22 @@ import pytest
 
 from medmost.dispatch import operate
 from medmost.features.pairs.cli import print_pair
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.records import TickingClock
 
 NUMBER = "7756410834123459"
 
 
-def app_of(here: Town) -> Any:
+def make_app(env: MemoryEnv) -> Any:
     """Return a stub with the `App` attributes that the operations use."""
-    engine: Any = here.engine
+    engine: Any = env.engine
     engine.running = True  # the test runs the deliveries itself
     return SimpleNamespace(
-        database=here.database,
-        context=here.context,
+        database=env.database,
+        context=env.context,
         engine=engine,
         wakeup=engine.wakeup,
-        systems=here.systems,
+        systems=env.systems,
     )
 
 
@@ -44,50 +44,50 @@ def policy(**overrides: Any) -> dict[str, Any]:
 
 
 async def test_pairs_that_need_review_are_listed_with_masked_keys(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        for system in here.systems.values():
+    async with memory_env(tmp_path) as env:
+        for system in env.systems.values():
             system.now = TickingClock()
-        here.emias.put("policy", policy(birthDate="15 марта"))
-        here.emias.put("policy", policy(policyNumber="7756410834123467"))
-        await here.settles()
-        code, (row,) = await operate(app_of(here), "pairs.list", {})
+        env.emias.put("policy", policy(birthDate="15 марта"))
+        env.emias.put("policy", policy(policyNumber="7756410834123467"))
+        await env.synchronize()
+        code, (row,) = await operate(make_app(env), "pairs.list", {})
         assert (code, row["kind"], row["state"]) == (1, "policy", "invalid")
         assert NUMBER not in str(row)
-        assert await operate(app_of(here), "pairs.list", {"kind": "policy", "state": "quarantined"}) == (
+        assert await operate(make_app(env), "pairs.list", {"kind": "policy", "state": "quarantined"}) == (
             0,
             [],
         )
 
 
 async def test_pair_is_released_by_its_id(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        for system in here.systems.values():
+    async with memory_env(tmp_path) as env:
+        for system in env.systems.values():
             system.now = TickingClock()
-        first = here.emias.put("policy", policy())
-        await here.settles()
-        here.emias.put("policy", policy())  # a duplicate with the same number
-        await here.settles()
-        code, held = await operate(app_of(here), "pairs.list", {})
+        first = env.emias.put("policy", policy())
+        await env.synchronize()
+        env.emias.put("policy", policy())  # a duplicate with the same number
+        await env.synchronize()
+        code, held_pairs = await operate(make_app(env), "pairs.list", {})
         assert code == 1
-        here.emias.remove("policy", first)
-        await here.settles()
-        for row in held:
-            await operate(app_of(here), "pairs.release", {"pair": row["pair"]})
-        await here.settles()
-        assert await operate(app_of(here), "pairs.list", {}) == (0, [])
+        env.emias.remove("policy", first)
+        await env.synchronize()
+        for row in held_pairs:
+            await operate(make_app(env), "pairs.release", {"pair": row["pair"]})
+        await env.synchronize()
+        assert await operate(make_app(env), "pairs.list", {}) == (0, [])
 
 
 async def test_terminal_output_uses_field_titles(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    async with town(tmp_path) as here:
-        for system in here.systems.values():
+    async with memory_env(tmp_path) as env:
+        for system in env.systems.values():
             system.now = TickingClock()
-        here.emias.put("policy", policy())
-        await here.settles()
-        here.emias.put("policy", policy(policyNumber="7756410834123467", birthDate="15 марта"))
-        await here.settles()
+        env.emias.put("policy", policy())
+        await env.synchronize()
+        env.emias.put("policy", policy(policyNumber="7756410834123467", birthDate="15 марта"))
+        await env.synchronize()
         options = {"kind": "policy", "values": True, "titles": True}
         for number in (NUMBER, "7756410834123467"):
-            _, cards = await operate(app_of(here), "pairs.show", options | {"key": number})
+            _, cards = await operate(make_app(env), "pairs.show", options | {"key": number})
             print_pair(cards)
         output = capsys.readouterr().out
         for title in (
@@ -99,5 +99,5 @@ async def test_terminal_output_uses_field_titles(tmp_path: Path, capsys: pytest.
             assert title in output
         for name in ("last_name", "birth_date", "format"):
             assert name not in output
-        _, (card,) = await operate(app_of(here), "pairs.show", {"kind": "policy", "key": NUMBER})
+        _, (card,) = await operate(make_app(env), "pairs.show", {"kind": "policy", "key": NUMBER})
         assert "titles" not in card  # machine-readable output has no titles by default

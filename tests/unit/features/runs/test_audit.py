@@ -50,7 +50,7 @@ VISIT: Fields = {
 }
 
 
-def digest_of(digester: Digester, ref: str, fields: Fields, version: int = 1) -> RecordDigest:
+def make_digest(digester: Digester, ref: str, fields: Fields, version: int = 1) -> RecordDigest:
     observation = Observation(side=G, kind=digester.kind.name, ref=ref, version=version, doc={})
     return digester.note(observation, Reading(fields), readable=True)
 
@@ -70,10 +70,10 @@ def compare(
     digester = Digester(kind)
     with open_comparison(digester) as comparison:
         comparison.bind(bound or [])
-        comparison.add(G, [digest_of(digester, ref, fields) for ref, fields in gosuslugi.items()])
-        comparison.add(E, [digest_of(digester, ref, fields) for ref, fields in emias.items()])
+        comparison.add(G, [make_digest(digester, ref, fields) for ref, fields in gosuslugi.items()])
+        comparison.add(E, [make_digest(digester, ref, fields) for ref, fields in emias.items()])
         comparison.judge()
-        return comparison.settled(), [judged for batch in comparison.mismatches() for judged in batch]
+        return comparison.settled(), [mismatch for batch in comparison.mismatches() for mismatch in batch]
 
 
 # ---------------------------------------------------------------- digests
@@ -104,7 +104,7 @@ def test_none_and_empty_string_differ():
 
 def test_namesakes_share_no_digests():
     digester = Digester(KINDS["policy"])
-    notes = [digest_of(digester, number, POLICY | {"policy_number": number}) for number in ("1", "2")]
+    notes = [make_digest(digester, number, POLICY | {"policy_number": number}) for number in ("1", "2")]
     digest_sets = [
         {note.digests[at : at + 16] for at in range(0, len(note.digests), 16)} - {"0" * 16} for note in notes
     ]
@@ -116,7 +116,7 @@ def test_each_audit_uses_a_new_key():
 
 
 def test_digests_contain_no_field_values():
-    note = digest_of(Digester(KINDS["policy"]), "ref-1", POLICY)
+    note = make_digest(Digester(KINDS["policy"]), "ref-1", POLICY)
     for value in (value for value in POLICY.values() if value):
         assert str(value).encode().hex() not in note.digests
         assert value != note.key
@@ -128,9 +128,9 @@ def test_histories_compare_by_state_and_minute():
     same = [
         {"id": "99", "origin": "1", "status_id": 2, "at": "2026-11-23T10:00:00+03:00", "title": "принято"}
     ]
-    more = [*same, {"id": "100", "status_id": 3, "at": "2026-11-23T11:00:00+03:00"}]
+    extended = [*same, {"id": "100", "status_id": 3, "at": "2026-11-23T11:00:00+03:00"}]
     assert digester.differing({"history": rows}, {"history": same}) == []
-    assert digester.differing({"history": rows}, {"history": more}) == ["history"]
+    assert digester.differing({"history": rows}, {"history": extended}) == ["history"]
     assert digester.digests({"history": rows}) == digester.digests({"history": same})
 
 
@@ -143,7 +143,7 @@ def test_past_slot_is_expired():
     }
     for now, account in ((2e9, "expired"), (1e9, "live")):
         with open_comparison(digester) as comparison:
-            comparison.add(E, [digest_of(digester, "s", slot)])
+            comparison.add(E, [make_digest(digester, "s", slot)])
             comparison.judge(now)
             assert comparison.records() == {(E, account): 1}
             assert len(list(comparison.mismatches())) == (account == "live")
@@ -166,9 +166,9 @@ def test_newest_version_of_a_record_is_used():
     digester = Digester(KINDS["policy"])
     with open_comparison(digester) as comparison:
         comparison.add(
-            G, [digest_of(digester, "g", POLICY | {"phone": "1"}, 1), digest_of(digester, "g", POLICY, 2)]
+            G, [make_digest(digester, "g", POLICY | {"phone": "1"}, 1), make_digest(digester, "g", POLICY, 2)]
         )
-        comparison.add(E, [digest_of(digester, "e", POLICY)])
+        comparison.add(E, [make_digest(digester, "e", POLICY)])
         comparison.judge()
         assert comparison.settled() == {"level": 1}
 
@@ -179,7 +179,7 @@ def test_later_tombstone_removes_a_record():
         Observation(side=G, kind="policy", ref="g", version=2, doc=None), None, readable=True
     )
     with open_comparison(digester) as comparison:
-        comparison.add(G, [digest_of(digester, "g", POLICY), tombstone])
+        comparison.add(G, [make_digest(digester, "g", POLICY), tombstone])
         comparison.judge()
         assert comparison.settled() == {}
         assert list(comparison.mismatches()) == []
@@ -198,11 +198,11 @@ def test_invalid_record_is_reported_with_its_counterpart():
     problem = load_mappings()["policy"].read(E, {"policyNumber": POLICY["policy_number"]}).problems
     invalid = digester.note(observation, Reading(POLICY, problem), readable=True)
     with open_comparison(digester) as comparison:
-        comparison.add(G, [digest_of(digester, "g", POLICY)])
+        comparison.add(G, [make_digest(digester, "g", POLICY)])
         comparison.add(E, [invalid])
         comparison.judge()
-        (judged,) = next(comparison.mismatches())
-    assert (judged.what, judged.refs) == ("invalid", {G: "g", E: "e"})
+        (mismatch,) = next(comparison.mismatches())
+    assert (mismatch.what, mismatch.refs) == ("invalid", {G: "g", E: "e"})
 
 
 def test_canceled_and_new_bookings_at_the_same_time_are_distinguished():
@@ -237,8 +237,8 @@ def test_rejected_visit_needs_no_counterpart():
 
 def test_differing_fields_are_named():
     other = POLICY | {"phone": "+79990000000", "sex": "male"}
-    _, (judged,) = compare(KINDS["policy"], {"g": POLICY}, {"e": other})
-    assert (judged.what, set(judged.fields)) == ("differing", {"phone", "sex"})
+    _, (mismatch,) = compare(KINDS["policy"], {"g": POLICY}, {"e": other})
+    assert (mismatch.what, set(mismatch.fields)) == ("differing", {"phone", "sex"})
 
 
 def test_a_record_without_its_parent_is_an_orphan():
@@ -247,10 +247,12 @@ def test_a_record_without_its_parent_is_an_orphan():
     slot = {"schedule_id": "1", "starts_at": "2031-11-23T10:00:00+03:00"}
     with ScratchDb(memory=128) as notes_db:
         parents = Comparison(notes_db, schedules)
-        parents.add(E, [digest_of(schedules, "s1", {"schedule_id": "1"})])
+        parents.add(E, [make_digest(schedules, "s1", {"schedule_id": "1"})])
         parents.judge()
         comparison = Comparison(notes_db, slots)
-        comparison.add(E, [digest_of(slots, "a", slot), digest_of(slots, "b", slot | {"schedule_id": "2"})])
+        comparison.add(
+            E, [make_digest(slots, "a", slot), make_digest(slots, "b", slot | {"schedule_id": "2"})]
+        )
         comparison.judge()
         ((orphan,),) = comparison.orphans("schedule_id", parents)
     assert (orphan.what, orphan.refs[E], orphan.fields) == ("orphan", "b", ("schedule_id",))
@@ -265,17 +267,17 @@ def test_spill_directory_is_private_and_removed_afterward():
 def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
     path, digester = tmp_path / "notes.db", Digester(KINDS["policy"], bytes(32))
     numbers = [f"{number:016}" for number in range(50)]
-    for turn in range(2):
+    for attempt in range(2):
         with ScratchDb(128, path) as notes_db:
             comparison = Comparison(notes_db, digester, name="a", passing=False)
             docs = {
-                number: digester.document({"n": number, "v": turn if number == numbers[7] else 0})
+                number: digester.document({"n": number, "v": attempt if number == numbers[7] else 0})
                 for number in numbers
             }
             cached = comparison.recall(list(docs.values())) if comparison.notes else set()
-            assert len(cached) == (49 if turn else 0)
+            assert len(cached) == (49 if attempt else 0)
             new = [
-                msgspec.structs.replace(digest_of(digester, number, {"policy_number": number}), doc=doc)
+                msgspec.structs.replace(make_digest(digester, number, {"policy_number": number}), doc=doc)
                 for number, doc in docs.items()
                 if doc not in cached
             ]
@@ -358,7 +360,7 @@ def test_replaced_visit_is_detected():
 
 # ---------------------------------------------------------------- reporting
 @pytest.mark.parametrize(
-    ("kind", "fields", "shown"),
+    ("kind", "fields", "masked"),
     [
         ("policy", POLICY, "77******0013"),
         ("visit", VISIT, "77******0013"),
@@ -367,8 +369,8 @@ def test_replaced_visit_is_detected():
         ("policy", {}, ""),
     ],
 )
-def test_keys_that_identify_a_patient_are_masked(kind: str, fields: Fields, shown: str):
-    assert KINDS[kind].masked_key(fields) == shown
+def test_keys_that_identify_a_patient_are_masked(kind: str, fields: Fields, masked: str):
+    assert KINDS[kind].masked_key(fields) == masked
 
 
 def test_difference_without_a_version_change_is_reported_as_neither_changed():

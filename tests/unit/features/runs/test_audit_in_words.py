@@ -31,5 +31,5 @@ def test_terminal_output_uses_localized_labels(monkeypatch: pytest.MonkeyPatch, 
     text = printed.get()
     assert ("Телефон" in text) == (lang == "ru")
     assert "differing" not in text.replace("Differing", "")
-    assert [word for word in ("put", "{", "g1", "phone ") if word in text] == []
+    assert [fragment for fragment in ("put", "{", "g1", "phone ") if fragment in text] == []
     assert "2" in text, "known differences must have their own count"

@@ -17,8 +17,8 @@ from medmost.mapping import load_mappings
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 
 
-def audit_run(id_: int, kind: str, level: int, **findings: int) -> RunRow:
-    report = AuditReport(started="", kinds={kind: KindCounts(level=level)})
+def audit_run(id_: int, kind: str, in_sync: int, **findings: int) -> RunRow:
+    report = AuditReport(started="", kinds={kind: KindCounts(level=in_sync)})
     for finding_type, count in findings.items():
         for _ in range(count):
             # `finding_type` is always a valid `What` value.

@@ -15,7 +15,7 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.progress import report_stall
 from medmost.features.runs.scheduler import schedule_audit
 from medmost.store.history import events, journal
-from support.memory.app import empty_state
+from support.memory.app import empty_database
 
 HOUR = 3600.0
 
@@ -23,7 +23,7 @@ HOUR = 3600.0
 @pytest.fixture
 def tx() -> Iterator[sqlite3.Connection]:
     with closing(sqlite3.connect(":memory:", isolation_level=None)) as connection:
-        connection.deserialize(empty_state())
+        connection.deserialize(empty_database())
         yield connection
 
 

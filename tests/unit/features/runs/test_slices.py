@@ -42,12 +42,12 @@ from medmost.systems.clock import MachineClock
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.http.limits import request_purpose
 from medmost.terminal.output import out
-from support.console.server import office, policy
+from support.console.server import console_env, policy
 from support.databases import FreshDatabase
-from support.memory.app import town
+from support.memory.app import memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-PEOPLE, SLOTS, NIGHTS = 60, 120, 6
+PATIENTS, SLOTS, NIGHTS = 60, 120, 6
 SETTINGS = {
     "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
@@ -66,15 +66,15 @@ def small_slices(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @asynccontextmanager
 async def city(
-    folder: Path, url: str = "sqlite:///state.db", copied: float = 1.0
+    directory: Path, url: str = "sqlite:///state.db", copied: float = 1.0
 ) -> AsyncIterator[Installation]:
     async with installed(
-        folder, Population(PEOPLE, int(time.time()) // DAY * DAY, copied), url
+        directory, Population(PATIENTS, int(time.time()) // DAY * DAY, copied), url
     ) as installation:
         yield installation
 
 
-def opened(installation: Installation) -> Any:
+def open_installation(installation: Installation) -> Any:
     return open_app(load_config(installation.folder, installation.environ | SETTINGS))
 
 
@@ -105,7 +105,7 @@ def tamper(installation: Installation, side: Side, number: int, damage: str) -> 
     slots._file.execute("UPDATE record SET body = ? WHERE id = ?", (body, number))
 
 
-def found(result: Audited) -> list[tuple[str, str | None]]:
+def finding_refs(result: Audited) -> list[tuple[str, str | None]]:
     return sorted(
         (finding.what, finding.refs["emias"] or finding.refs["gosuslugi"]) for finding in result.findings
     )
@@ -114,7 +114,7 @@ def found(result: Audited) -> list[tuple[str, str | None]]:
 async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_rotation(
     tmp_path: Path,
 ) -> None:
-    async with city(tmp_path) as installation, opened(installation) as app:
+    async with city(tmp_path) as installation, open_installation(installation) as app:
         await app.engine.poll_once(["organization", "schedule", "slot"])
         tamper(installation, G, 7, "busy")
         tamper(installation, G, 50, "lost")
@@ -129,14 +129,14 @@ async def test_nightly_audits_read_a_share_and_find_every_difference_within_a_ro
             before = source.listed
             results.append(await audit(app, "nightly"))
             assert source.listed - before <= SLOTS // NIGHTS + 15
-        assert found(results[0]) == [("neither_changed", "r7")]
-        assert found(results[-1]) == expected  # earlier findings are reported until they are fixed
+        assert finding_refs(results[0]) == [("neither_changed", "r7")]
+        assert finding_refs(results[-1]) == expected  # earlier findings are reported until they are fixed
         assert None in [part.verified_at for part in results[0].slices]
         assert None not in [part.verified_at for part in results[-1].slices]
         assert results[-1].partial == ["slot"]
-        assert found(await audit(app, "sliced")) == found(await audit(app, "full")) == expected
+        assert finding_refs(await audit(app, "sliced")) == finding_refs(await audit(app, "full")) == expected
         tamper(installation, G, 7, "free")
-        assert found(await audit(app, "nightly")) == expected[:2]
+        assert finding_refs(await audit(app, "nightly")) == expected[:2]
 
 
 async def test_nightly_audit_checks_all_recent_changes(
@@ -145,7 +145,7 @@ async def test_nightly_audit_checks_all_recent_changes(
     # The estimate of a system's clock lags by the response time, which would leave the newest changes to the
     # next audit on a busy machine. These systems use the local clock.
     monkeypatch.setattr(sliced, "_system_time_ms", lambda _app, _side, local: int(local * 1000) + 1)
-    async with city(tmp_path) as installation, opened(installation) as app:
+    async with city(tmp_path) as installation, open_installation(installation) as app:
         await app.engine.poll_once(["organization", "schedule", "slot"])
         assert (await audit(app, "full")).healthy
         await asyncio.sleep(1.0)  # Gosuslugi reports whole seconds
@@ -157,15 +157,19 @@ async def test_nightly_audit_checks_all_recent_changes(
         slots[E].put(document("slot", E, fields("slot", SLOTS)))
         slots[G].put(document("slot", G, fields("slot", 90)))
         result = await audit(app, "nightly")
-        assert [what for what, _ in found(result)] == ["differing", "duplicate", "missing_at_gosuslugi"]
+        assert [category for category, _ in finding_refs(result)] == [
+            "differing",
+            "duplicate",
+            "missing_at_gosuslugi",
+        ]
 
 
 async def test_audit_in_slices_counts_unlinked_patients_and_small_kinds(tmp_path: Path) -> None:
-    async with city(tmp_path, copied=0.0) as installation, opened(installation) as app:
+    async with city(tmp_path, copied=0.0) as installation, open_installation(installation) as app:
         await app.engine.poll_once(["organization", "result"])
         await app.engine.run_until_idle()
         result = await audit(app, "sliced", "result")
-        assert (result.healthy, result.kinds["result"].no_consent) == (True, 3 * PEOPLE)
+        assert (result.healthy, result.kinds["result"].no_consent) == (True, 3 * PATIENTS)
         small = await audit(app, "nightly", "organization")
         assert (small.partial, small.kinds["organization"].level) == ([], 1)
 
@@ -182,7 +186,7 @@ async def test_interrupted_audit_executes_only_the_unfinished_slices(
         await execute(app, part, progress)
 
     monkeypatch.setattr(sliced, "execute_slice", fail_once)
-    async with city(tmp_path) as installation, opened(installation) as app:
+    async with city(tmp_path) as installation, open_installation(installation) as app:
         await app.engine.poll_once(["organization", "schedule", "slot"])
         tamper(installation, G, 7, "busy")
         with pytest.raises(Transient):
@@ -190,7 +194,7 @@ async def test_interrupted_audit_executes_only_the_unfinished_slices(
         result = await audit(app, "sliced")
         assert len(executed) == len(set(executed)) + 1
         assert (result.kinds["slot"].gosuslugi, result.kinds["slot"].emias) == (SLOTS, SLOTS)
-        assert (found(result), result.kinds["slot"].findings) == ([("neither_changed", "r7")], 1)
+        assert (finding_refs(result), result.kinds["slot"].findings) == ([("neither_changed", "r7")], 1)
 
 
 async def test_audit_whose_slices_were_taken_does_not_report_success(
@@ -200,7 +204,7 @@ async def test_audit_whose_slices_were_taken_does_not_report_success(
         await app.database.write(lambda tx: slices.delete(tx, slices.of_run(part.run)))
 
     monkeypatch.setattr(sliced, "execute_slice", replace_audit)
-    async with city(tmp_path) as installation, opened(installation) as app:
+    async with city(tmp_path) as installation, open_installation(installation) as app:
         with pytest.raises(Transient) as raised:
             await audit(app, "nightly")
         assert raised.value.code == "MM-RUN-REPLACED"
@@ -217,8 +221,8 @@ async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejec
         assert second is not None
         assert (slices.save(tx, first), slices.save(tx, second)) == (False, True)
 
-    async with town(tmp_path) as here:
-        await here.database.write(scenario)
+    async with memory_env(tmp_path) as env:
+        await env.database.write(scenario)
 
 
 @pytest.mark.slow
@@ -227,8 +231,8 @@ async def test_worker_takes_part_in_a_resumed_migration_and_in_an_audit(
 ) -> None:
     async with (
         city(tmp_path, fresh_postgresql(), copied=0.0) as installation,
-        opened(installation) as app,
-        opened(installation) as worker,
+        open_installation(installation) as app,
+        open_installation(installation) as worker,
     ):
         await app.engine.poll_once(["organization", "schedule"])
         source, changes, page_count = installation.systems[E], app.systems[E].changes, 0
@@ -276,15 +280,15 @@ async def test_page_file_and_terminal_report_when_slices_were_verified(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("MEDMOST_LANG", "en")
-    async with office(tmp_path) as here:
+    async with console_env(tmp_path) as env:
         for number in range(12):
-            here.town.emias.put("policy", policy(number))
-        await here.town.settles()
-        code, result = await here.does("audit", kind="policy", scope="nightly")
+            env.backend.emias.put("policy", policy(number))
+        await env.backend.synchronize()
+        code, result = await env.operate("audit", kind="policy", scope="nightly")
         assert (code, result["partial"]) == (0, ["policy"])
-        async with here.browser("operator") as client:
-            _, page = await client.ask("GET", "/runs/audit/1")
-        _, file = await here.does("runs.report", what="audit", id=1)
+        async with env.browser("operator") as client:
+            _, page = await client.request("GET", "/runs/audit/1")
+        _, file = await env.operate("runs.report", what="audit", id=1)
     assert "Последняя проверка по частям" in page.decode()
     assert "Последняя проверка по частям" in base64.b64decode(file["content"]).decode()
     with out.capture() as printed:

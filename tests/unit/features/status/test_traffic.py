@@ -75,14 +75,14 @@ def test_unused_share_is_available_to_other_purposes() -> None:
 
 @given(asked=st.lists(st.tuples(st.sampled_from(PURPOSES), st.floats(0, 2)), max_size=300))
 def test_no_minute_exceeds_a_shared_limit(asked: list[tuple[Purpose, float]]) -> None:
-    window, now, taken = SharedWindow(20), 0.0, []
+    window, now, granted = SharedWindow(20), 0.0, []
     for purpose, gap in asked:
         now += gap
         if window.wait(purpose, now) == 0:
             window.take(purpose, now)
-            taken.append((now, purpose))
-    for at, _ in taken:
-        minute = [call_purpose for when, call_purpose in taken if at <= when < at + 60]
+            granted.append((now, purpose))
+    for at, _ in granted:
+        minute = [call_purpose for when, call_purpose in granted if at <= when < at + 60]
         assert len(minute) <= 20
         assert minute.count("retry") <= 2
 

@@ -20,7 +20,7 @@ from medmost.store.history.throughput import (
     FINE_RETENTION_SECONDS,
     Throughput,
 )
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.records import TickingClock
 
 NUMBER = "7756410834123459"
@@ -36,28 +36,28 @@ POLICY = {
 }
 
 
-def app_of(here: Town) -> Any:
+def make_app(env: MemoryEnv) -> Any:
     """Return a stub with the `App` attributes that the operations use."""
-    engine: Any = here.engine
+    engine: Any = env.engine
     engine.running = True  # the test runs the deliveries itself
     return SimpleNamespace(
-        database=here.database,
-        context=here.context,
+        database=env.database,
+        context=env.context,
         engine=engine,
         wakeup=engine.wakeup,
-        systems=here.systems,
+        systems=env.systems,
     )
 
 
 async def test_synchronized_records_are_charted_per_interval(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        now, counter = here.context.clock.now(), Throughput()
+    async with memory_env(tmp_path) as env:
+        now, counter = env.context.clock.now(), Throughput()
         for seconds in (0.05, 0.4, 0.4, 7.0):
             counter.carried("emias", now, seconds)
-        await here.database.write(lambda tx: throughput.add(tx, counter.take()))
+        await env.database.write(lambda tx: throughput.add(tx, counter.take()))
         counter.carried("emias", now, 0.4)  # simulates a second process
-        await here.database.write(lambda tx: throughput.add(tx, counter.take()))
-        _, chart = await operate(app_of(here), "traffic", {"span": "hour"})
+        await env.database.write(lambda tx: throughput.add(tx, counter.take()))
+        _, chart = await operate(make_app(env), "traffic", {"span": "hour"})
         assert len(chart["at"]) == 60
         assert chart["emias"]["carried"][-1] + chart["emias"]["carried"][-2] == 5
         assert {10.0} < set(chart["emias"]["most"])
@@ -71,25 +71,25 @@ def test_quantile_returns_the_bucket_bound() -> None:
 
 
 async def test_old_intervals_are_downsampled(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        now = here.context.clock.now() // COARSE_BUCKET_SECONDS * COARSE_BUCKET_SECONDS
+    async with memory_env(tmp_path) as env:
+        now = env.context.clock.now() // COARSE_BUCKET_SECONDS * COARSE_BUCKET_SECONDS
         old = int(now - FINE_RETENTION_SECONDS - 2 * COARSE_BUCKET_SECONDS)
         counts = {(old + BUCKET_SECONDS * number, "emias", 0.5): 1 for number in range(5)} | {
             (int(now), "emias", 0.5): 7
         }
-        await here.database.write(lambda tx: throughput.add(tx, counts))
+        await env.database.write(lambda tx: throughput.add(tx, counts))
         for _ in range(2):
-            await here.database.write(lambda tx: throughput.downsample(tx, now))
-        rows = await here.database.read(lambda tx: throughput.since(tx, 0, BUCKET_SECONDS))
+            await env.database.write(lambda tx: throughput.downsample(tx, now))
+        rows = await env.database.read(lambda tx: throughput.since(tx, 0, BUCKET_SECONDS))
         assert rows == [(old, "emias", 0.5, 5), (int(now), "emias", 0.5, 7)]
 
 
 async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put("policy", POLICY)
-        await here.settles()
-        (pair,) = await here.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
-        entries = await here.database.read(
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", POLICY)
+        await env.synchronize()
+        (pair,) = await env.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
+        entries = await env.database.read(
             lambda tx: [orjson.loads(entry) for entry in journal.pair_history(tx, pair)]
         )
         steps = record_history(entries, pair, "ru")
@@ -102,43 +102,43 @@ async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
 async def test_nothing_is_sent_to_a_paused_system(tmp_path: Path, system: str) -> None:
-    async with town(tmp_path) as here:
-        sides = {"emias": here.emias, "gosuslugi": here.gosuslugi}
-        await operate(app_of(here), "pause", {"kind": system, "paused": True, "actor": "anna"})
-        here.emias.put("policy", POLICY)
-        await here.settles()
-        assert bool(here.gosuslugi.refs("policy")) == (system == "emias")
-        await operate(app_of(here), "pause", {"kind": system, "paused": False, "actor": "anna"})
-        await here.settles()
+    async with memory_env(tmp_path) as env:
+        sides = {"emias": env.emias, "gosuslugi": env.gosuslugi}
+        await operate(make_app(env), "pause", {"kind": system, "paused": True, "actor": "anna"})
+        env.emias.put("policy", POLICY)
+        await env.synchronize()
+        assert bool(env.gosuslugi.refs("policy")) == (system == "emias")
+        await operate(make_app(env), "pause", {"kind": system, "paused": False, "actor": "anna"})
+        await env.synchronize()
         assert all(side.refs("policy") for side in sides.values())
 
 
 async def test_rejected_record_is_retried_on_request(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        for system in here.systems.values():
+    async with memory_env(tmp_path) as env:
+        for system in env.systems.values():
             system.now = TickingClock()
         rejecting = [True]
-        here.gosuslugi.refuses("policy", "closed", "Приём закрыт", lambda _doc: rejecting[0])
-        here.emias.put("policy", POLICY)
-        await here.settles()
-        assert await here.states("policy") == {"refused": 1}
-        (pair,) = await here.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
+        env.gosuslugi.reject_writes("policy", "closed", "Приём закрыт", lambda _doc: rejecting[0])
+        env.emias.put("policy", POLICY)
+        await env.synchronize()
+        assert await env.states("policy") == {"refused": 1}
+        (pair,) = await env.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
         rejecting[0] = False
-        assert (await operate(app_of(here), "pairs.release", {"pair": pair}))[0] == 0
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
+        assert (await operate(make_app(env), "pairs.release", {"pair": pair}))[0] == 0
+        await env.synchronize()
+        assert await env.states("policy") == {"level": 1}
 
 
 async def test_patient_is_found_by_snils(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put("policy", POLICY)
-        here.emias.put(
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", POLICY)
+        env.emias.put(
             "policy", POLICY | {"policyNumber": "7756410834123467", "snils": None, "lastName": "Зяблик"}
         )
-        await here.settles()
-        _, (by_snils,) = await operate(app_of(here), "pairs.find", {"policy_number": "112-233-445 95"})
-        _, (by_number,) = await operate(app_of(here), "pairs.find", {"policy_number": NUMBER})
+        await env.synchronize()
+        _, (by_snils,) = await operate(make_app(env), "pairs.find", {"policy_number": "112-233-445 95"})
+        _, (by_number,) = await operate(make_app(env), "pairs.find", {"policy_number": NUMBER})
         assert by_snils == by_number
-        assert (await operate(app_of(here), "pairs.find", {"policy_number": "08765430300"}))[1] == []
+        assert (await operate(make_app(env), "pairs.find", {"policy_number": "08765430300"}))[1] == []
         with pytest.raises(Fatal, match="MM-CLI-SEARCH"):
-            await operate(app_of(here), "pairs.find", {"policy_number": "11223344596"})
+            await operate(make_app(env), "pairs.find", {"policy_number": "11223344596"})

@@ -7,12 +7,12 @@ import pytest
 from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, Emptyings
 
 
-def counted(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:
+def make_counters(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:
     """Return counters for the past (`before`) and recent (`now`) pairs of (lost, changed) records."""
-    found, (lost, of) = Emptyings(changed=before[1], lost=before[0]), now
-    for number in range(of):
-        found.add(1, int(number < lost), now=1000.0 + number)
-    return found
+    counters, (lost, total) = Emptyings(changed=before[1], lost=before[0]), now
+    for number in range(total):
+        counters.add(1, int(number < lost), now=1000.0 + number)
+    return counters
 
 
 @pytest.mark.parametrize(
@@ -30,18 +30,18 @@ def counted(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:
 def test_losses_are_compared_with_historical_rate(
     before: tuple[int, int], now: tuple[int, int], by_system: bool
 ) -> None:
-    assert counted(before, now).by_system() is by_system
+    assert make_counters(before, now).by_system() is by_system
 
 
 def test_losses_leave_window_after_one_hour() -> None:
-    found = counted((0, 0), (3, 3))
-    found.add(1, 1, now=1100.0 + WINDOW_SECONDS)
-    assert (found.lost, found.changed, len(found.recent)) == (3, 3, 1)
-    assert not found.by_system()
+    counters = make_counters((0, 0), (3, 3))
+    counters.add(1, 1, now=1100.0 + WINDOW_SECONDS)
+    assert (counters.lost, counters.changed, len(counters.recent)) == (3, 3, 1)
+    assert not counters.by_system()
 
 
 def test_large_page_is_counted_proportionally():
-    found = Emptyings()
-    found.add(1000, 30, now=1000.0)
-    assert (found.changed, found.lost) == (900, 27)
-    assert (len(found.recent), sum(change.lost for change in found.recent)) == (100, 3)
+    counters = Emptyings()
+    counters.add(1000, 30, now=1000.0)
+    assert (counters.changed, counters.lost) == (900, 27)
+    assert (len(counters.recent), sum(change.lost for change in counters.recent)) == (100, 3)

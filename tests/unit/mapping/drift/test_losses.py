@@ -17,7 +17,7 @@ MAPPINGS = load_mappings()
 
 
 def lost(
-    kind: str, side: Side, change: Callable[[Doc], Any], *, known_places: bool = False
+    kind: str, side: Side, change: Callable[[Doc], Any], *, known_paths: bool = False
 ) -> list[tuple[Any, ...]]:
     """Change the kind's sample and return (field, path, new path, cleared) for each loss."""
     mapping = MAPPINGS[kind]
@@ -26,17 +26,17 @@ def lost(
     doc = copy.deepcopy(previous)
     change(doc)
     unknown = frozenset(places(doc)) - frozenset(places(previous))
-    found = losses(
+    detected = losses(
         mapping.rule,
         side,
         mapping.read(side, previous).fields,
         mapping.read(side, doc).fields,
         previous,
         doc,
-        () if known_places else unknown,
+        () if known_paths else unknown,
         unknown,
     )
-    return [(loss.field.name, loss.at, loss.to, loss.emptied) for loss in found]
+    return [(loss.field.name, loss.at, loss.to, loss.emptied) for loss in detected]
 
 
 def rename(old: str, new: str, value: Any = None) -> Callable[[Doc], None]:
@@ -52,7 +52,7 @@ def in_rows(at: str, change: Callable[[Doc], Any]) -> Callable[[Doc], None]:
     return lambda doc: [change(row) for row in doc[at]] and None
 
 
-@pytest.mark.parametrize("known_places", [False, True])
+@pytest.mark.parametrize("known_paths", [False, True])
 @pytest.mark.parametrize(
     ("kind", "side", "change", "expected"),
     [
@@ -81,9 +81,9 @@ def in_rows(at: str, change: Callable[[Doc], Any]) -> Callable[[Doc], None]:
     ],
 )  # fmt: skip
 def test_value_is_found_under_new_name(
-    kind: str, side: Side, change: Callable[[Doc], Any], expected: tuple[str, str, str], known_places: bool
+    kind: str, side: Side, change: Callable[[Doc], Any], expected: tuple[str, str, str], known_paths: bool
 ) -> None:
-    assert lost(kind, side, change, known_places=known_places) == [(*expected, False)]
+    assert lost(kind, side, change, known_paths=known_paths) == [(*expected, False)]
 
 
 @pytest.mark.parametrize(
@@ -101,14 +101,17 @@ def test_cleared_and_omitted_values_are_distinguished(change: Callable[[Doc], An
 
 
 def test_cleared_section_loses_all_its_fields() -> None:
-    found = lost("policy", Side.EMIAS, lambda doc: doc.update(insurer=None))
-    assert found == [("insurer_code", "insurer.code", "", True), ("insurer_name", "insurer.name", "", True)]
+    detected = lost("policy", Side.EMIAS, lambda doc: doc.update(insurer=None))
+    assert detected == [
+        ("insurer_code", "insurer.code", "", True),
+        ("insurer_name", "insurer.name", "", True),
+    ]
 
 
 def test_known_path_must_match_by_value_or_name() -> None:
     """A user clears one date and enters a different one at an unmapped path."""
     change = rename("validTo", "nextVisit", "2027-02-03")
-    assert lost("policy", Side.EMIAS, change, known_places=True) == [("valid_to", "validTo", "", False)]
+    assert lost("policy", Side.EMIAS, change, known_paths=True) == [("valid_to", "validTo", "", False)]
 
 
 @pytest.mark.parametrize(
@@ -135,12 +138,12 @@ def test_path_seen_in_other_records_must_match_by_value_and_name(
 
 
 def test_rename_is_detected_if_old_path_remains_empty() -> None:
-    found = lost("policy", Side.EMIAS, lambda doc: doc.update(validUntil=doc["validTo"], validTo=None))
-    assert found == [("valid_to", "validTo", "validUntil", False)]
+    detected = lost("policy", Side.EMIAS, lambda doc: doc.update(validUntil=doc["validTo"], validTo=None))
+    assert detected == [("valid_to", "validTo", "validUntil", False)]
 
 
 @pytest.mark.parametrize(
-    ("known", "shown", "member"),
+    ("known", "remote_value", "member"),
     [
         (None, None, None), ("", None, None), ([], None, None), ("a", "b", None), (0, None, ""), (False, None,
         ""),
@@ -149,5 +152,5 @@ def test_rename_is_detected_if_old_path_remains_empty() -> None:
         ([{"a": 1}, {"a": None}], [{"a": None}, {"a": 3}], None),
     ],
 )  # fmt: skip
-def test_lost_member_identifies_missing_part(known: Any, shown: Any, member: str | None) -> None:
-    assert lost_member(known, shown) == member
+def test_lost_member_identifies_missing_part(known: Any, remote_value: Any, member: str | None) -> None:
+    assert lost_member(known, remote_value) == member

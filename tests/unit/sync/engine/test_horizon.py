@@ -18,13 +18,13 @@ from medmost.store.leader import SoleProcess
 from medmost.store.records import horizon, pairs
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.engine.pruning import apply_horizons
-from support.fakes.fer_hub import ANNA, booking_town
-from support.memory.app import HandClock, Town, mappings, town
+from support.fakes.fer_hub import ANNA, booking_env
+from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
 from support.memory.samples import POLICY_NUMBER, document, iso_time
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 DAY = 86400
-START = HandClock().at
+START = ManualClock().at
 TIMES = {
     "result": ("taken_at", "issued_at"),
     "visit": ("starts_at", "ends_at"),
@@ -41,199 +41,199 @@ def dated(kind: str, side: Side, days: float, **changes: Any) -> Doc:
 
 @asynccontextmanager
 async def started(
-    folder: Path, clock: HandClock, days: int, previous: Town | None = None, **options: Any
-) -> AsyncIterator[Town]:
+    directory: Path, clock: ManualClock, days: int, previous: MemoryEnv | None = None, **options: Any
+) -> AsyncIterator[MemoryEnv]:
     horizons = horizons_of({"result": days, "visit": days}, mappings())
     systems = previous.systems if previous else None
-    async with town(folder, clock=clock, horizons=horizons, systems=systems, **options) as here:
-        await here.database.write(lambda tx: apply_horizons(tx, here.context))
+    async with memory_env(directory, clock=clock, horizons=horizons, systems=systems, **options) as env:
+        await env.database.write(lambda tx: apply_horizons(tx, env.context))
         if previous is None:
-            await here.links(POLICY_NUMBER)
-        yield here
+            await env.link(POLICY_NUMBER)
+        yield env
 
 
-async def prune(here: Town) -> None:
-    await run_housekeeping(here.context, here.database, SoleProcess())
+async def prune(env: MemoryEnv) -> None:
+    await run_housekeeping(env.context, env.database, SoleProcess())
 
 
-async def findings(here: Town, kind: str) -> tuple[int, int]:
+async def findings(env: MemoryEnv, kind: str) -> tuple[int, int]:
     """Return the number of findings and of records that the audit did not compare because of their age."""
-    report = await audit(here.context, here.database, here.systems, [kind], lambda *_: None, pauses=(0,))
+    report = await audit(env.context, env.database, env.systems, [kind], lambda *_: None, pauses=(0,))
     return report.kinds[kind].findings, report.kinds[kind].expired
 
 
 @pytest.mark.parametrize("kind", ["result", "visit", "slot"])
 async def test_old_records_are_not_planned_stored_created_or_audited(tmp_path: Path, kind: str) -> None:
-    async with started(tmp_path, HandClock(), 30) as here:
-        here.emias.put(kind, dated(kind, E, -40, **({"document_id": "old"} if kind == "result" else {})))
-        here.emias.put(kind, dated(kind, E, 1))
-        plan = await plan_migration(here.context, here.database, here.systems, [kind], lambda *_: None)
+    async with started(tmp_path, ManualClock(), 30) as env:
+        env.emias.put(kind, dated(kind, E, -40, **({"document_id": "old"} if kind == "result" else {})))
+        env.emias.put(kind, dated(kind, E, 1))
+        plan = await plan_migration(env.context, env.database, env.systems, [kind], lambda *_: None)
         assert plan.writes() == {"gosuslugi": 1, "emias": 0}
-        await here.settles()
-        assert len(here.gosuslugi.refs(kind)) == 1
-        assert await here.states(kind) == {"level": 1}
-        assert await findings(here, kind) == (0, 1)
+        await env.synchronize()
+        assert len(env.gosuslugi.refs(kind)) == 1
+        assert await env.states(kind) == {"level": 1}
+        assert await findings(env, kind) == (0, 1)
 
 
-async def test_everything_is_kept_without_a_horizon(tmp_path: Path) -> None:
-    async with started(tmp_path, HandClock(), 0) as here:
-        here.emias.put("result", dated("result", E, -4000))
-        await here.settles()
-        await prune(here)
-        assert await here.states("result") == {"level": 1}
-        assert len(here.gosuslugi.refs("result")) == 1
+async def test_everything_is_retained_without_a_horizon(tmp_path: Path) -> None:
+    async with started(tmp_path, ManualClock(), 0) as env:
+        env.emias.put("result", dated("result", E, -4000))
+        await env.synchronize()
+        await prune(env)
+        assert await env.states("result") == {"level": 1}
+        assert len(env.gosuslugi.refs("result")) == 1
 
 
 @pytest.mark.parametrize("lost", [False, True], ids=["waiting", "request lost"])
 async def test_slot_that_ends_while_its_delivery_waits_is_not_created(tmp_path: Path, lost: bool) -> None:
-    clock = HandClock()
-    async with started(tmp_path, clock, 0) as here:
-        here.emias.put("slot", dated("slot", E, 1))
-        await here.engine.poll_once()
+    clock = ManualClock()
+    async with started(tmp_path, clock, 0) as env:
+        env.emias.put("slot", dated("slot", E, 1))
+        await env.engine.poll_once()
         if lost:
-            here.gosuslugi.loses_requests()
-            await here.engine.deliverers[G].run_until_idle(0.0)
+            env.gosuslugi.drop_requests()
+            await env.engine.deliverers[G].run_until_idle(0.0)
         clock.at += 2 * DAY
-        await here.engine.deliverers[G].run_until_idle(0.0)
-        assert here.gosuslugi.refs("slot") == []
-        assert await here.states("slot") == {"level": 1}
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        assert env.gosuslugi.refs("slot") == []
+        assert await env.states("slot") == {"level": 1}
 
 
 @pytest.mark.parametrize("kind", ["result", "visit"])
 @pytest.mark.parametrize("change", ["edit", "delete"])
 async def test_pruning_and_later_changes_write_nothing(tmp_path: Path, kind: str, change: str) -> None:
-    clock = HandClock()
-    async with started(tmp_path, clock, 30) as here:
-        ref = here.emias.put(kind, dated(kind, E, 0))
-        await here.settles()
+    clock = ManualClock()
+    async with started(tmp_path, clock, 30) as env:
+        ref = env.emias.put(kind, dated(kind, E, 0))
+        await env.synchronize()
         clock.at += 30 * DAY
-        await prune(here)
-        assert await here.states(kind) == {"level": 1}
+        await prune(env)
+        assert await env.states(kind) == {"level": 1}
         clock.at += DAY
-        await prune(here)
-        assert await here.states(kind) == {}
-        here.emias.put(kind, dated(kind, E, -1), ref) if change == "edit" else here.emias.remove(kind, ref)
-        await here.settles()
-        assert [effect.op for effect in here.gosuslugi.written() + here.emias.written()] == ["create"]
-        assert await here.states(kind) == {}
-        assert (await findings(here, kind))[0] == 0
+        await prune(env)
+        assert await env.states(kind) == {}
+        env.emias.put(kind, dated(kind, E, -1), ref) if change == "edit" else env.emias.remove(kind, ref)
+        await env.synchronize()
+        assert [effect.op for effect in env.gosuslugi.written() + env.emias.written()] == ["create"]
+        assert await env.states(kind) == {}
+        assert (await findings(env, kind))[0] == 0
 
 
 @pytest.mark.parametrize(("kind", "side"), [("result", E), ("visit", E), ("visit", G)])
 async def test_pruned_record_that_gets_a_recent_date_finds_its_copy(
     tmp_path: Path, kind: str, side: Side
 ) -> None:
-    clock = HandClock()
-    async with started(tmp_path, clock, 30) as here:
-        here.emias.put(kind, dated(kind, E, 0))
-        await here.settles()
+    clock = ManualClock()
+    async with started(tmp_path, clock, 30) as env:
+        env.emias.put(kind, dated(kind, E, 0))
+        await env.synchronize()
         clock.at += 40 * DAY
-        await prune(here)
-        [ref] = here.systems[side].refs(kind)
-        here.systems[side].put(kind, dated(kind, side, 41), ref)
-        await here.settles()
-        assert len(here.gosuslugi.refs(kind)) == len(here.emias.refs(kind)) == 1
-        assert sum((await here.states(kind)).values()) == 1
-        assert (await findings(here, kind))[0] == 0
+        await prune(env)
+        [ref] = env.systems[side].refs(kind)
+        env.systems[side].put(kind, dated(kind, side, 41), ref)
+        await env.synchronize()
+        assert len(env.gosuslugi.refs(kind)) == len(env.emias.refs(kind)) == 1
+        assert sum((await env.states(kind)).values()) == 1
+        assert (await findings(env, kind))[0] == 0
 
 
 async def test_skipped_record_that_gets_a_recent_date_is_matched_by_search(tmp_path: Path) -> None:
-    async with started(tmp_path, HandClock(), 30) as here:
-        here.gosuslugi.put("result", dated("result", G, -40))
-        ref = here.emias.put("result", dated("result", E, -40))
-        await here.settles()
-        here.emias.put("result", dated("result", E, -1), ref)
-        await here.settles()
-        assert [effect.op for effect in here.gosuslugi.written()] == ["put"]
+    async with started(tmp_path, ManualClock(), 30) as env:
+        env.gosuslugi.put("result", dated("result", G, -40))
+        ref = env.emias.put("result", dated("result", E, -40))
+        await env.synchronize()
+        env.emias.put("result", dated("result", E, -1), ref)
+        await env.synchronize()
+        assert [effect.op for effect in env.gosuslugi.written()] == ["put"]
 
 
 @pytest.mark.parametrize("days", [0, 365], ids=["removed", "extended"])
 async def test_longer_horizon_migrates_skipped_records_and_pairs_pruned_ones(
     tmp_path: Path, days: int
 ) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with started(tmp_path, clock, 30) as before:
         before.emias.put("result", dated("result", E, -100, document_id="skipped"))
         before.emias.put("result", dated("result", E, 0, document_id="pruned"))
-        await before.settles()
+        await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
-    async with started(tmp_path, clock, days, before) as here:
-        await here.settles()
-        assert await here.states("result") == {"level": 2}
-        assert [effect.op for effect in here.gosuslugi.written()] == ["create", "create"]
+    async with started(tmp_path, clock, days, before) as env:
+        await env.synchronize()
+        assert await env.states("result") == {"level": 2}
+        assert [effect.op for effect in env.gosuslugi.written()] == ["create", "create"]
 
 
 async def test_visit_that_is_stored_only_locally_survives_a_longer_horizon(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     short, long = (horizons_of({"visit": days}, mappings()) for days in (30, 365))
-    async with booking_town(tmp_path, clock, horizons=short) as (before, hub):
+    async with booking_env(tmp_path, clock, horizons=short) as (before, hub):
         await before.database.write(lambda tx: apply_horizons(tx, before.context))
-        await hub.knows(ANNA)
+        await hub.identify(ANNA)
         booking = (await hub.book((await hub.free_times())[0])).booking
-        await before.settles()
+        await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
-    async with booking_town(tmp_path, clock, before.systems, horizons=long) as (here, _):
-        await here.database.write(lambda tx: apply_horizons(tx, here.context))
-        await here.settles()
-        assert await here.states("visit") == {"level": 1}
-        assert await here.database.read(pairs.ids_unread) == []
-        assert await here.systems[G].read("visit", booking) is not None
+    async with booking_env(tmp_path, clock, before.systems, horizons=long) as (env, _):
+        await env.database.write(lambda tx: apply_horizons(tx, env.context))
+        await env.synchronize()
+        assert await env.states("visit") == {"level": 1}
+        assert await env.database.read(pairs.ids_unread) == []
+        assert await env.systems[G].read("visit", booking) is not None
 
 
 async def test_copy_from_a_previous_channel_is_not_restored_as_unread(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with started(tmp_path, clock, 30) as before:
         before.emias.put("visit", dated("visit", E, 0))
-        await before.settles()
+        await before.synchronize()
         clock.at += 40 * DAY
         await prune(before)
-    async with booking_town(tmp_path, clock, before.systems) as (here, _):
-        await here.database.write(lambda tx: apply_horizons(tx, here.context))
-        await here.settles()
-        assert sum((await here.states("visit")).values()) == 1
-        assert await here.database.read(pairs.ids_unread) == []
+    async with booking_env(tmp_path, clock, before.systems) as (env, _):
+        await env.database.write(lambda tx: apply_horizons(tx, env.context))
+        await env.synchronize()
+        assert sum((await env.states("visit")).values()) == 1
+        assert await env.database.read(pairs.ids_unread) == []
 
 
 async def test_new_horizon_prunes_existing_pairs(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with started(tmp_path, clock, 0) as before:
         for age in (-100, -10):
             before.emias.put("result", dated("result", E, age, document_id=f"doc{age}"))
-        await before.settles()
-    async with started(tmp_path, clock, 30, before) as here:
-        await prune(here)
-        assert await here.states("result") == {"level": 1}
-        assert len(here.gosuslugi.refs("result")) == 2
+        await before.synchronize()
+    async with started(tmp_path, clock, 30, before) as env:
+        await prune(env)
+        assert await env.states("result") == {"level": 1}
+        assert len(env.gosuslugi.refs("result")) == 2
 
 
 async def test_records_of_unlinked_patients_are_pruned(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with started(tmp_path, clock, 30) as here:
-        here.emias.put("result", dated("result", E, 0, policy_number="7756410834100004"))
-        await here.settles()
-        assert await here.states("result") == {"no_consent": 1}
+    clock = ManualClock()
+    async with started(tmp_path, clock, 30) as env:
+        env.emias.put("result", dated("result", E, 0, policy_number="7756410834100004"))
+        await env.synchronize()
+        assert await env.states("result") == {"no_consent": 1}
         clock.at += 40 * DAY
-        await prune(here)
-        assert await here.states("result") == {}
+        await prune(env)
+        assert await env.states("result") == {}
 
 
 async def test_pair_that_waits_for_an_operator_is_pruned_only_afterward(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with started(tmp_path, clock, 30) as here:
-        here.gosuslugi.refuses("result")
-        ref = here.emias.put("result", dated("result", E, 0))
-        await here.settles()
+    clock = ManualClock()
+    async with started(tmp_path, clock, 30) as env:
+        env.gosuslugi.reject_writes("result")
+        ref = env.emias.put("result", dated("result", E, 0))
+        await env.synchronize()
         clock.at += 40 * DAY
-        await prune(here)
-        assert await here.states("result") == {"refused": 1}
-        here.emias.put("result", dated("result", E, -1), ref)
-        await here.settles()
+        await prune(env)
+        assert await env.states("result") == {"refused": 1}
+        env.emias.put("result", dated("result", E, -1), ref)
+        await env.synchronize()
         clock.at += horizon.RETRY_DAYS * DAY
-        await prune(here)
-        assert await here.states("result") == {}
-        assert here.gosuslugi.refs("result") == []
+        await prune(env)
+        assert await env.states("result") == {}
+        assert env.gosuslugi.refs("result") == []
 
 
 def test_request_is_as_old_as_its_latest_status() -> None:

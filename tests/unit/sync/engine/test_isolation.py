@@ -23,7 +23,7 @@ from medmost.sync.inbound import ingest
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound import claim, deliver, results
 from medmost.systems.contract import Cursor, Page, Write
-from support.memory.app import Town, mappings, town
+from support.memory.app import MemoryEnv, mappings, memory_env
 
 pytestmark = pytest.mark.usefixtures("contained_errors")
 E, G = Side.EMIAS, Side.GOSUSLUGI
@@ -31,28 +31,28 @@ KIND = "organization"
 SECRET = "whsec_c2VjcmV0IGZvciB0aGUgdGVzdHMgb25seQ=="
 
 
-def add(here: Town, kind: str = KIND, count: int = 5) -> list[str]:
+def add(env: MemoryEnv, kind: str = KIND, count: int = 5) -> list[str]:
     mapping = mappings()[kind]
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
     key = mapping.kind.key[0]
     docs = [mapping.write(E, fields | {key: f"{fields[key][:-1]}{n}"}, None) for n in range(count)]
-    return [here.emias.put(kind, doc) for doc in docs]
+    return [env.emias.put(kind, doc) for doc in docs]
 
 
-async def problems(here: Town) -> dict[str | None, str]:
+async def problems(env: MemoryEnv) -> dict[str | None, str]:
     """Return the error code of each invalid EMIAS record."""
 
     def read(tx: Any) -> dict[str | None, str]:
         ids = [row[0] for row in tx.execute("SELECT id FROM pair WHERE state = 'invalid'")]
-        states = [row.pair.emias for row in pairs.by_ids(tx, here.context.cipher, ids).values()]
+        states = [row.pair.emias for row in pairs.by_ids(tx, env.context.cipher, ids).values()]
         return {state.ref: state.problems[0].value_class for state in states}
 
-    return await here.database.read(read)
+    return await env.database.read(read)
 
 
-async def dead_letters(here: Town) -> list[str]:
+async def dead_letters(env: MemoryEnv) -> list[str]:
     query = "SELECT reason FROM delivery WHERE state = 'dead'"
-    return await here.database.read(lambda tx: [row[0] for row in tx.execute(query)])
+    return await env.database.read(lambda tx: [row[0] for row in tx.execute(query)])
 
 
 def fail_if(monkeypatch: pytest.MonkeyPatch, owner: Any, name: str, condition: Callable[..., bool]) -> None:
@@ -83,9 +83,9 @@ async def until(condition: Callable[[], Awaitable[bool]]) -> None:
 
 
 @asynccontextmanager
-async def running(here: Town) -> AsyncIterator[None]:
+async def running(env: MemoryEnv) -> AsyncIterator[None]:
     stop = asyncio.Event()
-    task = asyncio.create_task(here.engine.run(stop))
+    task = asyncio.create_task(env.engine.run(stop))
     try:
         yield
     finally:
@@ -95,57 +95,55 @@ async def running(here: Town) -> AsyncIterator[None]:
 
 # ---------------------------------------------------------------- inbound records
 async def test_deep_record_is_held_until_it_is_corrected(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs, nested = add(here), list[Any]()
+    async with memory_env(tmp_path) as env:
+        refs, nested = add(env), list[Any]()
         for _ in range(MAX_DEPTH):
             nested = [nested]
-        here.emias.edit(KIND, refs[2], extra=nested)
-        await here.settles()
-        assert await problems(here) == {refs[2]: "MM-RECORD-DEPTH"}
-        assert len(here.gosuslugi.refs(KIND)) == 4
-        here.emias.edit(KIND, refs[2], extra=nested[0][0])
-        await here.settles()
-        assert await here.states(KIND) == {"level": 5}
+        env.emias.edit(KIND, refs[2], extra=nested)
+        await env.synchronize()
+        assert await problems(env) == {refs[2]: "MM-RECORD-DEPTH"}
+        assert len(env.gosuslugi.refs(KIND)) == 4
+        env.emias.edit(KIND, refs[2], extra=nested[0][0])
+        await env.synchronize()
+        assert await env.states(KIND) == {"level": 5}
 
 
 async def test_oversized_record_is_held_with_its_size(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = add(here)
-        await here.settles()
-        here.emias.edit(KIND, refs[0], extra="x" * (31 << 20), nameFull="Новое название")
-        await here.settles()
-        assert await problems(here) == {refs[0]: "MM-RECORD-SIZE, 31 MB"}
-        assert len(here.gosuslugi.written(KIND)) == 5
+    async with memory_env(tmp_path) as env:
+        refs = add(env)
+        await env.synchronize()
+        env.emias.edit(KIND, refs[0], extra="x" * (31 << 20), nameFull="Новое название")
+        await env.synchronize()
+        assert await problems(env) == {refs[0]: "MM-RECORD-SIZE, 31 MB"}
+        assert len(env.gosuslugi.written(KIND)) == 5
 
 
 async def test_exception_in_ingestion_holds_one_record(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with town(tmp_path) as here:
-        refs = add(here)
+    async with memory_env(tmp_path) as env:
+        refs = add(env)
         fail_ingestion(monkeypatch, refs[3])
-        await here.settles()
-        assert await problems(here) == {refs[3]: "MM-RECORD-FAILED"}
-        assert await here.states(KIND) == {"level": 4, "invalid": 1}
-        assert (await here.engine.pollers[E].poll_once(KIND)).read == 0
+        await env.synchronize()
+        assert await problems(env) == {refs[3]: "MM-RECORD-FAILED"}
+        assert await env.states(KIND) == {"level": 4, "invalid": 1}
+        assert (await env.engine.pollers[E].poll_once(KIND)).read == 0
 
 
 async def test_audit_reports_a_deep_record_and_repairs_a_failed_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with town(tmp_path) as here:
-        refs = add(here)
-        here.emias.edit(KIND, refs[0], extra=orjson.loads("[" * 300 + "]" * 300))
+    async with memory_env(tmp_path) as env:
+        refs = add(env)
+        env.emias.edit(KIND, refs[0], extra=orjson.loads("[" * 300 + "]" * 300))
         with monkeypatch.context() as patch:
             fail_ingestion(patch, refs[1])
-            await here.settles()
-        report = await audit(
-            here.context, here.database, here.systems, [KIND], lambda *_: None, pauses=(0.0,)
-        )
-        await repair(here.context, here.database, here.systems, report.findings)
-        await here.settles()
-        assert await problems(here) == {refs[0]: "MM-RECORD-DEPTH"}
-        assert len(here.gosuslugi.refs(KIND)) == 4
+            await env.synchronize()
+        report = await audit(env.context, env.database, env.systems, [KIND], lambda *_: None, pauses=(0.0,))
+        await repair(env.context, env.database, env.systems, report.findings)
+        await env.synchronize()
+        assert await problems(env) == {refs[0]: "MM-RECORD-DEPTH"}
+        assert len(env.gosuslugi.refs(KIND)) == 4
 
 
 async def test_exception_in_mapping_holds_one_record(tmp_path: Path) -> None:
@@ -155,8 +153,8 @@ async def test_exception_in_mapping_holds_one_record(tmp_path: Path) -> None:
                 raise ZeroDivisionError
             return super().__contains__(key)
 
-    async with town(tmp_path) as here:
-        doc = here.emias.doc(KIND, add(here, count=1)[0])
+    async with memory_env(tmp_path) as env:
+        doc = env.emias.doc(KIND, add(env, count=1)[0])
         reading = mappings()[KIND].read(E, Unreadable(doc))
     assert [problem.value_class for problem in reading.problems] == ["MM-RECORD-FAILED"]
     assert reading.fields == mappings()[KIND].read(E, doc).fields
@@ -168,23 +166,25 @@ async def test_exception_in_mapping_holds_one_record(tmp_path: Path) -> None:
 async def test_records_that_cannot_be_held_are_skipped_only_if_they_are_few(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failing: int, code: str, read_again: int
 ) -> None:
-    async with town(tmp_path) as here:
-        refs = (add(here, count=6) + add(here, count=6))[:failing]
+    async with memory_env(tmp_path) as env:
+        refs = (add(env, count=6) + add(env, count=6))[:failing]
         with monkeypatch.context() as patch:
-            fail_if(patch, ingest, "_ingest_with_correlation", lambda _, one, __: one.observation.ref in refs)
-            error = (await here.engine.pollers[E].poll_once(KIND)).error
+            fail_if(
+                patch, ingest, "_ingest_with_correlation", lambda _, item, __: item.observation.ref in refs
+            )
+            error = (await env.engine.pollers[E].poll_once(KIND)).error
         assert error is not None
         assert error.code == code
-        assert (await here.engine.pollers[E].poll_once(KIND)).read == read_again
+        assert (await env.engine.pollers[E].poll_once(KIND)).read == read_again
 
 
 async def test_exception_in_one_webhook_affects_no_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with town(tmp_path) as here:
-        refs = add(here)
+    async with memory_env(tmp_path) as env:
+        refs = add(env)
         fail_ingestion(monkeypatch, refs[3])
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.wakeup, SECRET)
+        receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, SECRET)
 
         async def post(ref: str) -> str:
             body, now = orjson.dumps({"collection": "organizations", "id": ref}), datetime.now(UTC)
@@ -194,7 +194,7 @@ async def test_exception_in_one_webhook_affects_no_other(
             return await receiver.take(headers, body)
 
         assert await asyncio.gather(*map(post, refs)) == ["accepted"] * 5
-        assert await here.states(KIND) == {"behind": 4, "invalid": 1}
+        assert await env.states(KIND) == {"behind": 4, "invalid": 1}
 
 
 # ---------------------------------------------------------------- deliveries
@@ -202,44 +202,44 @@ async def test_exception_in_one_webhook_affects_no_other(
 async def test_exception_in_one_delivery_makes_a_dead_letter(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, module: Any, name: str
 ) -> None:
-    async with town(tmp_path) as here:
-        add(here)
-        await here.engine.poll_once()
-        pair = await here.database.read(lambda tx: tx.execute("SELECT MIN(id) + 2 FROM pair").fetchone()[0])
+    async with memory_env(tmp_path) as env:
+        add(env)
+        await env.engine.poll_once()
+        pair = await env.database.read(lambda tx: tx.execute("SELECT MIN(id) + 2 FROM pair").fetchone()[0])
         fail_if(monkeypatch, module, name, lambda _, row, *__: row.pair.id == pair)
-        await here.engine.run_until_idle(1.0)
-        assert await dead_letters(here) == ["MM-RECORD-FAILED"]
-        assert await here.states(KIND) == {"level": 4, "behind": 1}
+        await env.engine.run_until_idle(1.0)
+        assert await dead_letters(env) == ["MM-RECORD-FAILED"]
+        assert await env.states(KIND) == {"level": 4, "behind": 1}
 
 
 async def test_write_that_raised_an_exception_is_not_repeated(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        add(here)
-        write = here.gosuslugi.write
+    async with memory_env(tmp_path) as env:
+        add(env)
+        write = env.gosuslugi.write
 
         async def failing(request: Write) -> Any:
             response = await write(request)
-            if len(here.gosuslugi.refs(KIND)) == 3:
+            if len(env.gosuslugi.refs(KIND)) == 3:
                 raise KeyError
             return response
 
-        here.gosuslugi.write = failing  # type: ignore[method-assign, assignment]  # fails after one write
-        await here.engine.poll_once()
-        await here.engine.run_until_idle(1.0)
-        assert await dead_letters(here) == ["MM-RECORD-FAILED"]
-        await here.database.write(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
-        await here.engine.run_until_idle(1.0)
-        assert (await here.states(KIND), len(here.gosuslugi.written(KIND))) == ({"level": 5}, 5)
+        env.gosuslugi.write = failing  # type: ignore[method-assign, assignment]  # fails after one write
+        await env.engine.poll_once()
+        await env.engine.run_until_idle(1.0)
+        assert await dead_letters(env) == ["MM-RECORD-FAILED"]
+        await env.database.write(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
+        await env.engine.run_until_idle(1.0)
+        assert (await env.states(KIND), len(env.gosuslugi.written(KIND))) == ({"level": 5}, 5)
 
 
 # ---------------------------------------------------------------- lists
-def replace_list(here: Town, kind: str, pages: Callable[[], AsyncIterator[Page]]) -> None:
-    changes = here.emias.changes
+def replace_list(env: MemoryEnv, kind: str, pages: Callable[[], AsyncIterator[Page]]) -> None:
+    changes = env.emias.changes
 
     def replaced(name: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         return pages() if name == kind else changes(name, cursor)
 
-    here.emias.changes = replaced  # type: ignore[method-assign, assignment]  # replaces one list
+    env.emias.changes = replaced  # type: ignore[method-assign, assignment]  # replaces one list
 
 
 async def test_exception_in_one_list_does_not_stop_the_others(tmp_path: Path) -> None:
@@ -247,12 +247,14 @@ async def test_exception_in_one_list_does_not_stop_the_others(tmp_path: Path) ->
         yield Page((), {})
         raise KeyError
 
-    async with town(tmp_path) as here:
-        add(here, "policy", 1)
-        replace_list(here, KIND, broken)
-        polled = await here.engine.poll_once()
-        assert {key: one.error.code for key, one in polled.items() if one.error} == {(E, KIND): "MM-INTERNAL"}
-        assert (polled[E, "policy"].new, here.engine.reachable[E]) == (1, True)
+    async with memory_env(tmp_path) as env:
+        add(env, "policy", 1)
+        replace_list(env, KIND, broken)
+        polled = await env.engine.poll_once()
+        assert {key: item.error.code for key, item in polled.items() if item.error} == {
+            (E, KIND): "MM-INTERNAL"
+        }
+        assert (polled[E, "policy"].new, env.engine.reachable[E]) == (1, True)
 
 
 async def test_empty_pages_end_the_cycle(tmp_path: Path) -> None:
@@ -260,9 +262,9 @@ async def test_empty_pages_end_the_cycle(tmp_path: Path) -> None:
         for number in range(2 * MAX_EMPTY_PAGES):
             yield Page((), {"token": number})
 
-    async with town(tmp_path) as here:
-        replace_list(here, KIND, empty)
-        error = (await here.engine.pollers[E].poll_once(KIND)).error
+    async with memory_env(tmp_path) as env:
+        replace_list(env, KIND, empty)
+        error = (await env.engine.pollers[E].poll_once(KIND)).error
         assert error is not None
         assert "more than 1000 empty pages" in error.en
 
@@ -276,14 +278,14 @@ async def test_endless_list_delays_neither_other_kinds_nor_the_shutdown(
 
     monkeypatch.setattr(engine, "READ_GRACE_SECONDS", 0.01)
     monkeypatch.setattr("medmost.sync.engine.lists.HEAD_START_SECONDS", 3600)
-    async with town(tmp_path) as here:
-        add(here, "policy", 1)
-        replace_list(here, KIND, endless)
+    async with memory_env(tmp_path) as env:
+        add(env, "policy", 1)
+        replace_list(env, KIND, endless)
 
         async def delivered() -> bool:
-            return await here.states("policy") == {"level": 1}
+            return await env.states("policy") == {"level": 1}
 
-        async with running(here):
+        async with running(env):
             await until(delivered)
 
 
@@ -295,9 +297,9 @@ async def test_failed_housekeeping_is_restarted(tmp_path: Path, monkeypatch: pyt
 
     monkeypatch.setattr("medmost.failures.RESTART_SECONDS", 0.01)
     fail_if(monkeypatch, housekeeping, "run_housekeeping", lambda *call: not attempts.append(call))
-    async with town(tmp_path) as here, running(here):
+    async with memory_env(tmp_path) as env, running(env):
         await until(tried_twice)
-        assert here.engine.running
+        assert env.engine.running
 
 
 async def test_shutdown_abandons_hanging_requests_without_duplicates(
@@ -305,10 +307,10 @@ async def test_shutdown_abandons_hanging_requests_without_duplicates(
 ) -> None:
     monkeypatch.setattr(engine, "READ_GRACE_SECONDS", 0.01)
     monkeypatch.setattr(deliver, "DRAIN_SECONDS", 0.01)
-    async with town(tmp_path) as here:
-        add(here)
-        await here.engine.poll_once()
-        write = here.gosuslugi.write
+    async with memory_env(tmp_path) as env:
+        add(env)
+        await env.engine.poll_once()
+        write = env.gosuslugi.write
 
         async def hang(*_: Any) -> Any:
             await asyncio.Event().wait()
@@ -318,17 +320,17 @@ async def test_shutdown_abandons_hanging_requests_without_duplicates(
             await hang()
 
         async def all_applied() -> bool:
-            return len(here.gosuslugi.refs(KIND)) == 5
+            return len(env.gosuslugi.refs(KIND)) == 5
 
         async def hanging_list(*_: Any) -> AsyncIterator[Page]:
             yield await hang()
 
         with monkeypatch.context() as patch:
-            patch.setattr(here.gosuslugi, "write", apply_and_hang)
-            patch.setattr(here.gosuslugi, "probe", hang)
-            patch.setattr(here.gosuslugi, "changes", hanging_list)
-            async with running(here):
+            patch.setattr(env.gosuslugi, "write", apply_and_hang)
+            patch.setattr(env.gosuslugi, "probe", hang)
+            patch.setattr(env.gosuslugi, "changes", hanging_list)
+            async with running(env):
                 await until(all_applied)
-        assert await here.database.write(deliveries.release_in_flight) == 5
-        await here.engine.run_until_idle(1.0)
-        assert (await here.states(KIND), len(here.gosuslugi.written(KIND))) == ({"level": 5}, 5)
+        assert await env.database.write(deliveries.release_in_flight) == 5
+        await env.engine.run_until_idle(1.0)
+        assert (await env.states(KIND), len(env.gosuslugi.written(KIND))) == ({"level": 5}, 5)

@@ -16,65 +16,65 @@ from medmost.store.leader import Leaders
 from medmost.store.records import deliveries
 from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.systems.contract import Accepted
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 HOUR = 3600.0
 
 
-def clock_monitor(here: Town) -> ClockMonitor:
-    leader = Leaders(here.context.clock, here.context.writer, here.database).leader_for("clock")
-    return ClockMonitor(here.context, here.database, leader, lambda seconds: None)
+def clock_monitor(env: MemoryEnv) -> ClockMonitor:
+    leader = Leaders(env.context.clock, env.context.writer, env.database).leader_for("clock")
+    return ClockMonitor(env.context, env.database, leader, lambda seconds: None)
 
 
-async def seconds_until_due(here: Town) -> float:
+async def seconds_until_due(env: MemoryEnv) -> float:
     """Return the number of seconds until the only delivery is due."""
-    return (await here.database.read(deliveries.next_wake) or 0.0) - here.context.clock.now()
+    return (await env.database.read(deliveries.next_wake) or 0.0) - env.context.clock.now()
 
 
-async def changed_at_emias(here: Town) -> str:
+async def changed_at_emias(env: MemoryEnv) -> str:
     """Synchronize a policy, then change it in EMIAS so that Gosuslugi is out of date."""
-    ref = here.emias.put(
-        "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
+    ref = env.emias.put(
+        "policy", env.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
     )
-    await here.settles()
-    here.emias.edit("policy", ref, phone="+79160000001")
-    await here.engine.pollers[Side.EMIAS].poll_once("policy")
+    await env.synchronize()
+    env.emias.edit("policy", ref, phone="+79160000001")
+    await env.engine.pollers[Side.EMIAS].poll_once("policy")
     return ref
 
 
 async def test_unconfirmed_write_is_resolved_after_clock_moves_back(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        await changed_at_emias(here)
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
-        here.gosuslugi.loses_requests()
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await changed_at_emias(env)
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+        env.gosuslugi.drop_requests()
         await deliverer.run_until_idle(0.0)
         clock.at -= 3 * HOUR
-        reads_before = here.gosuslugi.calls["read"]
+        reads_before = env.gosuslugi.calls["read"]
         for _ in range(4):
-            clock.at += here.context.lease + 1
+            clock.at += env.context.lease + 1
             await deliverer.run_until_idle(0.0)
-        assert await here.states("policy") == {"level": 1}
-        assert here.gosuslugi.calls["read"] - reads_before <= 4
+        assert await env.states("policy") == {"level": 1}
+        assert env.gosuslugi.calls["read"] - reads_before <= 4
 
 
 @pytest.mark.parametrize("wrote_since", [False, True])
 async def test_clock_set_back_while_stopped_extends_no_wait(tmp_path: Path, wrote_since: bool) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        await changed_at_emias(here)
-        here.gosuslugi.goes_down(1)
-        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
-        wait = (await here.database.read(deliveries.next_wake) or 0.0) - clock.at
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await changed_at_emias(env)
+        env.gosuslugi.start_outage(1)
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        wait = (await env.database.read(deliveries.next_wake) or 0.0) - clock.at
         assert 0 < wait < 60
         clock.at -= HOUR
         if wrote_since:  # and was killed before it checked the clock
-            here.emias.put(
-                "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
+            env.emias.put(
+                "policy", env.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
             )
-            await here.engine.pollers[Side.EMIAS].poll_once("policy")
-    async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
+            await env.engine.pollers[Side.EMIAS].poll_once("policy")
+    async with memory_env(tmp_path, clock=clock, systems=env.systems) as restarted:
         await clock_monitor(restarted).check()
         assert (await restarted.database.read(deliveries.next_wake) or 0.0) - clock.at <= wait
 
@@ -83,63 +83,63 @@ async def test_clock_set_back_while_stopped_extends_no_wait(tmp_path: Path, wrot
 async def test_write_accepted_after_clock_change_is_not_retried_early(
     tmp_path: Path, steps: tuple[float, ...]
 ) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        monitor = clock_monitor(here)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        monitor = clock_monitor(env)
         await monitor.check()
-        await changed_at_emias(here)
+        await changed_at_emias(env)
         for step in steps:
             clock.at += step
-        here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        env.gosuslugi.defer_responses()
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         await monitor.check()
-        assert await seconds_until_due(here) == pytest.approx(Accepted().patience)
+        assert await seconds_until_due(env) == pytest.approx(Accepted().patience)
 
 
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_repeated_clock_changes_do_not_extend_accepted_write_timeout(
     tmp_path: Path, restarts: bool
 ) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        monitor = clock_monitor(here)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        monitor = clock_monitor(env)
         await monitor.check()
-        await changed_at_emias(here)
-        here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        await changed_at_emias(env)
+        env.gosuslugi.defer_responses()
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for _ in range(2):
             clock.at -= HOUR
             await monitor.check()
-            assert await seconds_until_due(here) == pytest.approx(Accepted().patience, abs=1.0)
+            assert await seconds_until_due(env) == pytest.approx(Accepted().patience, abs=1.0)
         clock.at -= HOUR if restarts else 0.0
-    async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
+    async with memory_env(tmp_path, clock=clock, systems=env.systems) as restarted:
         await clock_monitor(restarted).check()
         assert await seconds_until_due(restarted) == pytest.approx(Accepted().patience, abs=1.0)
 
 
 async def test_clock_set_forward_and_back_leaves_wait_unchanged(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        monitor = clock_monitor(here)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        monitor = clock_monitor(env)
         await monitor.check()
-        await changed_at_emias(here)
-        here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+        await changed_at_emias(env)
+        env.gosuslugi.defer_responses()
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         for step in (1800.0, -1800.0):
             clock.at += step
             await monitor.check()
-        assert await seconds_until_due(here) == pytest.approx(Accepted().patience)
+        assert await seconds_until_due(env) == pytest.approx(Accepted().patience)
 
 
 async def test_startup_with_clock_set_back_extends_no_wait(tmp_path: Path) -> None:
     """The engine checks the clock before it stores anything."""
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        await changed_at_emias(here)
-        here.gosuslugi.answers_later()
-        await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await changed_at_emias(env)
+        env.gosuslugi.defer_responses()
+        await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(0.0)
         clock.at -= HOUR
         stop = asyncio.Event()
         stop.set()
-        await here.engine.run(stop, roles=())
-        assert await seconds_until_due(here) == pytest.approx(Accepted().patience, abs=1.0)
+        await env.engine.run(stop, roles=())
+        assert await seconds_until_due(env) == pytest.approx(Accepted().patience, abs=1.0)

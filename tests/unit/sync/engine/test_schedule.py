@@ -29,7 +29,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.engine.schedule import Freshness, PollInterval, Schedule
 from medmost.sync.pairs.context import Context, Limits
 from medmost.systems.contract import Cursor, Page
-from support.memory.app import Town, mappings, town
+from support.memory.app import MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
@@ -154,10 +154,10 @@ def test_end_of_outage_does_not_restart_failed_poll() -> None:
 
 
 async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
 
         async def acquire(holder: str, now: float, token: int | None = None) -> int | None:
-            return await here.database.write(
+            return await env.database.write(
                 lambda tx: leader.acquire_lease(tx, "poll.emias", holder, now, 180, token)
             )
 
@@ -168,33 +168,33 @@ async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None
         # The first holder's lease has expired, so its token is no longer valid.
         assert await acquire("two", 351) == 2
         assert await acquire("two", 352) == 3  # another process with the same name
-        await here.database.write(lambda tx: leader.end_lease(tx, "poll.emias", "two"))
+        await env.database.write(lambda tx: leader.end_lease(tx, "poll.emias", "two"))
         assert await acquire("one", 353) == 4
 
 
 async def test_clock_set_back_does_not_block_lease_takeover(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         take = partial(leader.acquire_lease, name="poll.emias", seconds=LEASE_SECONDS)
-        assert await here.database.write(partial(take, holder="one", now=7200.0)) == 1
-        assert await here.database.read(lambda tx: leader.count_leases(tx, "poll.", 7200.0)) == 1
-        assert await here.database.read(lambda tx: leader.count_leases(tx, "poll.", 3600.0)) == 0
-        assert await here.database.write(partial(take, holder="two", now=3600.0)) == 2
+        assert await env.database.write(partial(take, holder="one", now=7200.0)) == 1
+        assert await env.database.read(lambda tx: leader.count_leases(tx, "poll.", 7200.0)) == 1
+        assert await env.database.read(lambda tx: leader.count_leases(tx, "poll.", 3600.0)) == 0
+        assert await env.database.write(partial(take, holder="two", now=3600.0)) == 2
 
 
 class Rival:
     """A polling lease that another process tries to acquire before each page, after `silence` seconds."""
 
-    def __init__(self, here: Town, clock: HandClock, silence: float = 0.0) -> None:
-        self.own = Leader(here.context.clock, here.context.writer, here.database, "poll.emias")
-        self._here, self._clock, self._silence = here, clock, silence
-        self.refused: list[bool] = []
+    def __init__(self, env: MemoryEnv, clock: HandClock, silence: float = 0.0) -> None:
+        self.own = Leader(env.context.clock, env.context.writer, env.database, "poll.emias")
+        self._env, self._clock, self._silence = env, clock, silence
+        self.denied: list[bool] = []
 
     async def leads(self) -> bool:
-        self._clock.at += self._silence if self.refused else 0.0
+        self._clock.at += self._silence if self.denied else 0.0
         take = partial(
             leader.acquire_lease, name="poll.emias", holder="rival", now=self._clock.at, seconds=60
         )
-        self.refused.append(await self._here.database.write(take) is None)
+        self.denied.append(await self._env.database.write(take) is None)
         return await self.own.leads()
 
     def holds(self, tx: Transaction) -> bool:
@@ -203,31 +203,31 @@ class Rival:
 
 async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
     clock = HandClock()
-    async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as here:
-        rival = Rival(here, clock)
+    async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as env:
+        rival = Rival(env, clock)
         assert await rival.own.leads()
-        poll_result = await here.engine.pollers[E].poll_once("policy", leads=rival)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leads=rival)
         assert (poll_result.read, poll_result.handed_over) == (5, False)
-        assert rival.refused == [True] * 5
+        assert rival.denied == [True] * 5
 
 
 async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
     clock = HandClock()
-    async with slow_pages(tmp_path, clock, each=1.0) as here:
-        rival = Rival(here, clock, silence=LEASE_SECONDS)
+    async with slow_pages(tmp_path, clock, each=1.0) as env:
+        rival = Rival(env, clock, silence=LEASE_SECONDS)
         assert await rival.own.leads()
-        poll_result = await here.engine.pollers[E].poll_once("policy", leads=rival)
-        assert (rival.refused, poll_result.read, poll_result.handed_over) == ([True, False], 1, True)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leads=rival)
+        assert (rival.denied, poll_result.read, poll_result.handed_over) == ([True, False], 1, True)
         clock.at += 61
-        rest = await here.engine.pollers[E].poll_once("policy")
-        assert (rest.handed_over, len(here.emias.refs("policy"))) == (False, 5)
-        assert await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()) == (5,)
+        rest = await env.engine.pollers[E].poll_once("policy")
+        assert (rest.handed_over, len(env.emias.refs("policy"))) == (False, 5)
+        assert await env.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()) == (5,)
 
 
 async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> None:
     """The process pauses for three lease durations between its last lease check and the commit."""
     clock = HandClock()
-    async with slow_pages(tmp_path, clock, each=0.0) as here:
+    async with slow_pages(tmp_path, clock, each=0.0) as env:
 
         class Stopped(Leader):
             async def leads(self) -> bool:
@@ -235,12 +235,12 @@ async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> Non
                 clock.at += 3 * LEASE_SECONDS
                 return was_leader
 
-        before = await here.database.read(all_rows)
-        leader = Stopped(here.context.clock, here.context.writer, here.database, "poll.emias")
+        before = await env.database.read(all_rows)
+        leader = Stopped(env.context.clock, env.context.writer, env.database, "poll.emias")
         assert await Leader.leads(leader)
-        poll_result = await here.engine.pollers[E].poll_once("policy", leads=leader)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leads=leader)
         assert (poll_result.read, poll_result.handed_over) == (0, True)
-        assert await here.database.read(all_rows) == before
+        assert await env.database.read(all_rows) == before
 
 
 async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> None:
@@ -250,18 +250,18 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
     lease is free.
     """
     clock = HandClock()
-    async with slow_pages(tmp_path, clock, each=0.0) as here:
-        leader = Leader(here.context.clock, here.context.writer, here.database, "poll.emias")
+    async with slow_pages(tmp_path, clock, each=0.0) as env:
+        leader = Leader(env.context.clock, env.context.writer, env.database, "poll.emias")
         assert await leader.leads()
-        changes = here.emias.changes
+        changes = env.emias.changes
 
         async def stopped(kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
             async for page in changes(kind, cursor):
                 clock.at += 3 * LEASE_SECONDS
                 yield page
 
-        here.emias.changes = stopped  # type: ignore[method-assign]  # advances the clock for each page
-        poll_result = await here.engine.pollers[E].poll_once("policy", leads=leader.term())
+        env.emias.changes = stopped  # type: ignore[method-assign]  # advances the clock for each page
+        poll_result = await env.engine.pollers[E].poll_once("policy", leads=leader.term())
         assert (poll_result.read, poll_result.handed_over) == (0, True)
         assert await leader.leads()
 
@@ -272,51 +272,51 @@ def all_rows(tx: Transaction) -> list[int]:
 
 
 @asynccontextmanager
-async def slow_pages(folder: Path, clock: HandClock, each: float) -> AsyncIterator[Town]:
+async def slow_pages(directory: Path, clock: HandClock, each: float) -> AsyncIterator[MemoryEnv]:
     """Yield a test environment with five EMIAS policies, one per page. Each page takes `each` seconds."""
-    async with town(folder, clock=clock) as here:
+    async with memory_env(directory, clock=clock) as env:
         for n in range(5):
-            here.emias.put("policy", {"policyNumber": f"775641083412345{n}", "lastName": f"Мостова {n}"})
-        pages, here.emias.page = here.emias.changes, 1
+            env.emias.put("policy", {"policyNumber": f"775641083412345{n}", "lastName": f"Мостова {n}"})
+        pages, env.emias.page = env.emias.changes, 1
 
         async def slowly(kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
             async for page in pages(kind, cursor):
                 clock.at += each
                 yield page
 
-        here.emias.changes = slowly  # type: ignore[method-assign]  # delays each page
-        yield here
+        env.emias.changes = slowly  # type: ignore[method-assign]  # delays each page
+        yield env
 
 
 # ---------------------------------------------------------------- freshness
 async def test_stale_data_is_reported_once(tmp_path: Path) -> None:
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        fresh = Freshness(here.context, here.database, PollInterval(), alarm=300)
+    async with memory_env(tmp_path, clock=clock) as env:
+        fresh = Freshness(env.context, env.database, PollInterval(), alarm=300)
         reachable_since: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
-        await here.engine.poll_once()
+        await env.engine.poll_once()
         clock.at += fresh.limit
         await fresh.check(reachable_since)
         assert not fresh.stale
-        await here.engine.poll_once(["policy"])
+        await env.engine.poll_once(["policy"])
         clock.at += 10
         for _ in range(2):
             await fresh.check(reachable_since)
-        assert len(fresh.stale) == 2 * (len(here.context.mappings) - 1)
-        assert await told(here, "stale") == len(fresh.stale)
-        await here.engine.poll_once()
+        assert len(fresh.stale) == 2 * (len(env.context.mappings) - 1)
+        assert await told(env, "stale") == len(fresh.stale)
+        await env.engine.poll_once()
         await fresh.check(reachable_since)
-        assert (fresh.stale, await told(here, "stale-ok")) == (set(), 30)
+        assert (fresh.stale, await told(env, "stale-ok")) == (set(), 30)
 
 
-async def told(here: Town, event: str) -> int:
-    return sum(row[2] == event for row in await here.database.read(lambda tx: events.events_after(tx, 0)))
+async def told(env: MemoryEnv, event: str) -> int:
+    return sum(row[2] == event for row in await env.database.read(lambda tx: events.events_after(tx, 0)))
 
 
 async def test_unavailable_system_is_not_reported_as_stale(tmp_path: Path) -> None:
     clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        fresh = Freshness(here.context, here.database, PollInterval())
+    async with memory_env(tmp_path, clock=clock) as env:
+        fresh = Freshness(env.context, env.database, PollInterval())
         clock.at += 10_000
         await fresh.check({G: None, E: clock.at - 60})
         assert not fresh.stale
@@ -377,25 +377,25 @@ async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
     """Nothing is sent and no alert is raised. Pending deliveries resume automatically afterward."""
     clock = HandClock(at("2026-11-23 02:30"))
     windows = {G: (Window(None, 120, 120),)}
-    async with town(
-        tmp_path, clock=clock, limits=Limits(windows=windows), pace=PollInterval(3600, 3600)
-    ) as here:
+    async with memory_env(
+        tmp_path, clock=clock, limits=Limits(windows=windows), poll_interval=PollInterval(3600, 3600)
+    ) as env:
         example = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
-        here.gosuslugi.goes_down()
+        env.gosuslugi.start_outage()
         stop = asyncio.Event()
-        running = asyncio.create_task(here.engine.run(stop))
-        here.emias.put("policy", mappings()["policy"].write(E, example, None))
-        here.engine.poll_now(E)
+        running = asyncio.create_task(env.engine.run(stop))
+        env.emias.put("policy", mappings()["policy"].write(E, example, None))
+        env.engine.poll_now(E)
         async with asyncio.timeout(20):
-            while not (await here.database.read(deliveries.pending))["due"]:
+            while not (await env.database.read(deliveries.pending))["due"]:
                 await asyncio.sleep(0.02)
             await asyncio.sleep(2.5)  # one monitoring cycle, whose probe fails
-            assert (await told(here, "unreachable"), here.gosuslugi.calls["write"]) == (0, 0)
-            here.gosuslugi.comes_back()
+            assert (await told(env, "unreachable"), env.gosuslugi.calls["write"]) == (0, 0)
+            env.gosuslugi.end_outage()
             clock.at = at("2026-11-23 04:01")
-            while not here.gosuslugi.written():
+            while not env.gosuslugi.written():
                 clock.at += 0.1
                 await asyncio.sleep(0.02)
         stop.set()
         await running
-        assert await told(here, "unreachable") == 0
+        assert await told(env, "unreachable") == 0

@@ -26,8 +26,8 @@ from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.store.history.throughput import Throughput
 from medmost.sync.engine.roles import ALL, ROLES, parse
 from medmost.sync.inbound.poll import PollResult
-from support.console.server import office
-from support.memory.app import town
+from support.console.server import console_env
+from support.memory.app import memory_env
 
 EXAMPLE = {rule.name: rule.example for rule in load_mappings()["organization"].rule.fields}
 
@@ -64,10 +64,10 @@ async def test_sqlite_database_is_never_shared(tmp_path: Path) -> None:
 
 
 async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
-    async with office(tmp_path) as here:
+    async with console_env(tmp_path) as env:
 
         def job_names(roles: frozenset[str]) -> set[str]:
-            coroutines = jobs(here.app, operating(here.app), asyncio.Event(), roles)
+            coroutines = jobs(env.app, operating(env.app), asyncio.Event(), roles)
             for job in coroutines:
                 job.close()
             return {job.__qualname__ for job in coroutines}
@@ -77,9 +77,9 @@ async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
         assert {"link_what_waits", "PlannedDocuments.run"} <= by_role["schedule"]
 
 
-async def _run(here: Any, roles: frozenset[str], until: Any) -> None:
+async def _run(env: Any, roles: frozenset[str], until: Any) -> None:
     stop = asyncio.Event()
-    running = asyncio.create_task(here.engine.run(stop, roles))
+    running = asyncio.create_task(env.engine.run(stop, roles))
     try:
         async with asyncio.timeout(60):
             while not await until():
@@ -91,39 +91,39 @@ async def _run(here: Any, roles: frozenset[str], until: Any) -> None:
 
 
 async def test_poller_and_deliverer_share_the_work(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         fields = {**EXAMPLE, "oid": "1.2.643.5.1.13.13.12.2.77.10001", "parent_oid": None}
-        here.emias.put("organization", here.context.mappings["organization"].write(Side.EMIAS, fields, None))
+        env.emias.put("organization", env.context.mappings["organization"].write(Side.EMIAS, fields, None))
 
         async def read_through() -> bool:
-            cursor_count = await here.database.read(
+            cursor_count = await env.database.read(
                 lambda tx: tx.execute("SELECT COUNT(*) FROM cursor").fetchone()[0]
             )
-            return cursor_count == 2 * len(here.context.mappings)
+            return cursor_count == 2 * len(env.context.mappings)
 
-        await _run(here, parse("poll"), read_through)
-        assert here.gosuslugi.refs("organization") == []
-        assert await here.states("organization") == {"behind": 1}
+        await _run(env, parse("poll"), read_through)
+        assert env.gosuslugi.refs("organization") == []
+        assert await env.states("organization") == {"behind": 1}
 
         async def arrived() -> bool:
-            return await here.states("organization") == {"level": 1}
+            return await env.states("organization") == {"level": 1}
 
-        await _run(here, parse("deliver"), arrived)
-        assert len(here.gosuslugi.refs("organization")) == 1
+        await _run(env, parse("deliver"), arrived)
+        assert len(env.gosuslugi.refs("organization")) == 1
 
 
 async def test_standalone_console_detects_outage(tmp_path: Path) -> None:
     """The console process does not poll, so it needs its own health check to detect an outage."""
-    async with office(tmp_path) as here:
-        here.town.emias.goes_down()
+    async with console_env(tmp_path) as env:
+        env.backend.emias.start_outage()
         stop = asyncio.Event()
-        probing = asyncio.create_task(probe_systems(here.app, stop))
+        probing = asyncio.create_task(probe_systems(env.app, stop))
         async with asyncio.timeout(20):
-            while here.town.engine.reachable[Side.EMIAS]:
+            while env.backend.engine.reachable[Side.EMIAS]:
                 await asyncio.sleep(0.02)
         stop.set()
         await probing
-        assert here.town.engine.reachable[Side.GOSUSLUGI]
+        assert env.backend.engine.reachable[Side.GOSUSLUGI]
 
 
 def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any:
@@ -151,9 +151,9 @@ async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch
                             return
                 await asyncio.sleep(0.02)
 
-    async with office(tmp_path) as here:
-        here.app.metrics.written("emias", "visit", "ok")
-        app = with_ports(here.app, console=port)
+    async with console_env(tmp_path) as env:
+        env.app.metrics.written("emias", "visit", "ok")
+        app = with_ports(env.app, console=port)
         numbers = asyncio.create_task(serve_metrics(app, stop))
         await wait_for_text("medmost_writes_total")
         async with (
@@ -189,11 +189,11 @@ async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: py
             while text not in await fetch_metrics():
                 await asyncio.sleep(0.02)
 
-    async with office(tmp_path) as here:
-        here.app.metrics.written("emias", "visit", "ok")
+    async with console_env(tmp_path) as env:
+        env.app.metrics.written("emias", "visit", "ok")
         serving = asyncio.create_task(serve(console, "127.0.0.1", port, other))
         await wait_for_text("console")
-        numbers = asyncio.create_task(serve_metrics(with_ports(here.app, numbers=port), stop))
+        numbers = asyncio.create_task(serve_metrics(with_ports(env.app, numbers=port), stop))
         await asyncio.sleep(0.1)
         assert await fetch_metrics() == "console"
         other.set()

@@ -18,7 +18,7 @@ class Field:
     def __init__(self, kind: Kind, name: str) -> None:
         self.kind, self.name, self.pair, self.now = kind, name, Pair(id=1, kind=kind.name), 0.0
 
-    def shows(self, side: Side, value: str) -> None:
+    def set_value(self, side: Side, value: str) -> None:
         self.pair.side(side).now = {self.name: value}
 
     def tried(self, side: Side, value: str) -> bool:
@@ -26,11 +26,11 @@ class Field:
         self.now += 60.0
         return detect_ping_pong(self.pair, self.kind, side, PlannedWrite("put", {self.name: value}), self.now)
 
-    def carried(self, side: Side, value: str) -> bool:
+    def propagate(self, side: Side, value: str) -> bool:
         """Attempt a write and, unless it is stopped, apply it and update the baselines."""
         stopped = self.tried(side, value)
         if not stopped:
-            self.shows(side, value)
+            self.set_value(side, value)
             for state in (self.pair.gosuslugi, self.pair.emias):
                 state.settled = {self.name: (state.now or {}).get(self.name)}
         return stopped
@@ -38,13 +38,13 @@ class Field:
 
 def test_one_side_may_alternate_values() -> None:
     slot = Field(SLOT, "status")
-    slot.shows(Side.GOSUSLUGI, "free")
-    assert not any(slot.carried(Side.GOSUSLUGI, value) for value in ("busy", "free") * 10)
+    slot.set_value(Side.GOSUSLUGI, "free")
+    assert not any(slot.propagate(Side.GOSUSLUGI, value) for value in ("busy", "free") * 10)
 
 
 def test_unapplied_write_is_not_a_flip() -> None:
     policy = Field(POLICY, "email")
-    policy.shows(Side.EMIAS, "old@example.ru")
+    policy.set_value(Side.EMIAS, "old@example.ru")
     policy.pair.emias.settled = {"email": "old@example.ru"}
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
 
@@ -52,7 +52,7 @@ def test_unapplied_write_is_not_a_flip() -> None:
 def test_first_write_can_be_retried_indefinitely() -> None:
     """The process is repeatedly killed between claim and response, so the field has no baseline yet."""
     policy = Field(POLICY, "email")
-    policy.shows(Side.EMIAS, "old@example.ru")
+    policy.set_value(Side.EMIAS, "old@example.ru")
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
     policy.pair.emias.settled = {"phone": None}
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
@@ -60,21 +60,21 @@ def test_first_write_can_be_retried_indefinitely() -> None:
 
 def test_competing_sides_require_review() -> None:
     policy = Field(POLICY, "last_name")
-    policy.shows(Side.EMIAS, "ИВАНОВ")
-    policy.shows(Side.GOSUSLUGI, "Иванов")
-    stops = [policy.carried(Side.EMIAS, "Иванов")]
-    policy.shows(Side.GOSUSLUGI, "Иванов")
-    stops.append(policy.carried(Side.GOSUSLUGI, "ИВАНОВ"))
-    stops.append(policy.carried(Side.EMIAS, "ИВАНОВ" if stops[-1] else "Иванов"))
+    policy.set_value(Side.EMIAS, "ИВАНОВ")
+    policy.set_value(Side.GOSUSLUGI, "Иванов")
+    stops = [policy.propagate(Side.EMIAS, "Иванов")]
+    policy.set_value(Side.GOSUSLUGI, "Иванов")
+    stops.append(policy.propagate(Side.GOSUSLUGI, "ИВАНОВ"))
+    stops.append(policy.propagate(Side.EMIAS, "ИВАНОВ" if stops[-1] else "Иванов"))
     assert stops == [False, False, True]
     assert policy.pair.unsure == ["last_name"]
 
 
 def test_repeatedly_reverted_value_requires_review() -> None:
     slot = Field(SLOT, "status")
-    slot.shows(Side.GOSUSLUGI, "free")
+    slot.set_value(Side.GOSUSLUGI, "free")
     stops = []
     for _ in range(4):
-        stops.append(slot.carried(Side.GOSUSLUGI, "busy"))
-        slot.shows(Side.GOSUSLUGI, "free")  # a user of that system reverts the value
+        stops.append(slot.propagate(Side.GOSUSLUGI, "busy"))
+        slot.set_value(Side.GOSUSLUGI, "free")  # a user of that system reverts the value
     assert stops.index(True) in (1, 2)

@@ -40,20 +40,20 @@ NEW = Finding(what="new", risk="safe", field="", at="fax")
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Behavior())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Behavior())
+    yield item
+    item.close()
 
 
-def in_unit_of_work(bench: Bench, act: Callable[[UnitOfWork], Any]) -> Any:
-    """Run `act` in a unit of work with all pairs loaded."""
+def in_unit_of_work(bench: Bench, action: Callable[[UnitOfWork], Any]) -> Any:
+    """Run `action` in a unit of work with all pairs loaded."""
 
     ids = [row.pair.id for row in bench.rows()]
 
     def write(tx: Transaction) -> Any:
         work = UnitOfWork(tx, bench.context, "test")
         work.load(ids)
-        result = act(work)
+        result = action(work)
         work.commit()
         return result
 
@@ -61,8 +61,8 @@ def in_unit_of_work(bench: Bench, act: Callable[[UnitOfWork], Any]) -> Any:
 
 
 def record_findings(bench: Bench, *found: Finding) -> None:
-    for one in found:
-        in_unit_of_work(bench, lambda work, one=one: record_finding(work, POLICY, one))
+    for item in found:
+        in_unit_of_work(bench, lambda work, item=item: record_finding(work, POLICY, item))
 
 
 def open_findings(bench: Bench) -> list[Drifted]:
@@ -88,7 +88,7 @@ def stored_fields(bench: Bench) -> dict[str, Any]:
 # ---------------------------------------------------------------- findings
 def test_breaking_finding_holds_field_and_alerts_once(bench: Bench) -> None:
     record_findings(bench, LOST, LOST)
-    assert [one.field for one in open_findings(bench)] == ["phone"]
+    assert [item.field for item in open_findings(bench)] == ["phone"]
     assert bench.context.watch.held == {POLICY: {"phone"}}
     assert events(bench) == [("drift", "MM-DRIFT-LOST")]
     assert entry(bench)["drift"] == "MM-DRIFT-LOST emias policy phone"
@@ -96,7 +96,7 @@ def test_breaking_finding_holds_field_and_alerts_once(bench: Bench) -> None:
 
 def test_new_field_is_recorded_without_hold(bench: Bench) -> None:
     record_findings(bench, NEW, NEW)
-    assert [(one.at, one.risk) for one in open_findings(bench)] == [("fax", "safe")]
+    assert [(item.at, item.risk) for item in open_findings(bench)] == [("fax", "safe")]
     assert (bench.context.watch.held, events(bench)) == ({}, [])
     assert entry(bench)["drift"] == "MM-DRIFT-NEW emias policy fax"
 
@@ -105,9 +105,9 @@ def test_held_field_gets_no_second_finding(bench: Bench) -> None:
     record_findings(
         bench, LOST, Finding(what="renamed", risk="breaking", field="phone", at="phone", to="tel")
     )
-    assert [one.what for one in open_findings(bench)] == ["lost"]
+    assert [item.what for item in open_findings(bench)] == ["lost"]
     record_findings(bench, Finding(what="new", risk="safe", field="phone", at="phone2"))
-    assert [one.what for one in open_findings(bench)] == ["lost", "new"], "safe findings are still recorded"
+    assert [item.what for item in open_findings(bench)] == ["lost", "new"], "safe findings are still recorded"
 
 
 def test_finding_of_another_process_holds_field_locally(bench: Bench) -> None:
@@ -121,7 +121,7 @@ def test_rolled_back_finding_is_recorded_again(bench: Bench) -> None:
     """The process still holds the field, but the database has no finding."""
     bench.context.watch.hold(POLICY, "phone")
     record_findings(bench, LOST)
-    assert [one.field for one in open_findings(bench)] == ["phone"]
+    assert [item.field for item in open_findings(bench)] == ["phone"]
 
 
 def test_mapping_signature_identifies_field_path(bench: Bench) -> None:
@@ -142,10 +142,10 @@ def test_mapping_signature_identifies_field_path(bench: Bench) -> None:
 
 def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> None:
     """Records with a different problem stay invalid."""
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     phone = stored_fields(bench)["phone"]
     bench.edit(E, e, "phone", "not a number")
-    bench.sees(E)
+    bench.poll_policies(E)
     assert bench.row.state == "invalid"
     record_findings(bench, msgspec.structs.replace(LOST, field="email"))
     assert bench.row.state == "invalid"
@@ -158,7 +158,7 @@ def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> Non
 def test_side_without_record_is_not_mapped_again(bench: Bench) -> None:
     g = bench.enter(G)
     bench.edit(G, g, "phone", "not a number")
-    bench.sees()
+    bench.poll_policies()
     record_findings(bench, LOST)
     assert (bench.row.state, bench.row.pair.emias.problems) == ("invalid", ())
 
@@ -175,7 +175,7 @@ def apply_holds(bench: Bench, reading: Reading) -> Reading:
 
 
 def test_held_field_retains_value_while_others_change(bench: Bench) -> None:
-    bench.level()
+    bench.synced_policy()
     before = stored_fields(bench)
     bench.context.watch.hold(POLICY, "phone")
     assert apply_holds(bench, read(bench, phone=None, email=None)).fields == {**before, "email": None}
@@ -183,7 +183,7 @@ def test_held_field_retains_value_while_others_change(bench: Bench) -> None:
 
 
 def test_returned_value_of_held_field_is_accepted(bench: Bench) -> None:
-    bench.level()
+    bench.synced_policy()
     bench.context.watch.hold(POLICY, "phone")
     remote = read(bench, phone="+79990000009")
     assert apply_holds(bench, remote) is remote
@@ -191,7 +191,7 @@ def test_returned_value_of_held_field_is_accepted(bench: Bench) -> None:
 
 def test_held_field_without_known_value_stays_unknown(bench: Bench) -> None:
     """If the current version is unreadable, the baseline is used."""
-    bench.level()
+    bench.synced_policy()
     bench.context.watch.hold(POLICY, "phone")
     row, remote = bench.row, read(bench, phone=None)
     row.pair.emias.now = None
@@ -203,7 +203,7 @@ def test_held_field_without_known_value_stays_unknown(bench: Bench) -> None:
 
 
 def test_held_list_retains_its_rows(bench: Bench) -> None:
-    bench.level()
+    bench.synced_policy()
     bench.context.watch.hold(POLICY, "phone")
     pair = bench.row
     pair.pair.emias.now = {"phone": [{"kind": "home", "number": "1"}]}
@@ -215,7 +215,7 @@ def test_held_list_retains_its_rows(bench: Bench) -> None:
 
 def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
     """The value is not retained if it is invalid, a reread omitted it again, or medmost cleared it."""
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     bench.context.watch.doubts = {(*POLICY, "phone"): {e}}
     before, emptied, row = stored_fields(bench), read(bench, phone=None), bench.row
     assert apply_holds(bench, emptied).fields == before
@@ -233,8 +233,8 @@ def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
 
 def test_record_is_indexed_by_held_value(bench: Bench) -> None:
     """A policy whose number field was renamed is still found by that number."""
-    _, e = bench.level()
-    row, observation = bench.row, bench.systems[E].seen("policy", e)
+    _, e = bench.synced_policy()
+    row, observation = bench.row, bench.systems[E].observation("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
     bench.context.watch.hold(POLICY, "policy_number")
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
@@ -245,9 +245,9 @@ def test_record_is_indexed_by_held_value(bench: Bench) -> None:
 
 
 def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None:
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     bench.context.watch.hold(POLICY, "phone")
-    observation = bench.systems[E].seen("policy", e)
+    observation = bench.systems[E].observation("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "12", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     apply_field_holds(bench.context, mapped, bench.row)
@@ -255,9 +255,9 @@ def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None
 
 
 def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     bench.context.watch.hold(POLICY, "phone")
-    observation = bench.systems[E].seen("policy", e)
+    observation = bench.systems[E].observation("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "7756410834100001", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     remote = mapped.patient_index
@@ -266,7 +266,7 @@ def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
 
 
 def test_deleted_record_has_no_held_values(bench: Bench) -> None:
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     bench.context.watch.hold(POLICY, "phone")
     gone = bench.context.map_observation(Observation(side=E, kind="policy", ref=e, version=9, doc=None))
     apply_field_holds(bench.context, gone, bench.row)
@@ -276,7 +276,7 @@ def test_deleted_record_has_no_held_values(bench: Bench) -> None:
 # ---------------------------------------------------------------- writes during a hold
 def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
     """Renamed fields are excluded because they are already in the system's own document."""
-    _, e = bench.level()
+    _, e = bench.synced_policy()
 
     def sent() -> dict[str, Any]:
         return dict(
@@ -297,7 +297,7 @@ def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
 
 def test_unread_record_has_no_omitted_values(bench: Bench) -> None:
     bench.enter(G)
-    bench.sees()
+    bench.poll_policies()
     record_findings(bench, LOST)
     assert in_unit_of_work(bench, lambda work: omitted_values(work, work.rows[1], E)) == {}
 
@@ -320,7 +320,7 @@ def test_only_incomplete_writes_wait(bench: Bench, field: str | None, op: str, w
 
 # ---------------------------------------------------------------- ending a hold
 @pytest.fixture
-def begun(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
+def started_runs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
     """Record each released field and the time from which its records are merged again."""
     calls: list[tuple[Any, ...]] = []
     monkeypatch.setattr(held_releases, "start_release", lambda _, *call: calls.append(call))
@@ -331,7 +331,9 @@ def release_all(bench: Bench) -> None:
     in_unit_of_work(bench, lambda work: release_fields(work, drift.standing(work.tx), "ivanov"))
 
 
-def test_release_is_reported_and_records_are_merged_again(bench: Bench, begun: list[tuple[Any, ...]]) -> None:
+def test_release_is_reported_and_records_are_merged_again(
+    bench: Bench, started_runs: list[tuple[Any, ...]]
+) -> None:
     record_findings(bench, LOST, NEW)
     bench.context.watch.back[*POLICY, "phone"] = {"ref"}
     found_at = bench.clock.at
@@ -340,19 +342,21 @@ def test_release_is_reported_and_records_are_merged_again(bench: Bench, begun: l
     assert entry(bench)["drift-ended"] == "emias policy phone ivanov, emias policy fax ivanov"
     assert (open_findings(bench), bench.context.watch.held, bench.context.watch.back) == ([], {}, {})
     assert events(bench) == [("drift", "MM-DRIFT-LOST"), ("drift-ok", "MM-DRIFT-LOST")]
-    assert begun == [(E, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
+    assert started_runs == [(E, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
 
 
-def test_hold_released_within_its_page_raises_no_alert(bench: Bench, begun: list[tuple[Any, ...]]) -> None:
+def test_hold_released_within_its_page_raises_no_alert(
+    bench: Bench, started_runs: list[tuple[Any, ...]]
+) -> None:
     """This is the case of a single anomalous record among valid ones."""
 
-    def act(work: UnitOfWork) -> None:
+    def action(work: UnitOfWork) -> None:
         record_finding(work, POLICY, LOST)
         release_fields(work, drift.standing(work.tx), "back")
 
-    in_unit_of_work(bench, act)
+    in_unit_of_work(bench, action)
     assert events(bench) == []
-    assert begun == [(E, "policy", "phone", bench.clock.at)]
+    assert started_runs == [(E, "policy", "phone", bench.clock.at)]
 
 
 # ---------------------------------------------------------------- other processes and startup
@@ -360,12 +364,12 @@ def store_finding(
     bench: Bench, field: str, *, kind: str = "policy", risk: str = "breaking", place: str = ""
 ) -> None:
     """Store a finding as if another process, or an earlier run, had recorded it."""
-    one = Drifted(
+    item = Drifted(
         id=0, system="emias", kind=kind, field=field, at=field, what="lost", risk=risk, moved_to="",
         formats="",
         place=place or mapping_signature(bench.context, "policy", E, field), found_at=bench.clock.at,
     )  # fmt: skip
-    bench.database.write_sync(lambda tx: drift.find(tx, one))
+    bench.database.write_sync(lambda tx: drift.find(tx, item))
 
 
 @pytest.mark.parametrize("learn", [reload_holds, restore_holds])
@@ -384,12 +388,12 @@ def test_holds_are_loaded_from_database(bench: Bench, learn: Callable[..., None]
 
 def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
     """Holds of kinds that are no longer synchronized end too. A record with a held value is read again."""
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     store_finding(bench, "phone", place="another place")
     store_finding(bench, "email", risk="safe", place="another place")
     store_finding(bench, "phone", kind="unknown")
     store_finding(bench, "last_name")
-    doc = {name: value for name, value in bench.shown(E).items() if name != "phone"}
+    doc = {name: value for name, value in bench.remote_doc(E).items() if name != "phone"}
     bench.context.watch.doubts = {(*POLICY, "phone"): {e}, (*POLICY, "email"): {e}}
 
     def start(tx: Transaction) -> None:
@@ -399,7 +403,7 @@ def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
         restore_holds(work)
 
     bench.database.write_sync(start)
-    assert ([one.field for one in open_findings(bench)], bench.context.watch.held) == (
+    assert ([item.field for item in open_findings(bench)], bench.context.watch.held) == (
         ["last_name"],
         {POLICY: {"last_name"}},
     )

@@ -30,9 +30,9 @@ from unit.sync.test_exchange_rules import NUMBER, Bench, E, G
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Behavior())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Behavior())
+    yield item
+    item.close()
 
 
 def hold(bench: Bench, pair: int) -> None:
@@ -55,7 +55,7 @@ def visit(bench: Bench) -> PairRow:
 
 def read_record(bench: Bench, row: PairRow, side: Side = G) -> MappedObservation:
     return bench.context.map_observation(
-        bench.systems[side].seen(row.pair.kind, str(row.pair.side(side).ref))
+        bench.systems[side].observation(row.pair.kind, str(row.pair.side(side).ref))
     )
 
 
@@ -66,14 +66,14 @@ def test_incident_is_reported_once(bench: Bench) -> None:
 
 
 def test_webhook_for_unknown_or_closed_record_quarantines_nothing(bench: Bench) -> None:
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     assert not bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, "unknown"))
     bench.database.write_sync(lambda tx: tx.execute("UPDATE pair SET state = 'closed'"))
     assert not bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
 
 
 def test_mix_up_in_webhook_quarantines_record(bench: Bench) -> None:
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     assert bench.database.write_sync(lambda tx: quarantine_ref(tx, bench.context, "policy", G, g))
     assert bench.row.state == PairState.QUARANTINED
 
@@ -92,9 +92,9 @@ def read_legacy_batch(bench: Bench) -> tuple[int, str | None]:
 
 def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quarantined, "BATCH_SIZE", 1)
-    bench.level()
+    bench.synced_policy()
     bench.enter(G, "7756410834100001")
-    bench.settles(3)
+    bench.synchronize(3)
     first, second = (row.pair.id for row in bench.rows())
     for pair in (first, second):
         hold(bench, pair)
@@ -105,21 +105,21 @@ def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pyt
 
 
 def test_temporarily_unreadable_record_is_skipped(bench: Bench) -> None:
-    _, e = bench.level()
+    _, e = bench.synced_policy()
     hold(bench, bench.row.pair.id)
     bench.pollers[E].resting.now = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
     assert read_legacy_batch(bench) == (0, str(bench.row.pair.id))
 
 
 @pytest.mark.parametrize(
-    ("presence", "held", "left"),
+    ("presence", "held", "expected_hold"),
     [("gone", True, None), ("here", True, Hold.QUARANTINED), ("gone", False, Hold.SURPLUS)],
 )
 def test_quarantine_ends_when_record_is_deleted(
-    bench: Bench, presence: str, held: bool, left: Hold | None
+    bench: Bench, presence: str, held: bool, expected_hold: Hold | None
 ) -> None:
     """This includes a record that was deleted while an earlier release had quarantined it."""
-    bench.level()
+    bench.synced_policy()
     hold(bench, 1)
 
     def change(tx: Transaction) -> None:
@@ -132,7 +132,7 @@ def test_quarantine_ends_when_record_is_deleted(
         _release_deleted(tx, bench.context, [1])
 
     bench.database.write_sync(change)
-    assert bench.row.pair.hold == left
+    assert bench.row.pair.hold == expected_hold
     assert refs(bench) == ({G, E} if presence == "here" else {G})
 
 
@@ -141,17 +141,19 @@ def refs(bench: Bench) -> set[Side]:
     return {side for side, _, _ in bench.database.read_sync(lambda tx: refs_of(tx, bench.context, [1]))}
 
 
-@pytest.mark.parametrize("shown", ["right", "unreadable", "nothing"])
-def test_quarantined_visit_is_released_once_patient_matches(bench: Bench, shown: str) -> None:
+@pytest.mark.parametrize("remote_state", ["right", "unreadable", "nothing"])
+def test_quarantined_visit_is_released_once_patient_matches(bench: Bench, remote_state: str) -> None:
     row = visit(bench)
     hold(bench, row.pair.id)
-    mapped = [read_record(bench, row)] if shown != "nothing" else []
-    for one in mapped if shown == "unreadable" else ():
-        one.patient_index = None
+    mapped = [read_record(bench, row)] if remote_state != "nothing" else []
+    for item in mapped if remote_state == "unreadable" else ():
+        item.patient_index = None
     released = bench.database.write_sync(
         lambda tx: release_corrected(tx, bench.context, [row.pair.id], mapped, "way")
     )
-    assert (released, bench.row.pair.hold) == ((1, None) if shown == "right" else (0, Hold.QUARANTINED))
+    assert (released, bench.row.pair.hold) == (
+        (1, None) if remote_state == "right" else (0, Hold.QUARANTINED)
+    )
 
 
 def test_read_does_not_end_other_holds(bench: Bench) -> None:
@@ -171,7 +173,7 @@ def test_read_does_not_end_other_holds(bench: Bench) -> None:
 
 
 def test_only_operator_releases_quarantined_policy(bench: Bench) -> None:
-    bench.level()
+    bench.synced_policy()
     row = bench.row
     hold(bench, row.pair.id)
     mapped = [read_record(bench, row, side) for side in (G, E)]
@@ -187,7 +189,7 @@ def test_only_operator_releases_quarantined_policy(bench: Bench) -> None:
 def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
     """A policy has no time slot, and the slot of an unlinked visit is unknown."""
     bench.enter(G)
-    bench.sees(G)
+    bench.poll_policies(G)
 
     def wait(tx: Transaction) -> None:
         work = UnitOfWork(tx, bench.context, "test")

@@ -21,7 +21,19 @@ from medmost.sync.guards.patient import (
 )
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from unit.sync.pairs.test_replanning import ANNA, BORIS, E, G, example, here, level, pair, sent, state, work
+from unit.sync.pairs.test_replanning import (
+    ANNA,
+    BORIS,
+    E,
+    G,
+    example,
+    here,
+    pair,
+    sent,
+    state,
+    synced_pair,
+    work,
+)
 
 __all__ = ["state", "work"]  # fixtures
 OTHER_PERSON: dict[str, Any] = {
@@ -45,7 +57,7 @@ def next_version(
 
 # ---------------------------------------------------------------- incoming records
 def test_visit_with_other_policy_number_is_other_patient(work: UnitOfWork) -> None:
-    row = level(work, "visit")
+    row = synced_pair(work, "visit")
     assert not refers_to_other_patient(work, row, next_version(work, "visit"))
     other = next_version(work, "visit", policy_number=BORIS)
     assert refers_to_other_patient(work, row, other)
@@ -58,7 +70,7 @@ def test_visit_with_other_policy_number_is_other_patient(work: UnitOfWork) -> No
 
 
 def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     other = next_version(work, "policy", **OTHER_PERSON)
     assert refers_to_other_patient(work, row, other)
     assert not refers_to_other_patient(work, row, next_version(work, "policy", policy_number=BORIS))
@@ -66,20 +78,20 @@ def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWo
     assert not refers_to_other_patient(work, row, other), "the identity is already under review"
     row.pair.hold, row.pair.emias.now = None, None
     assert not refers_to_other_patient(work, row, other)
-    organization = level(work, "organization")
+    organization = synced_pair(work, "organization")
     assert not refers_to_other_patient(work, organization, next_version(work, "organization", oid="1.2"))
 
 
-def test_only_policies_are_compared_as_people(work: UnitOfWork) -> None:
+def test_only_policies_get_an_identity_check(work: UnitOfWork) -> None:
     """A custom kind may contain names without describing a patient, such as a list of rooms and staff."""
-    row, other = level(work, "organization"), next_version(work, "organization", **OTHER_PERSON)
+    row, other = synced_pair(work, "organization"), next_version(work, "organization", **OTHER_PERSON)
     row.pair.emias.now = example("policy")
     assert not refers_to_other_patient(work, row, other)
 
 
 @pytest.mark.parametrize("how", ["vouched", "gone", "unreadable"])
 def test_approved_deleted_or_invalid_policy_is_not_compared(work: UnitOfWork, how: str) -> None:
-    row, other = level(work), next_version(work, "policy", **OTHER_PERSON)
+    row, other = synced_pair(work), next_version(work, "policy", **OTHER_PERSON)
     other.vouched = how == "vouched"
     if how == "gone":
         other.reading = None
@@ -101,7 +113,7 @@ def half_pair(work: UnitOfWork, kind: str = "policy", **more: Any) -> PairRow:
     return pair(work, kind, plan=False, gosuslugi=here("g", example(kind), settled=None), **more)
 
 
-def test_records_of_possibly_different_people_are_held(work: UnitOfWork) -> None:
+def test_records_of_possibly_different_patients_are_held(work: UnitOfWork) -> None:
     row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON | {"policy_number": ANNA})
     check_same_person(work, row, next_version(work, "policy"))
     assert (row.pair.hold, work._events) == (None, set())
@@ -126,7 +138,7 @@ def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, how: str) ->
 
 
 @pytest.mark.parametrize(
-    ("change", "first", "asked"),
+    ("change", "first", "needs_review"),
     [
         ({}, True, True),
         ({}, False, False),
@@ -136,7 +148,7 @@ def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, how: str) ->
     ],
 )
 def test_record_that_becomes_valid_is_compared_once(
-    work: UnitOfWork, change: dict[str, Any], first: bool, asked: bool
+    work: UnitOfWork, change: dict[str, Any], first: bool, needs_review: bool
 ) -> None:
     row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON)
     row.pair.hold = change.get("hold")
@@ -144,11 +156,11 @@ def test_record_that_becomes_valid_is_compared_once(
     if "settled" in change:
         row.pair.gosuslugi.settled = example("policy")
     run_deferred_identity_check(work, row, other, first=first)
-    assert row.pair.hold == (Hold.IDENTITY if asked else change.get("hold"))
+    assert row.pair.hold == (Hold.IDENTITY if needs_review else change.get("hold"))
 
 
 @pytest.mark.parametrize(
-    ("hold", "emias", "gosuslugi", "left"),
+    ("hold", "emias", "gosuslugi", "expected_hold"),
     [
         (Hold.IDENTITY, {}, {}, None),
         (Hold.SURPLUS, {}, {}, Hold.SURPLUS),
@@ -158,19 +170,19 @@ def test_record_that_becomes_valid_is_compared_once(
     ],
 )
 def test_corrected_record_ends_identity_hold(
-    work: UnitOfWork, hold: Hold, emias: Any, gosuslugi: Any, left: Hold | None
+    work: UnitOfWork, hold: Hold, emias: Any, gosuslugi: Any, expected_hold: Hold | None
 ) -> None:
-    sides = [None if one is None else example("policy", **one) for one in (gosuslugi, emias)]
+    sides = [None if changes is None else example("policy", **changes) for changes in (gosuslugi, emias)]
     row = pair(
         work, "policy", plan=False, gosuslugi=here("g", sides[0]), emias=here("e", sides[1]), hold=hold
     )
     release_identity_hold(row)
-    assert row.pair.hold == left
+    assert row.pair.hold == expected_hold
 
 
 # ---------------------------------------------------------------- write responses
 def test_response_with_other_patient_is_detected(work: UnitOfWork) -> None:
-    row, other_reading = level(work), Reading(example("policy", **OTHER_PERSON), ())
+    row, other_reading = synced_pair(work), Reading(example("policy", **OTHER_PERSON), ())
     assert not response_has_other_patient(row, E, other_reading), "no write is pending"
     row.pair.emias.sent = sent("put", phone="1")
     assert response_has_other_patient(row, E, other_reading)
@@ -202,7 +214,7 @@ def document(work: UnitOfWork, kind: str, **changes: Any) -> Any:
 
 
 def test_write_must_refer_to_patient_of_pair(work: UnitOfWork) -> None:
-    row = level(work, "visit")
+    row = synced_pair(work, "visit")
     assert is_for(work, row, document(work, "visit"))
     assert is_for(work, row, None)
     assert not is_for(work, row, document(work, "visit", policy_number=BORIS))
@@ -214,7 +226,7 @@ def test_write_must_refer_to_patient_of_pair(work: UnitOfWork) -> None:
 
 
 def test_policy_write_must_use_one_of_its_numbers(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     assert is_for(work, row, document(work, "policy"))
     assert not is_for(work, row, document(work, "policy", policy_number=BORIS))
     assert is_for(work, row, None)
@@ -229,7 +241,7 @@ def test_policy_write_must_use_one_of_its_numbers(work: UnitOfWork) -> None:
 
 
 def test_non_personal_record_is_always_allowed(work: UnitOfWork) -> None:
-    row = level(work, "organization")
+    row = synced_pair(work, "organization")
     assert is_for(work, row, document(work, "organization", oid="1.2"))
     row.pair.gosuslugi.now = None
     assert is_for(work, row, None)
@@ -238,7 +250,7 @@ def test_non_personal_record_is_always_allowed(work: UnitOfWork) -> None:
 
 
 def test_incident_is_reported_once(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     quarantine(work, row, E)
     assert (row.pair.hold, row.state, work.journal_fields) == (
         "quarantined",

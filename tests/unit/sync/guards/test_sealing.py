@@ -19,13 +19,13 @@ from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.systems.contract import Write
 from support.console.conflicts import listed_conflicts
-from support.memory.app import Town, town
+from support.memory.app import MemoryEnv, memory_env
 from support.memory.visits import visit
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
-PEOPLE: dict[str, Fields] = {
+PATIENT_FIELDS: dict[str, Fields] = {
     ANNA: {"last_name": "Воробьёва", "first_name": "Алёна", "birth_date": "1985-03-15",
     "snils": "11223344595"},
     BORIS: {
@@ -41,7 +41,7 @@ def example(kind: str, **changes: Any) -> Fields:
 
 def policy(side: Side, number: str, **changes: Any) -> dict[str, Any]:
     return MAPPINGS["policy"].write(
-        side, example("policy", policy_number=number, **PEOPLE[number], **changes), None
+        side, example("policy", policy_number=number, **PATIENT_FIELDS[number], **changes), None
     )
 
 
@@ -49,95 +49,95 @@ def result(number: str, document: str) -> dict[str, Any]:
     return MAPPINGS["result"].write(E, example("result", policy_number=number, document_id=document), None)
 
 
-async def people(here: Town, *numbers: str) -> dict[str, dict[Side, str]]:
+async def create_patients(env: MemoryEnv, *numbers: str) -> dict[str, dict[Side, str]]:
     """Create and link policies in both systems. Return their IDs by policy number and side."""
     refs = {
-        number: {side: here.systems[side].put("policy", policy(side, number)) for side in BOTH}
+        number: {side: env.systems[side].put("policy", policy(side, number)) for side in BOTH}
         for number in numbers
     }
-    await here.settles()
-    await here.links(*numbers)
+    await env.synchronize()
+    await env.link(*numbers)
     return refs
 
 
-async def event_labels(here: Town) -> list[str]:
-    return [f"{row[2]} {row[5]}" for row in await here.database.read(lambda tx: events.events_after(tx, 0))]
+async def event_labels(env: MemoryEnv) -> list[str]:
+    return [f"{row[2]} {row[5]}" for row in await env.database.read(lambda tx: events.events_after(tx, 0))]
 
 
-def app_of(here: Town) -> Any:
+def app_of(env: MemoryEnv) -> Any:
     """Return a stub with the application attributes that the operation uses."""
     return SimpleNamespace(
-        context=here.context,
-        database=here.database,
-        systems=here.systems,
-        engine=here.engine,
-        wakeup=here.engine.wakeup,
+        context=env.context,
+        database=env.database,
+        systems=env.systems,
+        engine=env.engine,
+        wakeup=env.engine.wakeup,
     )
 
 
-async def release_pair(here: Town, kind: str, key: str) -> tuple[int, Any]:
-    return await operate(app_of(here), "pairs.release", {"kind": kind, "key": key})
+async def release_pair(env: MemoryEnv, kind: str, key: str) -> tuple[int, Any]:
+    return await operate(app_of(env), "pairs.release", {"kind": kind, "key": key})
 
 
-def bodies(here: Town, side: Side, kind: str) -> str:
-    return str([here.systems[side].doc(kind, ref) for ref in here.systems[side].refs(kind)])
+def bodies(env: MemoryEnv, side: Side, kind: str) -> str:
+    return str([env.systems[side].doc(kind, ref) for ref in env.systems[side].refs(kind)])
 
 
 # ---------------------------------------------------------------- another patient's record
 async def test_other_patient_in_page_is_quarantined(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await people(here, ANNA, BORIS)
+    async with memory_env(tmp_path) as env:
+        await create_patients(env, ANNA, BORIS)
         annas, boriss = (
-            here.emias.put("result", result(ANNA, "d-1")),
-            here.emias.put("result", result(BORIS, "d-2")),
+            env.emias.put("result", result(ANNA, "d-1")),
+            env.emias.put("result", result(BORIS, "d-2")),
         )
-        await here.settles()
-        before = len(here.gosuslugi.written())
-        here.emias.edit("result", annas, conclusion="новое")
-        here.emias.mixes_up("result", annas, boriss)
-        await here.settles()
-        assert await here.states("result") == {"quarantined": 1, "level": 1}
-        assert "quarantined MM-OTHER-PERSON" in await event_labels(here)
-        assert len(here.gosuslugi.written()) == before
-        here.emias.sorts_itself_out()
-        here.emias.edit("result", annas, conclusion="ещё новее")
-        await here.settles()
-        assert len(here.gosuslugi.written()) == before
-        assert (await release_pair(here, "result", "d-1"))[0] == 0
-        assert await here.states("result") == {"level": 2}
-        assert "ещё новее" in bodies(here, G, "result")
+        await env.synchronize()
+        before = len(env.gosuslugi.written())
+        env.emias.edit("result", annas, conclusion="новое")
+        env.emias.return_wrong_record("result", annas, boriss)
+        await env.synchronize()
+        assert await env.states("result") == {"quarantined": 1, "level": 1}
+        assert "quarantined MM-OTHER-PERSON" in await event_labels(env)
+        assert len(env.gosuslugi.written()) == before
+        env.emias.return_correct_records()
+        env.emias.edit("result", annas, conclusion="ещё новее")
+        await env.synchronize()
+        assert len(env.gosuslugi.written()) == before
+        assert (await release_pair(env, "result", "d-1"))[0] == 0
+        assert await env.states("result") == {"level": 2}
+        assert "ещё новее" in bodies(env, G, "result")
 
 
 async def test_persistent_mix_up_is_quarantined_again(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        await people(here, ANNA, BORIS)
+    async with memory_env(tmp_path) as env:
+        await create_patients(env, ANNA, BORIS)
         annas, boriss = (
-            here.emias.put("result", result(ANNA, "d-1")),
-            here.emias.put("result", result(BORIS, "d-2")),
+            env.emias.put("result", result(ANNA, "d-1")),
+            env.emias.put("result", result(BORIS, "d-2")),
         )
-        await here.settles()
-        here.emias.edit("result", annas, conclusion="новое")
-        here.emias.mixes_up("result", annas, boriss)
-        await here.settles()
-        assert (await release_pair(here, "result", "d-1"))[0] == 1
-        assert await here.states("result") == {"quarantined": 1, "level": 1}
+        await env.synchronize()
+        env.emias.edit("result", annas, conclusion="новое")
+        env.emias.return_wrong_record("result", annas, boriss)
+        await env.synchronize()
+        assert (await release_pair(env, "result", "d-1"))[0] == 1
+        assert await env.states("result") == {"quarantined": 1, "level": 1}
 
 
-@pytest.mark.parametrize("keep_id", [True, False])
-async def test_other_patient_in_response_is_quarantined(tmp_path: Path, keep_id: bool) -> None:
-    async with town(tmp_path) as here:
-        refs = await people(here, ANNA, BORIS)
-        here.emias.edit("policy", refs[ANNA][E], insurer={"code": "77008", "name": "Страхование"})
-        await here.engine.poll_once()
-        here.gosuslugi.mixes_up("policy", refs[ANNA][G], refs[BORIS][G], keep_id=keep_id)
-        await here.engine.deliverers[G].run_until_idle(0.1)
-        assert await here.states("policy") == {"quarantined": 1, "level": 1}
-        here.gosuslugi.sorts_itself_out()
-        assert (await release_pair(here, "policy", ANNA))[0] == 0
-        await here.engine.deliverers[G].run_until_idle(100)
-        assert await here.states("policy") == {"level": 2}
-        assert "Страхование" not in str(here.gosuslugi.doc("policy", refs[BORIS][G]))
-        assert "Страхование" in str(here.gosuslugi.doc("policy", refs[ANNA][G]))
+@pytest.mark.parametrize("same_id", [True, False])
+async def test_other_patient_in_response_is_quarantined(tmp_path: Path, same_id: bool) -> None:
+    async with memory_env(tmp_path) as env:
+        refs = await create_patients(env, ANNA, BORIS)
+        env.emias.edit("policy", refs[ANNA][E], insurer={"code": "77008", "name": "Страхование"})
+        await env.engine.poll_once()
+        env.gosuslugi.return_wrong_record("policy", refs[ANNA][G], refs[BORIS][G], keep_id=same_id)
+        await env.engine.deliverers[G].run_until_idle(0.1)
+        assert await env.states("policy") == {"quarantined": 1, "level": 1}
+        env.gosuslugi.return_correct_records()
+        assert (await release_pair(env, "policy", ANNA))[0] == 0
+        await env.engine.deliverers[G].run_until_idle(100)
+        assert await env.states("policy") == {"level": 2}
+        assert "Страхование" not in str(env.gosuslugi.doc("policy", refs[BORIS][G]))
+        assert "Страхование" in str(env.gosuslugi.doc("policy", refs[ANNA][G]))
 
 
 @pytest.mark.parametrize(("booked_by", "his"), [("REGISTRY", "level"), ("?", "invalid")])
@@ -145,79 +145,78 @@ async def test_other_patient_in_create_response_is_quarantined(
     tmp_path: Path, booked_by: str, his: str
 ) -> None:
     """This also applies if another field of that record is invalid."""
-    async with town(tmp_path) as here:
-        await people(here, ANNA, BORIS)
-        boriss = here.emias.put("visit", visit(E, BORIS) | {"source": booked_by})
-        await here.settles()
-        send = here.emias.write
+    async with memory_env(tmp_path) as env:
+        await create_patients(env, ANNA, BORIS)
+        boriss = env.emias.put("visit", visit(E, BORIS) | {"source": booked_by})
+        await env.synchronize()
+        send = env.emias.write
 
-        async def write(asked: Write) -> Any:
-            await send(asked)
-            return here.emias.seen("visit", boriss)
+        async def write(request: Write) -> Any:
+            await send(request)
+            return env.emias.observation("visit", boriss)
 
-        here.emias.write = write  # type: ignore[method-assign]
-        here.gosuslugi.put("visit", visit(G, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
-        await here.settles()
-        assert await here.states("visit") == {"quarantined": 1, his: 1}
+        env.emias.write = write  # type: ignore[method-assign]
+        env.gosuslugi.put("visit", visit(G, ANNA) | {"Начало приёма": "24.11.2026 10:00"})
+        await env.synchronize()
+        assert await env.states("visit") == {"quarantined": 1, his: 1}
 
 
 async def test_new_policy_is_not_confused_with_similar_person(tmp_path: Path) -> None:
     """Only the number distinguishes two people with no SNILS, one birth date and nearly equal names."""
-    async with town(tmp_path) as here:
-        alike = {"snils": None, "phone": None, "email": None}
-        hers = here.emias.put(
-            "policy", MAPPINGS["policy"].write(E, example("policy", policy_number=BORIS, **alike), None)
+    async with memory_env(tmp_path) as env:
+        empty_contacts = {"snils": None, "phone": None, "email": None}
+        hers = env.emias.put(
+            "policy",
+            MAPPINGS["policy"].write(E, example("policy", policy_number=BORIS, **empty_contacts), None),
         )
-        await here.settles()
-        before, send = here.emias.doc("policy", hers), here.emias.write
+        await env.synchronize()
+        before, send = env.emias.doc("policy", hers), env.emias.write
 
-        async def write(asked: Write) -> Any:
-            await send(asked)
-            return here.emias.seen("policy", hers)
+        async def write(request: Write) -> Any:
+            await send(request)
+            return env.emias.observation("policy", hers)
 
-        here.emias.write = write  # type: ignore[method-assign]
+        env.emias.write = write  # type: ignore[method-assign]
         other = example(
-            "policy", policy_number=ANNA, last_name="Воробьева", insurer_name="АО «Другая»", **alike
+            "policy", policy_number=ANNA, last_name="Воробьева", insurer_name="АО «Другая»", **empty_contacts
         )
-        here.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
-        await here.settles()
-        assert (await here.states("policy"))["quarantined"] == 1
-        here.emias.write = send  # type: ignore[method-assign]
-        await here.settles()
-        assert here.emias.doc("policy", hers) == before
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
+        await env.synchronize()
+        assert (await env.states("policy"))["quarantined"] == 1
+        env.emias.write = send  # type: ignore[method-assign]
+        await env.synchronize()
+        assert env.emias.doc("policy", hers) == before
 
 
 async def test_other_record_for_webhook_is_quarantined(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = await people(here, ANNA, BORIS)
-        here.emias.mixes_up("policy", refs[ANNA][E], refs[BORIS][E], keep_id=False)
-        receiver = Receiver(
-            here.context, here.database, here.emias, here.engine.wakeup, "whsec_" + "AAAA" * 8
-        )
+    async with memory_env(tmp_path) as env:
+        refs = await create_patients(env, ANNA, BORIS)
+        env.emias.return_wrong_record("policy", refs[ANNA][E], refs[BORIS][E], keep_id=False)
+        receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)
         verdict = await receiver._ingest("m-1", "policy", {"id": refs[ANNA][E]})
         assert verdict == "later"
-        assert await here.states("policy") == {"quarantined": 1, "level": 1}
+        assert await env.states("policy") == {"quarantined": 1, "level": 1}
 
 
 async def test_pair_never_sends_data_of_other_patient(tmp_path: Path) -> None:
     """The final check before sending stops another patient's document, whatever went wrong earlier."""
-    async with town(tmp_path) as here:
-        await people(here, ANNA, BORIS)
-        here.emias.put("result", result(ANNA, "d-1"))
-        await here.engine.poll_once()
+    async with memory_env(tmp_path) as env:
+        await create_patients(env, ANNA, BORIS)
+        env.emias.put("result", result(ANNA, "d-1"))
+        await env.engine.poll_once()
 
         def corrupt(tx: Any) -> None:
             (id_,) = [row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
-            row = pairs.by_ids(tx, here.context.cipher, [id_])[id_]
+            row = pairs.by_ids(tx, env.context.cipher, [id_])[id_]
             row.pair.emias.now = {**(row.pair.emias.now or {}), "policy_number": BORIS}
             row.row_version += 1
-            pairs.save(tx, here.context.cipher, [row])
+            pairs.save(tx, env.context.cipher, [row])
 
-        await here.database.write(corrupt)
-        before = len(here.gosuslugi.written())
-        await here.engine.deliverers[G].run_until_idle(0.1)
-        assert await here.states("result") == {"quarantined": 1}
-        assert len(here.gosuslugi.written()) == before
+        await env.database.write(corrupt)
+        before = len(env.gosuslugi.written())
+        await env.engine.deliverers[G].run_until_idle(0.1)
+        assert await env.states("result") == {"quarantined": 1}
+        assert len(env.gosuslugi.written()) == before
 
 
 # ---------------------------------------------------------------- first match of policies
@@ -230,55 +229,58 @@ async def test_pair_never_sends_data_of_other_patient(tmp_path: Path) -> None:
         {"last_name": "Синицына", "snils": None},  # only the number and birth date match
     ],
 )
-async def test_two_people_with_same_number_are_held(tmp_path: Path, other: Fields) -> None:
-    async with town(tmp_path) as here:
-        fields, overrides = example("policy", policy_number=ANNA, **PEOPLE[ANNA]), PEOPLE[ANNA] | other
-        here.emias.put("policy", MAPPINGS["policy"].write(E, fields, None))
-        ref = here.gosuslugi.put(
+async def test_two_patients_with_same_number_are_held(tmp_path: Path, other: Fields) -> None:
+    async with memory_env(tmp_path) as env:
+        fields, overrides = (
+            example("policy", policy_number=ANNA, **PATIENT_FIELDS[ANNA]),
+            PATIENT_FIELDS[ANNA] | other,
+        )
+        env.emias.put("policy", MAPPINGS["policy"].write(E, fields, None))
+        ref = env.gosuslugi.put(
             "policy", MAPPINGS["policy"].write(G, fields | overrides | {"phone": "+79160000001"}, None)
         )
-        await here.settles()
-        assert await here.states("policy") == {"ambiguous": 1}
-        assert (here.gosuslugi.written(), here.emias.written()) == ([], [])
-        here.gosuslugi.put("policy", policy(G, ANNA), ref)
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
+        await env.synchronize()
+        assert await env.states("policy") == {"ambiguous": 1}
+        assert (env.gosuslugi.written(), env.emias.written()) == ([], [])
+        env.gosuslugi.put("policy", policy(G, ANNA), ref)
+        await env.synchronize()
+        assert await env.states("policy") == {"level": 1}
 
 
 async def test_other_person_blocking_create_requires_review(tmp_path: Path) -> None:
     """The search before a create finds another person with that number and does not adopt the record."""
-    async with town(tmp_path) as here:
-        here.emias.put("policy", policy(E, ANNA))
-        await here.engine.poll_once()
-        other = example("policy", policy_number=ANNA, **PEOPLE[BORIS], phone="+79160000001")
-        here.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
-        await here.settles()
-        assert await here.states("policy") == {"ambiguous": 1}
-        assert (here.gosuslugi.written(), here.emias.written()) == ([], [])
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", policy(E, ANNA))
+        await env.engine.poll_once()
+        other = example("policy", policy_number=ANNA, **PATIENT_FIELDS[BORIS], phone="+79160000001")
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
+        await env.synchronize()
+        assert await env.states("policy") == {"ambiguous": 1}
+        assert (env.gosuslugi.written(), env.emias.written()) == ([], [])
 
 
 async def test_invalid_record_is_compared_once_valid(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        ref = here.emias.put("policy", policy(E, ANNA) | {"sex": "?"})
-        other = example("policy", policy_number=ANNA, **PEOPLE[BORIS], phone="+79160000001")
-        here.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
-        await here.settles()
-        assert await here.states("policy") == {"invalid": 1}
-        here.emias.edit("policy", ref, sex="F")
-        await here.settles()
-        assert await here.states("policy") == {"ambiguous": 1}
-        assert (here.gosuslugi.written(), here.emias.written()) == ([], [])
+    async with memory_env(tmp_path) as env:
+        ref = env.emias.put("policy", policy(E, ANNA) | {"sex": "?"})
+        other = example("policy", policy_number=ANNA, **PATIENT_FIELDS[BORIS], phone="+79160000001")
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, other, None))
+        await env.synchronize()
+        assert await env.states("policy") == {"invalid": 1}
+        env.emias.edit("policy", ref, sex="F")
+        await env.synchronize()
+        assert await env.states("policy") == {"ambiguous": 1}
+        assert (env.gosuslugi.written(), env.emias.written()) == ([], [])
 
 
-async def test_corrected_number_does_not_merge_two_people(tmp_path: Path) -> None:
+async def test_corrected_number_does_not_merge_two_patients(tmp_path: Path) -> None:
     """Two records that end up with the same number are paired only if they describe the same person."""
-    async with town(tmp_path, stage="observe") as here:
-        ref = here.emias.put("policy", policy(E, ANNA))
-        here.gosuslugi.put("policy", policy(G, BORIS))
-        await here.settles()
-        here.emias.edit("policy", ref, policyNumber=BORIS)
-        await here.settles()
-        assert await here.states("policy") == {"ambiguous": 2}
+    async with memory_env(tmp_path, stage="observe") as env:
+        ref = env.emias.put("policy", policy(E, ANNA))
+        env.gosuslugi.put("policy", policy(G, BORIS))
+        await env.synchronize()
+        env.emias.edit("policy", ref, policyNumber=BORIS)
+        await env.synchronize()
+        assert await env.states("policy") == {"ambiguous": 2}
 
 
 @pytest.mark.parametrize("name", ["birth_date", "snils", "first_name", "last_name"])
@@ -290,122 +292,123 @@ async def test_single_mismatched_field_is_a_conflict(tmp_path: Path, name: str) 
         "first_name": "Елена",
         "last_name": "Орлова",
     }[name]
-    async with town(tmp_path) as here:
-        here.emias.put("policy", policy(E, ANNA))
-        here.gosuslugi.put(
-            "policy", MAPPINGS["policy"].write(G, example("policy", **PEOPLE[ANNA]) | {name: other}, None)
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", policy(E, ANNA))
+        env.gosuslugi.put(
+            "policy",
+            MAPPINGS["policy"].write(G, example("policy", **PATIENT_FIELDS[ANNA]) | {name: other}, None),
         )
-        await here.settles()
-        assert await here.states("policy") == {"conflict": 1}
-        (conflict,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
+        await env.synchronize()
+        assert await env.states("policy") == {"conflict": 1}
+        (conflict,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
         assert conflict.field == name
 
 
 async def test_operator_can_approve_ambiguous_policies(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put("policy", policy(E, ANNA))
-        married = PEOPLE[ANNA] | {"last_name": "Орлова", "snils": None}
-        here.gosuslugi.put("policy", MAPPINGS["policy"].write(G, example("policy") | married, None))
-        await here.settles()
-        assert await here.states("policy") == {"ambiguous": 1}
-        assert (await release_pair(here, "policy", ANNA))[0] == 0
-        await here.settles()
-        assert await here.states("policy") == {"conflict": 1}
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", policy(E, ANNA))
+        married = PATIENT_FIELDS[ANNA] | {"last_name": "Орлова", "snils": None}
+        env.gosuslugi.put("policy", MAPPINGS["policy"].write(G, example("policy") | married, None))
+        await env.synchronize()
+        assert await env.states("policy") == {"ambiguous": 1}
+        assert (await release_pair(env, "policy", ANNA))[0] == 0
+        await env.synchronize()
+        assert await env.states("policy") == {"conflict": 1}
 
 
 # ---------------------------------------------------------------- changed policy numbers
 async def test_new_number_stays_with_same_person(tmp_path: Path) -> None:
     """After EMIAS corrects the ENP, the link, results and erasure apply to both the old and new number."""
-    async with town(tmp_path) as here:
-        refs = await people(here, ANNA)
-        first = here.emias.put("result", result(ANNA, "d-1"))
-        await here.settles()
-        here.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
-        here.emias.put("result", result(CLARA, "d-2"))
-        here.emias.edit("result", first, policyNumber=CLARA)
-        await here.settles()
-        assert await here.states("result") == {"level": 2}
-        assert bodies(here, G, "result").count(CLARA) == 2
-        (link,) = await here.database.read(lambda tx: links.list_all(tx, here.context.cipher))
-        assert await here.database.write(lambda tx: close_link(tx, here.context, link.id, "anna"))
-        assert await here.states("result") == {"no_consent": 2}
+    async with memory_env(tmp_path) as env:
+        refs = await create_patients(env, ANNA)
+        first = env.emias.put("result", result(ANNA, "d-1"))
+        await env.synchronize()
+        env.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
+        await env.synchronize()
+        assert await env.states("policy") == {"level": 1}
+        env.emias.put("result", result(CLARA, "d-2"))
+        env.emias.edit("result", first, policyNumber=CLARA)
+        await env.synchronize()
+        assert await env.states("result") == {"level": 2}
+        assert bodies(env, G, "result").count(CLARA) == 2
+        (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+        assert await env.database.write(lambda tx: close_link(tx, env.context, link.id, "anna"))
+        assert await env.states("result") == {"no_consent": 2}
 
 
 async def test_previous_number_still_finds_policy(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = await people(here, ANNA)
-        here.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
-        await here.engine.poll_once()
-        here.gosuslugi.remove("policy", refs[ANNA][G])
-        here.gosuslugi.put("policy", policy(G, ANNA))
-        await here.settles()
-        assert sum((await here.states("policy")).values()) == 1
+    async with memory_env(tmp_path) as env:
+        refs = await create_patients(env, ANNA)
+        env.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
+        await env.engine.poll_once()
+        env.gosuslugi.remove("policy", refs[ANNA][G])
+        env.gosuslugi.put("policy", policy(G, ANNA))
+        await env.synchronize()
+        assert sum((await env.states("policy")).values()) == 1
 
 
 async def test_reused_number_is_no_longer_an_alias(tmp_path: Path) -> None:
     """After a merge is undone, the previous number is a separate policy again and no longer an alias."""
-    async with town(tmp_path) as here:
-        refs = await people(here, ANNA)
-        here.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
-        await here.settles()
-        index = {number: links.patient_index(here.context.cipher, number) for number in (ANNA, CLARA)}
-        assert await here.database.read(lambda tx: patients.group(tx, index[ANNA])) == frozenset(
+    async with memory_env(tmp_path) as env:
+        refs = await create_patients(env, ANNA)
+        env.emias.edit("policy", refs[ANNA][E], policyNumber=CLARA)
+        await env.synchronize()
+        index = {number: links.patient_index(env.context.cipher, number) for number in (ANNA, CLARA)}
+        assert await env.database.read(lambda tx: patients.group(tx, index[ANNA])) == frozenset(
             index.values()
         )
-        here.emias.put("policy", policy(E, ANNA))
-        await here.settles()
-        assert await here.states("policy") == {"level": 1, "ambiguous": 1}
-        assert await here.database.read(lambda tx: patients.group(tx, index[ANNA])) == {index[ANNA]}
-        assert await here.database.read(lambda tx: patients.group(tx, index[CLARA])) == {index[CLARA]}
+        env.emias.put("policy", policy(E, ANNA))
+        await env.synchronize()
+        assert await env.states("policy") == {"level": 1, "ambiguous": 1}
+        assert await env.database.read(lambda tx: patients.group(tx, index[ANNA])) == {index[ANNA]}
+        assert await env.database.read(lambda tx: patients.group(tx, index[CLARA])) == {index[CLARA]}
 
 
 async def test_correction_of_one_field_is_not_an_incident(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        refs = await people(here, ANNA)
-        here.emias.edit("policy", refs[ANNA][E], birthDate="1985-03-16")
-        await here.settles()
-        assert await here.states("policy") == {"level": 1}
-        assert "16.03.1985" in bodies(here, G, "policy")
+    async with memory_env(tmp_path) as env:
+        refs = await create_patients(env, ANNA)
+        env.emias.edit("policy", refs[ANNA][E], birthDate="1985-03-16")
+        await env.synchronize()
+        assert await env.states("policy") == {"level": 1}
+        assert "16.03.1985" in bodies(env, G, "policy")
 
 
 def test_identity_check_requires_two_person_records() -> None:
-    assert not patient.may_be_different_patients(True, None, PEOPLE[ANNA])
-    assert not patient.may_be_different_patients(False, PEOPLE[ANNA], PEOPLE[BORIS])
+    assert not patient.may_be_different_patients(True, None, PATIENT_FIELDS[ANNA])
+    assert not patient.may_be_different_patients(False, PATIENT_FIELDS[ANNA], PATIENT_FIELDS[BORIS])
 
 
 async def test_unlinked_records_are_also_quarantined(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        ref = here.emias.put("result", result(ANNA, "d-1"))
-        other = here.emias.put("result", result(BORIS, "d-2"))
-        await here.settles()
-        assert await here.states("result") == {"no_consent": 2}
-        here.emias.edit("result", ref, conclusion="новое")
-        here.emias.mixes_up("result", ref, other)
-        mapped = [here.context.map_observation(here.emias.seen("result", ref))]
-        await here.database.write(lambda tx: ingest_mapped(tx, here.context, mapped, act="test"))
-        assert await here.states("result") == {"no_consent": 1, "quarantined": 1}
+    async with memory_env(tmp_path) as env:
+        ref = env.emias.put("result", result(ANNA, "d-1"))
+        other = env.emias.put("result", result(BORIS, "d-2"))
+        await env.synchronize()
+        assert await env.states("result") == {"no_consent": 2}
+        env.emias.edit("result", ref, conclusion="новое")
+        env.emias.return_wrong_record("result", ref, other)
+        mapped = [env.context.map_observation(env.emias.observation("result", ref))]
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, act="test"))
+        assert await env.states("result") == {"no_consent": 1, "quarantined": 1}
 
 
 async def test_other_patient_data_is_not_stored_after_linking(tmp_path: Path) -> None:
     """The body of a known version is read after linking, and may then belong to another patient."""
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         annas, boriss = (
-            here.emias.put("result", result(ANNA, "d-1")),
-            here.emias.put("result", result(BORIS, "d-2")),
+            env.emias.put("result", result(ANNA, "d-1")),
+            env.emias.put("result", result(BORIS, "d-2")),
         )
-        await here.settles()
-        here.emias.mixes_up("result", annas, boriss)
-        await people(here, ANNA, BORIS)
-        await here.settles()
-        assert await here.states("result") == {"quarantined": 1, "level": 1}
-        ids = await here.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
-        rows = await here.database.read(lambda tx: pairs.by_ids(tx, here.context.cipher, ids))
+        await env.synchronize()
+        env.emias.return_wrong_record("result", annas, boriss)
+        await create_patients(env, ANNA, BORIS)
+        await env.synchronize()
+        assert await env.states("result") == {"quarantined": 1, "level": 1}
+        ids = await env.database.read(lambda tx: [row[0] for row in tx.execute("SELECT id FROM pair")])
+        rows = await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, ids))
         (held,) = [row.pair.emias for row in rows.values() if row.state == "quarantined"]
         assert held.doc is None
         assert held.now is None
-        here.emias.sorts_itself_out()
-        assert (await release_pair(here, "result", "d-1"))[0] == 0
-        await here.settles()
-        assert await here.states("result") == {"level": 2}
+        env.emias.return_correct_records()
+        assert (await release_pair(env, "result", "d-1"))[0] == 0
+        await env.synchronize()
+        assert await env.states("result") == {"level": 2}

@@ -36,8 +36,8 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     item.close()
 
 
-def ingest_one(bench: Bench, seen: Observation, act: str, *, asked: bool = False) -> int:
-    mapped_record = bench.context.map_observation(seen)
+def ingest_record(bench: Bench, observation: Observation, act: str, *, asked: bool = False) -> int:
+    mapped_record = bench.context.map_observation(observation)
     mapped_record.asked = asked
     return bench.database.write_sync(
         lambda tx: ingest_mapped(tx, bench.context, [mapped_record], act=act)
@@ -52,9 +52,9 @@ def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: A
 
 # ---------------------------------------------------------------- changes
 def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
-    seen = bench.systems[G].seen("policy", bench.enter(G))
+    observation = bench.systems[G].observation("policy", bench.enter(G))
     for _ in range(2):
-        bench.hears(seen)
+        bench.receive(observation)
     (entry,) = bench.database.read_sync(lambda tx: journal.newest(tx, act="test"))
     assert '"new":1' in entry
     assert '"read":1' in entry
@@ -62,18 +62,22 @@ def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
 
 def test_cursor_commits_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
-    page, place = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
-    bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=place))
+    page, cursor = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
+    bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=cursor))
     assert bench.database.read_sync(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
 
 
 def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
     ids = []
     for number, own in ((NUMBER, "own"), ("7756410834100001", "")):
-        seen = bench.context.map_observation(bench.systems[G].seen("policy", bench.enter(G, number)))
-        seen.correlation = own
+        observation = bench.context.map_observation(
+            bench.systems[G].observation("policy", bench.enter(G, number))
+        )
+        observation.correlation = own
         bench.database.write_sync(
-            lambda tx, seen=seen: ingest_mapped(tx, bench.context, [seen], act="poll", correlation="page")
+            lambda tx, observation=observation: ingest_mapped(
+                tx, bench.context, [observation], act="poll", correlation="page"
+            )
         )
         query = "SELECT correlation FROM delivery ORDER BY pair DESC"
         ids.append(bench.database.read_sync(lambda tx, query=query: tx.execute(query).fetchone()[0]))
@@ -102,8 +106,10 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, m
     ]
     if what != "new":
         known_ones = slice(20 if what == "half new" else None)
-        seen = [bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])]
-        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, seen, act="poll"))
+        observation = [
+            bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])
+        ]
+        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, observation, act="poll"))
     if what == "a record reads otherwise":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
     elif what == "a field is held":
@@ -116,64 +122,68 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, m
 @pytest.mark.parametrize("state", ["level", "behind"])
 def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) -> None:
     """After a manual edit of its database, a system returns different values with the same version."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     if state == "behind":
         bench.edit(E, e, "name", "Петрова")
-        bench.sees(E)
-    seen = bench.systems[G].seen("policy", g)
-    silent = msgspec.structs.replace(seen, doc={**(seen.doc or {}), "Телефон": "+7(910)7777777"})
-    assert (ingest_one(bench, silent, "poll"), bench.row.state) == (0, state)
+        bench.poll_policies(E)
+    observation = bench.systems[G].observation("policy", g)
+    silent = msgspec.structs.replace(
+        observation, doc={**(observation.doc or {}), "Телефон": "+7(910)7777777"}
+    )
+    assert (ingest_record(bench, silent, "poll"), bench.row.state) == (0, state)
     assert (bench.row.pair.gosuslugi.now or {})["phone"] != "+79107777777"
-    assert ingest_one(bench, silent, REPAIR) == 1
+    assert ingest_record(bench, silent, REPAIR) == 1
     assert (bench.row.pair.gosuslugi.now or {})["phone"] == "+79107777777"
 
 
 def test_record_that_becomes_valid_is_ingested(bench: Bench) -> None:
     """This happens after a mapping is corrected, although the record itself is unchanged."""
-    seen = bench.systems[G].seen("policy", bench.enter(G))
-    bench.hears(msgspec.structs.replace(seen, doc={**(seen.doc or {}), "Дата рождения": "вчера"}))
+    observation = bench.systems[G].observation("policy", bench.enter(G))
+    bench.receive(
+        msgspec.structs.replace(observation, doc={**(observation.doc or {}), "Дата рождения": "вчера"})
+    )
     assert bench.row.state == "invalid"
-    bench.hears(seen)
+    bench.receive(observation)
     assert (bench.row.state, bench.due()) == ("behind", [("emias", "due")])
 
 
 def test_mix_up_is_reported_once(bench: Bench) -> None:
     """Every polling cycle returns the record again until an operator reviews it."""
-    bench.hears(visit(bench, E, "1"))
+    bench.receive(visit(bench, E, "1"))
     other = msgspec.structs.replace(visit(bench, E, "1", "7756410834100001"), version=2)
-    assert [ingest_one(bench, other, "poll") for _ in range(2)] == [1, 0]
+    assert [ingest_record(bench, other, "poll") for _ in range(2)] == [1, 0]
     assert (bench.row.state, bench.row.pair.emias.version) == ("quarantined", 1)  # not stored
 
 
 def test_mix_up_ends_when_record_is_deleted(bench: Bench) -> None:
-    bench.hears(visit(bench, E, "1"))
+    bench.receive(visit(bench, E, "1"))
     other = msgspec.structs.replace(visit(bench, E, "1", "7756410834100001"), version=2)
-    for seen in (other, msgspec.structs.replace(other, version=3, doc=None)):
-        bench.hears(seen)
+    for observation in (other, msgspec.structs.replace(other, version=3, doc=None)):
+        bench.receive(observation)
     assert bench.rows() == []
 
 
 def test_identity_hold_survives_deletion(bench: Bench) -> None:
     """rule: never-by-name"""
     bench.enter(G)
-    bench.sees(G)
+    bench.poll_policies(G)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
     doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER)) | person
-    seen = Observation(side=E, kind="policy", ref="e", version=1, doc=doc)
-    for item in (seen, msgspec.structs.replace(seen, version=2, doc=None)):
-        bench.hears(item)
+    observation = Observation(side=E, kind="policy", ref="e", version=1, doc=doc)
+    for item in (observation, msgspec.structs.replace(observation, version=2, doc=None)):
+        bench.receive(item)
     assert bench.row.pair.hold == "identity"
 
 
 def test_invalid_record_gets_identity_check_while_create_is_in_flight(bench: Bench) -> None:
     """A user entered a record with the same number before the create arrived (rule: never-by-name)."""
     bench.enter(G)
-    bench.sees()
-    bench.begins(E)
+    bench.poll_policies()
+    bench.start_delivery(E)
     person = {"firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
     doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER)) | person
     for version, born in ((1, "вчера"), (2, "1950-01-01")):
-        bench.hears(
+        bench.receive(
             Observation(side=E, kind="policy", ref="e", version=version, doc=doc | {"birthDate": born})
         )
     assert bench.row.pair.hold == "identity"
@@ -184,7 +194,7 @@ def test_corrected_result_moves_to_correct_patient(bench: Bench) -> None:
     fields = bench.users.new_fields("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, "7756410834100001")):
         doc = bench.users.document("result", E, fields | {"policy_number": patient})
-        bench.hears(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
+        bench.receive(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
     known = [(row.pair.emias.now or {}).get("policy_number") for row in bench.rows()]
     assert known == ["7756410834100001"]
 
@@ -199,22 +209,22 @@ def test_result_reassigned_to_erased_patient_is_not_stored(
     fields = bench.users.new_fields("result", NUMBER)
     for version, patient in ((1, NUMBER), (2, UNLINKED_PATIENT), (3, UNLINKED_PATIENT)):
         doc = bench.users.document("result", E, fields | {"policy_number": patient})
-        bench.hears(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
+        bench.receive(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
     assert bench.rows() == []
 
 
 def test_unlinked_patient_is_stored_as_blind_index(bench: Bench) -> None:
     """The index is used to find the visit once the policy is linked."""
-    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT))
+    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
     assert bench.row.patient_index == patient_index(CIPHER, UNLINKED_PATIENT)
 
 
 def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None:
     """rule: moved-visit-stays-paired"""
     previous, moved = visit(bench, E, "1"), visit(bench, E, "2", **bench.users.time_slot())
-    bench.hears(previous)
-    bench.hears(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2))
+    bench.receive(previous)
+    bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2))
     assert (bench.row.pair.emias.now or {})["status"] == "booked"
 
 
@@ -229,46 +239,46 @@ def test_list_may_contain_deleted_records(bench: Bench) -> None:
 def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None:
     """rule: patient-stays"""
     for version, patient in ((1, NUMBER), (2, "7756410834100001"), (3, NUMBER)):
-        bench.hears(msgspec.structs.replace(visit(bench, E, "1", patient), version=version))
+        bench.receive(msgspec.structs.replace(visit(bench, E, "1", patient), version=version))
     assert bench.row.state == "quarantined"
 
 
 @pytest.mark.parametrize("what", ["without a link", "deleted"])
 def test_record_without_stored_body_is_journaled_once(bench: Bench, what: str) -> None:
     if what == "deleted":
-        g, _ = bench.level()
+        g, _ = bench.synced_policy()
         bench.systems[G].remove("policy", g)
-        seen = bench.systems[G].seen("policy", g)
+        observation = bench.systems[G].observation("policy", g)
     else:
-        seen = visit(bench, E, "1", UNLINKED_PATIENT)
+        observation = visit(bench, E, "1", UNLINKED_PATIENT)
     for _ in range(2):
-        bench.hears(seen)
+        bench.receive(observation)
     assert len(bench.database.read_sync(lambda tx: journal.newest(tx, act="test"))) == 1
 
 
 # ---------------------------------------------------------------- which records may be synchronized
 def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
-    seen = visit(bench, E, "1", UNLINKED_PATIENT)
-    ingest_one(bench, seen, CITIZEN_REQUEST, asked=True)
+    observation = visit(bench, E, "1", UNLINKED_PATIENT)
+    ingest_record(bench, observation, CITIZEN_REQUEST, asked=True)
     assert bench.row.state == "behind"
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
     assert (bench.row.pair.emias.now or {})["room"] == "7"
 
 
 def test_visit_with_invalid_policy_number_is_reported_as_invalid(bench: Bench) -> None:
     """The patient is still known, so the visit does not wait for a link."""
-    seen = visit(bench, E, "1")
-    bench.hears(seen)
-    doc = {name: "?" if value == NUMBER else value for name, value in (seen.doc or {}).items()}
-    assert doc != seen.doc
-    bench.hears(msgspec.structs.replace(seen, version=2, doc=doc))
+    observation = visit(bench, E, "1")
+    bench.receive(observation)
+    doc = {name: "?" if value == NUMBER else value for name, value in (observation.doc or {}).items()}
+    assert doc != observation.doc
+    bench.receive(msgspec.structs.replace(observation, version=2, doc=doc))
     assert bench.row.state == "invalid"
 
 
 def test_visit_records_are_paired_without_link(bench: Bench) -> None:
     """Only a blind index of the time slot is stored. It identifies the copy once the policy is linked."""
-    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT))
-    bench.hears(visit(bench, G, "a", UNLINKED_PATIENT))
+    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
+    bench.receive(visit(bench, G, "a", UNLINKED_PATIENT))
     assert (bench.row.pair.gosuslugi.ref, bench.row.pair.emias.ref) == ("a", "1")
 
 
@@ -277,23 +287,23 @@ def test_slot_of_unlinked_patient_is_taken_until_cancellation(
     bench: Bench, change: dict[str, str], hold: str | None
 ) -> None:
     """Nothing else is known about the visit, and a slot must not be booked twice."""
-    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, **change), version=2))
-    bench.hears(visit(bench, E, "2", UNLINKED_PATIENT))
+    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, **change), version=2))
+    bench.receive(visit(bench, E, "2", UNLINKED_PATIENT))
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
 
 def test_slot_of_visit_canceled_before_first_read_is_free(bench: Bench) -> None:
     """This also applies to an unlinked patient, about whom nothing else is known."""
-    bench.hears(visit(bench, E, "1", UNLINKED_PATIENT, status="cancelled"))
-    bench.hears(visit(bench, E, "2", UNLINKED_PATIENT))
+    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT, status="cancelled"))
+    bench.receive(visit(bench, E, "2", UNLINKED_PATIENT))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
 def start_double_entry(bench: Bench, kind: str) -> None:
     """Start double entry for `kind`: users enter records in both systems and medmost compares them."""
 
-    def begin(tx: Any) -> None:
+    def start_write(tx: Any) -> None:
         at = bench.clock.at
         stages.set_stage(tx, kind, "double-entry")
         trial = Trial(
@@ -301,25 +311,25 @@ def start_double_entry(bench: Bench, kind: str) -> None:
         )
         trials.save(tx, trial)
 
-    bench.database.write_sync(begin)
+    bench.database.write_sync(start_write)
 
 
 def test_late_copy_is_not_counted_as_second_entry(bench: Bench) -> None:
     """The copy was sent before the kind returned to double entry, so no user entered it."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "a"))
-    task = bench.begins(E)
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "a"))
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     start_double_entry(bench, "visit")
-    bench.hears(bench.systems[E].seen("visit", *bench.systems[E].refs("visit")))
+    bench.receive(bench.systems[E].observation("visit", *bench.systems[E].refs("visit")))
     assert bench.database.read_sync(lambda tx: comparisons.count_by_verdict(tx, ["visit"])) == {}
 
 
 def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
     """Double entry compares only newly entered visits, not those that already existed."""
     known = [visit(bench, E, "1", UNLINKED_PATIENT), visit(bench, G, "a", UNLINKED_PATIENT)]
-    for seen in known:
-        bench.hears(seen)
+    for observation in known:
+        bench.receive(observation)
     start_double_entry(bench, "visit")
     bench.link(UNLINKED_PATIENT)
     compared = []
@@ -327,7 +337,7 @@ def test_visit_read_after_linking_is_not_a_new_entry(bench: Bench) -> None:
         *known,
         msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2),
     ):
-        bench.hears(item)
+        bench.receive(item)
         compared.append(len(bench.database.read_sync(lambda tx: comparisons.unresolved_for_pair(tx, 1))))
     assert compared == [0, 0, 1]
 
@@ -345,26 +355,26 @@ def start_cycle(bench: Bench, side: Side = G) -> None:
 
 
 @pytest.mark.parametrize(
-    ("act", "version", "later_pass", "older"),
+    ("action", "version", "later_pass", "older"),
     [("poll", 1, True, 1), ("poll", 1, False, 0), ("poll", 2, True, 0), (WEBHOOK, 1, True, 0)],
 )
 def test_only_reverted_system_counts_as_restored(
-    bench: Bench, act: str, version: int, later_pass: bool, older: int
+    bench: Bench, action: str, version: int, later_pass: bool, older: int
 ) -> None:
     """An older version within the same polling cycle does not indicate a restore.
 
     A page can be older than a webhook that arrived during the cycle, and every cycle returns a record
     that differs.
     """
-    g, e = bench.level()
-    old = bench.systems[G].seen("policy", g)
+    g, e = bench.synced_policy()
+    old = bench.systems[G].observation("policy", g)
     bench.edit(G, g, "name", "Иванова")
     bench.edit(E, e, "name", "Петрова")
-    bench.sees()
+    bench.poll_policies()
     assert bench.row.state == "conflict"
     if later_pass:
         start_cycle(bench)
-    ingest_one(bench, old if version == 1 else bench.systems[G].seen("policy", g), act)
+    ingest_record(bench, old if version == 1 else bench.systems[G].observation("policy", g), action)
     assert cycle_counters(bench).older == older
 
 
@@ -382,60 +392,60 @@ def test_only_changes_to_synchronized_records_are_counted(
 ) -> None:
     """rule: brakes-count-others"""
     if known == "level":
-        g, _ = bench.level()
+        g, _ = bench.synced_policy()
     else:
         g = bench.enter(G)
-        bench.sees(G)
+        bench.poll_policies(G)
     for edit in edits:
         start_cycle(bench)
         bench.systems[G].edit("policy", g, **edit)
-        ingest_one(bench, bench.systems[G].seen("policy", g), "poll")
+        ingest_record(bench, bench.systems[G].observation("policy", g), "poll")
     assert cycle_counters(bench).changes == changes
 
 
 def test_own_writes_are_not_counted(bench: Bench) -> None:
     """A poll may return a write before its response arrives (rule: brakes-count-others)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    task = bench.begins(E)
+    bench.poll_policies(G)
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     start_cycle(bench, E)
-    ingest_one(bench, bench.systems[E].seen("policy", e), "poll")
+    ingest_record(bench, bench.systems[E].observation("policy", e), "poll")
     assert cycle_counters(bench, E) == CycleCounters(0, 0, 0)
     bench.systems[E].remove("policy", e)
-    ingest_one(bench, bench.systems[E].seen("policy", e), "poll")
+    ingest_record(bench, bench.systems[E].observation("policy", e), "poll")
     assert cycle_counters(bench, E).deletes == 1
 
 
-@pytest.mark.parametrize(("ours", "deletes"), [("put", 1), ("delete", 0)])
-def test_only_external_deletes_are_counted_once(bench: Bench, ours: str, deletes: int) -> None:
+@pytest.mark.parametrize(("own_operation", "deletes"), [("put", 1), ("delete", 0)])
+def test_only_external_deletes_are_counted_once(bench: Bench, own_operation: str, deletes: int) -> None:
     """A write by medmost is in flight when the tombstone arrives (rule: brakes-count-others)."""
-    g, e = bench.level()
-    if ours == "put":
+    g, e = bench.synced_policy()
+    if own_operation == "put":
         bench.edit(G, g, "phone", "+7(910)1111111")
     else:
         bench.systems[G].remove("policy", g)
-    bench.sees(G)
+    bench.poll_policies(G)
     assert [
         request.op
         for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
-    ] == [ours]
+    ] == [own_operation]
     for version in (5, 6):
-        ingest_one(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
+        ingest_record(bench, Observation(side=E, kind="policy", ref=e, version=version, doc=None), "poll")
     assert cycle_counters(bench, E).deletes == deletes
 
 
 # ---------------------------------------------------------------- record counters
 def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
     """A known record with no new information counts as unchanged."""
-    bench.sees()
-    seen = bench.systems[G].seen("policy", bench.enter(G))
-    bench.hears(seen)
-    bench.begins(E)
-    unreadable = msgspec.structs.replace(seen, side=E, ref="e", doc={"policyNumber": NUMBER})
+    bench.poll_policies()
+    observation = bench.systems[G].observation("policy", bench.enter(G))
+    bench.receive(observation)
+    bench.start_delivery(E)
+    unreadable = msgspec.structs.replace(observation, side=E, ref="e", doc={"policyNumber": NUMBER})
     for _ in range(2):
-        bench.hears(unreadable)
+        bench.receive(unreadable)
     query = "SELECT system, account, count FROM books WHERE account NOT IN ('detected', 'delivered')"
     booked = bench.database.read_sync(lambda tx: tx.execute(query).fetchall())
     assert sorted(booked) == [("emias", "invalid", 1), ("emias", "unchanged", 1), ("gosuslugi", "behind", 1)]
@@ -444,82 +454,82 @@ def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
 def test_observed_create_needs_no_read_back_after_lost_response(bench: Bench) -> None:
     """The record is observed both before and after the response is lost (rule: unanswered-until-seen)."""
     bench.enter(G)
-    bench.sees()
-    task = bench.begins(E)
+    bench.poll_policies()
+    task = bench.start_delivery(E)
     bench.to(task, "write", before=False)
     (e,) = bench.systems[E].refs("policy")
-    bench.hears(bench.systems[E].seen("policy", e))
+    bench.receive(bench.systems[E].observation("policy", e))
     bench.step(task, Transient(*LOST))
     bench.commit_results()
-    bench.hears(bench.systems[E].seen("policy", e))
+    bench.receive(bench.systems[E].observation("policy", e))
     assert (bench.row.state, bench.due()) == ("level", [])
 
 
 # ---------------------------------------------------------------- resumed deliveries
 def test_dead_delivery_resumes_on_next_change(bench: Bench) -> None:
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.poll_policies(G)
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET state = 'dead'"))
-    bench.hears(bench.systems[E].seen("policy", bench.systems[E].refs("policy")[0]))
+    bench.receive(bench.systems[E].observation("policy", bench.systems[E].refs("policy")[0]))
     assert bench.due() == [("emias", "dead")]
     bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.sees(G)
+    bench.poll_policies(G)
     assert bench.due() == [("emias", "due")]
 
 
-@pytest.mark.parametrize("on_the_wire", [False, True])
-def test_read_back_resumes_once_record_is_valid(bench: Bench, on_the_wire: bool) -> None:
+@pytest.mark.parametrize("request_pending", [False, True])
+def test_read_back_resumes_once_record_is_valid(bench: Bench, request_pending: bool) -> None:
     """A read-back that is already in flight is not started again (rule: one-request-at-a-time)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.poll_policies(G)
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     bench.systems[E].edit("policy", e, birthDate="вчера")
     bench.clock.at += 60.0
-    bench.ends(bench.begins(E))
+    bench.complete(bench.start_delivery(E))
     assert bench.due() == [("emias", "waiting")]
-    if on_the_wire:
+    if request_pending:
         bench.clock.at += 600.0
-        bench.begins(E)
+        bench.start_delivery(E)
     bench.systems[E].edit("policy", e, birthDate="1985-03-15")
-    bench.hears(bench.systems[E].seen("policy", e))
-    assert bench.due() == [("emias", "in_flight" if on_the_wire else "due")]
+    bench.receive(bench.systems[E].observation("policy", e))
+    assert bench.due() == [("emias", "in_flight" if request_pending else "due")]
 
 
 def test_change_does_not_shorten_backoff(bench: Bench) -> None:
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.poll_policies(G)
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     bench.edit(G, g, "phone", "+7(910)2222222")
-    bench.sees(G)
+    bench.poll_policies(G)
     assert bench.due() == [("emias", "waiting")]
 
 
 def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
     """It does not matter how medmost learns about the parent (rule: parents-first)."""
     g = bench.enter(G)
-    bench.sees_all("visit")
-    bench.sees()
-    seen = bench.systems[G].seen("policy", g)
-    bench.hears(visit(bench, G, "a"))
+    bench.poll_both("visit")
+    bench.poll_policies()
+    observation = bench.systems[G].observation("policy", g)
+    bench.receive(visit(bench, G, "a"))
     requests = [
         request
         for _ in range(2)
         for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
     ]
-    refused = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
-    outcome = Outcome(flight=requests[1], what=SendResult.REFUSED, error=refused)
+    error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
+    outcome = Outcome(flight=requests[1], what=SendResult.REFUSED, error=error)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     query = "SELECT state, reason FROM delivery WHERE kind = 'visit'"
     waits = (DeliveryState.WAITING, f"{WaitReason.PARENT}:1")
     assert bench.database.read_sync(lambda tx: tx.execute(query).fetchall()) == [waits]
     mapping = bench.context.mappings["policy"]
-    doc = mapping.write(E, mapping.read(G, seen.doc or {}).fields, None)
-    bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
+    doc = mapping.write(E, mapping.read(G, observation.doc or {}).fields, None)
+    bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
     assert bench.database.read_sync(lambda tx: tx.execute(query).fetchone())[0] == DeliveryState.DUE

@@ -24,9 +24,9 @@ ANNA, BORIS, *_ = PATIENTS
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Behavior())
-    yield one
-    one.close()
+    test_bench = Bench(tmp_path, Behavior())
+    yield test_bench
+    test_bench.close()
 
 
 def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
@@ -34,10 +34,10 @@ def synchronize(bench: Bench, kind: str, side: Side = E) -> Fields:
     fields = bench.users.new_fields(kind, ANNA)
     bench.systems[side].put(kind, bench.users.document(kind, side, fields))
     for _ in range(2):
-        bench.sees_all(kind)
+        bench.poll_both(kind)
         for to in BOTH:
             for task in bench.deliver(to):
-                bench.ends(task)
+                bench.complete(task)
     assert bench.row.state == "level"
     return fields
 
@@ -46,18 +46,18 @@ def next_version(bench: Bench, fields: Fields, side: Side = E, **changes: Any) -
     """Return the next version of the record, assigned to Boris and with the given changes."""
     kind, state = bench.row.pair.kind, bench.row.pair.side(side)
     doc = bench.users.document(kind, side, fields | {"policy_number": BORIS} | changes)
-    seen = bench.systems[side].seen(kind, str(state.ref))
-    return bench.context.map_observation(msgspec.structs.replace(seen, doc=doc, version=state.version + 1))
+    record = bench.systems[side].observation(kind, str(state.ref))
+    return bench.context.map_observation(msgspec.structs.replace(record, doc=doc, version=state.version + 1))
 
 
-def in_work(bench: Bench, act: Callable[[UnitOfWork], Any], *, keep: bool = False) -> Any:
-    """Run `act` with all pairs loaded and return its result. Commit the changes only if `keep` is set."""
+def in_work(bench: Bench, action: Callable[[UnitOfWork], Any], *, keep: bool = False) -> Any:
+    """Run `action` with all pairs loaded and return its result. Commit the changes only if `keep` is set."""
     ids = [row.pair.id for row in bench.rows()]
 
     def run(tx: Transaction) -> Any:
         work = UnitOfWork(tx, bench.context, "test")
         work.load(ids)
-        result = act(work)
+        result = action(work)
         if keep:
             work.commit()
         return result
@@ -65,14 +65,16 @@ def in_work(bench: Bench, act: Callable[[UnitOfWork], Any], *, keep: bool = Fals
     return (bench.database.write_sync if keep else bench.database.read_sync)(run)
 
 
-def corrected(bench: Bench, seen: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> bool:
+def corrected(
+    bench: Bench, record: MappedObservation, change: Callable[[Any], None] = lambda _: None
+) -> bool:
     """Apply `change` to the pair and return whether the record counts as a correction."""
 
-    def act(work: UnitOfWork) -> bool:
+    def action(work: UnitOfWork) -> bool:
         change(work.rows[1])
-        return is_correction(work, work.rows[1], seen)
+        return is_correction(work, work.rows[1], record)
 
-    return bool(in_work(bench, act))
+    return bool(in_work(bench, action))
 
 
 # ---------------------------------------------------------------- correction or mix-up
@@ -84,34 +86,34 @@ def test_different_time_slot_is_a_different_visit(bench: Bench) -> None:
 
 def test_newer_version_with_only_patient_changed_is_a_correction(bench: Bench) -> None:
     fields = synchronize(bench, "result")
-    seen = next_version(bench, fields)
-    assert corrected(bench, seen)
+    record = next_version(bench, fields)
+    assert corrected(bench, record)
     assert not corrected(bench, next_version(bench, fields, document_id="another")), "the key differs"
-    same_version = msgspec.structs.replace(seen.observation, version=seen.observation.version - 1)
-    seen.observation = same_version
-    assert not corrected(bench, seen)
+    same_version = msgspec.structs.replace(record.observation, version=record.observation.version - 1)
+    record.observation = same_version
+    assert not corrected(bench, record)
 
 
 def test_invalid_record_is_not_a_correction(bench: Bench) -> None:
-    seen = next_version(bench, synchronize(bench, "result"))
-    assert seen.reading is not None
-    seen.reading = msgspec.structs.replace(seen.reading, problems=(Problem("title", "type", "text"),))
-    assert not corrected(bench, seen)
-    seen.reading = None
-    assert not corrected(bench, seen)
+    record = next_version(bench, synchronize(bench, "result"))
+    assert record.reading is not None
+    record.reading = msgspec.structs.replace(record.reading, problems=(Problem("title", "type", "text"),))
+    assert not corrected(bench, record)
+    record.reading = None
+    assert not corrected(bench, record)
 
 
 def test_policy_is_never_reassigned(bench: Bench) -> None:
     """A policy's number may change, but the policy never moves to another person."""
-    seen = next_version(bench, synchronize(bench, "policy"))
-    seen.vouched = True
-    assert not corrected(bench, seen)
+    record = next_version(bench, synchronize(bench, "policy"))
+    record.vouched = True
+    assert not corrected(bench, record)
 
 
 def test_operator_approval_allows_other_key_changes(bench: Bench) -> None:
-    seen = next_version(bench, synchronize(bench, "result"), document_id="another")
-    seen.vouched = True
-    assert corrected(bench, seen)
+    record = next_version(bench, synchronize(bench, "result"), document_id="another")
+    record.vouched = True
+    assert corrected(bench, record)
 
 
 @pytest.mark.parametrize(
@@ -121,7 +123,7 @@ def test_only_key_is_compared_for_unlinked_patient(
     bench: Bench, kind: str, other_key: bool, same: bool
 ) -> None:
     """If the key includes the patient, it cannot be compared at all."""
-    seen = next_version(
+    record = next_version(
         bench,
         synchronize(bench, kind),
         **({"document_id": "another"} if other_key and kind == "result" else {}),
@@ -130,7 +132,7 @@ def test_only_key_is_compared_for_unlinked_patient(
     def erase_body(row: Any) -> None:
         row.pair.emias.now = None
 
-    assert corrected(bench, seen, erase_body) is same
+    assert corrected(bench, record, erase_body) is same
 
 
 @pytest.mark.parametrize(
@@ -149,100 +151,100 @@ def test_body_of_another_known_record_is_a_mix_up(
     bench: Bench, other: dict[str, Any], vouched: bool, free: bool
 ) -> None:
     """It is a correction if the other record has ended, or if an operator approves the swap."""
-    seen = next_version(bench, synchronize(bench, "result"))
-    seen.vouched = vouched
+    record = next_version(bench, synchronize(bench, "result"))
+    record.vouched = vouched
 
-    def act(work: UnitOfWork) -> bool:
+    def action(work: UnitOfWork) -> bool:
         competitor = work.new_pair("result")
         competitor.pair.emias.presence = Presence.GONE if "gone" in other else Presence.HERE
         competitor.pair.emias.ref = "rival"
-        work.index_key(competitor, seen.key_index, live=other.get("key_live", True) and "hold" not in other)
+        work.index_key(competitor, record.key_index, live=other.get("key_live", True) and "hold" not in other)
         competitor.pair.hold = other.get("hold")
-        return is_correction(work, work.rows[1], seen)
+        return is_correction(work, work.rows[1], record)
 
-    assert in_work(bench, act) is free
+    assert in_work(bench, action) is free
 
 
 def test_canceled_visit_matching_released_key_is_a_mix_up(bench: Bench) -> None:
     """The visit has released its key, and so has the record whose body it may contain."""
     fields = synchronize(bench, "visit")
 
-    def act(work: UnitOfWork, seen: MappedObservation) -> bool:
+    def action(work: UnitOfWork, record: MappedObservation) -> bool:
         competitor = work.new_pair("visit")
         competitor.pair.emias.presence = Presence.HERE
-        work.index_key(competitor, seen.key_index, live=False)
-        return is_correction(work, work.rows[1], seen)
+        work.index_key(competitor, record.key_index, live=False)
+        return is_correction(work, work.rows[1], record)
 
     for status, free in (("booked", True), ("cancelled", False)):
-        seen = next_version(bench, fields, status=status)
-        assert in_work(bench, lambda work, seen=seen: act(work, seen)) is free
+        record = next_version(bench, fields, status=status)
+        assert in_work(bench, lambda work, record=record: action(work, record)) is free
 
 
 # ---------------------------------------------------------------- corrected before the first read
 @pytest.mark.parametrize(
-    ("how", "is_one"),
+    ("how", "is_same_record"),
     [("ours", True), ("of another pair", False), ("moved", True), ("moved from elsewhere", False),
      ("vouched", True), ("alone", True), ("nothing", False)],
 )  # fmt: skip
-def test_unread_record_must_prove_its_identity(bench: Bench, how: str, is_one: bool) -> None:
-    seen = next_version(bench, synchronize(bench, "visit"))
+def test_unread_record_must_prove_its_identity(bench: Bench, how: str, is_same_record: bool) -> None:
+    record = next_version(bench, synchronize(bench, "visit"))
     mark = {"ours": 1, "of another pair": 2}.get(how)
     origin = None if mark is None else bench.context.cipher.mark(mark, 0)
-    seen.observation = msgspec.structs.replace(seen.observation, origin=origin)
-    seen.moved_from = {"moved": bench.row.pair.emias.ref, "moved from elsewhere": "x"}.get(how)
-    seen.vouched = how == "vouched"
+    record.observation = msgspec.structs.replace(record.observation, origin=origin)
+    record.moved_from = {"moved": bench.row.pair.emias.ref, "moved from elsewhere": "x"}.get(how)
+    record.vouched = how == "vouched"
 
     def never_read(row: Any) -> None:
         row.pair.emias.version = -1
         if how == "alone":
             row.pair.gosuslugi.presence = Presence.NEVER
 
-    assert corrected(bench, seen, never_read) is is_one
+    assert corrected(bench, record, never_read) is is_same_record
 
 
 # ---------------------------------------------------------------- effect on both pairs
-def reassign(bench: Bench, seen: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> Any:
+def reassign(bench: Bench, record: MappedObservation, change: Callable[[Any], None] = lambda _: None) -> Any:
     """Reassign the record. Return the previous pair, the new pair and the number of counted deletes."""
 
-    def act(work: UnitOfWork) -> tuple[int, int]:
+    def action(work: UnitOfWork) -> tuple[int, int]:
         change(work.rows[1])
-        right = reassign_record(work, work.rows[1], seen)
-        return right.pair.id, work.tallies.get((seen.observation.side, right.pair.kind), [0])[0]
+        right = reassign_record(work, work.rows[1], record)
+        return right.pair.id, work.tallies.get((record.observation.side, right.pair.kind), [0])[0]
 
-    right, deletes = in_work(bench, act, keep=True)
+    right, deletes = in_work(bench, action, keep=True)
     rows = {row.pair.id: row.pair for row in bench.rows()}
     return rows.get(1), rows[right], deletes
 
 
 def test_correction_at_source_is_a_delete_for_previous_patient(bench: Bench) -> None:
-    seen = next_version(bench, synchronize(bench, "result"))
-    previous, right, deletes = reassign(bench, seen)
+    record = next_version(bench, synchronize(bench, "result"))
+    previous, right, deletes = reassign(bench, record)
     assert (previous.emias.presence, previous.hold, deletes) == (Presence.GONE, Hold.REASSIGNED, 1)
-    assert (right.emias.ref, right.hold) == (seen.observation.ref, None)
+    assert (right.emias.ref, right.hold) == (record.observation.ref, None)
 
 
 def test_unsynchronized_record_is_not_counted_as_delete(bench: Bench) -> None:
-    seen = next_version(bench, synchronize(bench, "visit"))
+    record = next_version(bench, synchronize(bench, "visit"))
 
     def alone(row: Any) -> None:
         row.pair.gosuslugi = SideState()
 
-    previous, right, deletes = reassign(bench, seen, alone)
-    assert (previous, right.emias.ref, deletes) == (None, seen.observation.ref, 0)
+    previous, right, deletes = reassign(bench, record, alone)
+    assert (previous, right.emias.ref, deletes) == (None, record.observation.ref, 0)
 
 
 def test_altered_copy_is_deleted_and_recreated(bench: Bench) -> None:
     """The authoritative side still has the record. Only its copy was reassigned."""
     fields = synchronize(bench, "result")
-    seen = next_version(bench, fields, G)
-    previous, stray, _ = reassign(bench, seen)
+    record = next_version(bench, fields, G)
+    previous, stray, _ = reassign(bench, record)
     assert (previous.emias.presence, previous.gosuslugi.presence, previous.hold) == (
         Presence.HERE,
         Presence.NEVER,
         None,
     )
     assert (stray.gosuslugi.ref, stray.emias.presence, stray.hold) == (
-        seen.observation.ref,
+        record.observation.ref,
         "gone",
         Hold.REASSIGNED,
     )

@@ -25,7 +25,7 @@ SLOTS, SIZE, PAGES = 12, 40, 4
 
 def test_fast_path_stores_same_rows_as_general_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fast_path, fast_results = ingest.ingest_new_record, []
-    monkeypatch.setattr(ingest, "ingest_new_record", lambda *given: fast_results.append(fast_path(*given)))
+    monkeypatch.setattr(ingest, "ingest_new_record", lambda *args: fast_results.append(fast_path(*args)))
     for seed in range(8):
         pages = [page(Random(f"{seed} {number}"), number) for number in range(PAGES)]
         fast_rows = stored_rows(tmp_path / f"{seed}-quick", pages)
@@ -37,12 +37,12 @@ def test_fast_path_stores_same_rows_as_general_path(tmp_path: Path, monkeypatch:
 
 def page(chance: Random, number: int) -> list[Observation]:
     """Return a page in which some records share an ID or a natural key, or are deleted or canceled."""
-    people = Users({name: MAPPINGS[name] for name in KINDS}, Lineage(count=1000 * number))
-    people.slot_count = 100 * number
+    users = Users({name: MAPPINGS[name] for name in KINDS}, Lineage(count=1000 * number))
+    users.slot_count = 100 * number
     records: list[Observation] = []
     for index in range(SIZE):
         kind, ref = chance.choice(KINDS), f"{number}-{index}"
-        fields = people.new_fields(
+        fields = users.new_fields(
             kind, chance.choice((*PATIENTS, f"77564108341{chance.randrange(10**5):05d}"))
         )
         if kind == "visit" and chance.random() < 0.2:
@@ -50,16 +50,22 @@ def page(chance: Random, number: int) -> list[Observation]:
         sides = chance.sample(BOTH, chance.choice((1, 2))) if len(CREATED_AT[kind]) == 2 else CREATED_AT[kind]
         for side in sides:
             gone = chance.random() < 0.05
-            doc = None if gone else people.document(kind, side, fields)
+            doc = None if gone else users.document(kind, side, fields)
             records.append(Observation(side=side, kind=kind, ref=ref, version=chance.randrange(5), doc=doc))
     records += [duplicate(chance.choice(records), chance) for _ in range(5)]
     return [*records, *(slot(side, chance) for side in BOTH for _ in range(SLOTS))]
 
 
-def duplicate(one: Observation, chance: Random) -> Observation:
+def duplicate(observation: Observation, chance: Random) -> Observation:
     """Return the same record with another ID or another version."""
-    ref, version = (one.ref, one.version + 1) if chance.random() < 0.5 else (f"{one.ref}x", one.version)
-    return Observation(side=one.side, kind=one.kind, ref=ref, version=version, doc=one.doc)
+    ref, version = (
+        (observation.ref, observation.version + 1)
+        if chance.random() < 0.5
+        else (f"{observation.ref}x", observation.version)
+    )
+    return Observation(
+        side=observation.side, kind=observation.kind, ref=ref, version=version, doc=observation.doc
+    )
 
 
 def slot(side: Side, chance: Random) -> Observation:
@@ -76,11 +82,11 @@ def slot(side: Side, chance: Random) -> Observation:
     )
 
 
-def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[Any]]:
+def stored_rows(directory: Path, pages: list[list[Observation]]) -> dict[str, list[Any]]:
     """Ingest the pages, one side at a time as in polling, and return all database rows."""
-    folder.mkdir()
-    (folder / "state").write_bytes(database_template())
-    cipher, database = Cipher(bytes(32), bytes), InlineDatabase(folder / "state")
+    directory.mkdir()
+    (directory / "state").write_bytes(database_template())
+    cipher, database = Cipher(bytes(32), bytes), InlineDatabase(directory / "state")
     context = Context(MAPPINGS, cipher, ManualClock(), Random(1))
 
     def prepare(tx: Any) -> None:
@@ -111,7 +117,7 @@ def stored_rows(folder: Path, pages: list[list[Observation]]) -> dict[str, list[
     database.write_sync(prepare)
     for observations in pages:
         for side in BOTH:
-            part = [one for one in observations if one.side is side]
+            part = [observation for observation in observations if observation.side is side]
             database.write_sync(lambda tx, part=part: ingest.ingest_list_page(tx, context, part, act="poll"))
     tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'"
     stored = database.read_sync(

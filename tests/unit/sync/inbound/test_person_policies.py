@@ -80,7 +80,7 @@ def asked(work: UnitOfWork, id_: int) -> int | None:
 
 # ---------------------------------------------------------------- automatic matching
 @pytest.mark.parametrize(
-    ("changes", "follows", "asks"),
+    ("changes", "follows", "needs_review"),
     [
         ({}, True, False),
         (SURNAME, False, True),
@@ -89,13 +89,13 @@ def asked(work: UnitOfWork, id_: int) -> int | None:
     ],
 )
 def test_link_extends_only_to_certain_match(
-    work: UnitOfWork, changes: dict[str, Any], follows: bool, asks: bool
+    work: UnitOfWork, changes: dict[str, Any], follows: bool, needs_review: bool
 ) -> None:
     old = policy(work, ANNA)
     new = policy(work, NEW, **changes)
     compare(work, new)
-    assert (linked(work, NEW), asked(work, new)) == (follows, old if asks else None)
-    assert review_reason(row(work, new).pair) == ("new_policy" if asks else changes.get("hold"))
+    assert (linked(work, NEW), asked(work, new)) == (follows, old if needs_review else None)
+    assert review_reason(row(work, new).pair) == ("new_policy" if needs_review else changes.get("hold"))
 
 
 def test_held_policy_does_not_extend_link(work: UnitOfWork) -> None:
@@ -345,8 +345,8 @@ def test_link_cannot_extend_without_link_or_policy(work: UnitOfWork) -> None:
 )
 def test_register_can_confirm_next_policy(work: UnitOfWork, changes: dict[str, Any], follows: bool) -> None:
     old, new = policy(work, ANNA), policy(work, NEW, **changes)
-    found = extend_confirmed_link(work.tx, work.context, old, NEW, "register")
-    assert (None if found is None else found.pair.id) == (new if follows else None)
+    result = extend_confirmed_link(work.tx, work.context, old, NEW, "register")
+    assert (None if result is None else result.pair.id) == (new if follows else None)
     assert linked(work, NEW) is follows
 
 
@@ -404,11 +404,11 @@ def test_link_not_chosen_among_several_extends(work: UnitOfWork) -> None:
     assert patients.relation(work.tx, other, own) != "beside"
 
 
-@pytest.mark.parametrize("look", [patients.group, policy_checks.expedite_patient])
-def test_patient_lookup_uses_index(work: UnitOfWork, look: Any) -> None:
+@pytest.mark.parametrize("lookup", [patients.group, policy_checks.expedite_patient])
+def test_patient_lookup_uses_index(work: UnitOfWork, lookup: Any) -> None:
     asked: list[str] = []
     work.tx.set_trace_callback(asked.append)  # type: ignore[attr-defined]  # SQLite only
-    look(work.tx, b"patient")
+    lookup(work.tx, b"patient")
     work.tx.set_trace_callback(None)  # type: ignore[attr-defined]
     plans = [str(step[3]) for query in asked for step in work.tx.execute(f"EXPLAIN QUERY PLAN {query}")]
     assert [step for step in plans if " pair " in step] == [

@@ -36,8 +36,8 @@ def pair(text: str = "a", **more: Any) -> Pair:
     return Pair(id=1, kind="thing", gosuslugi=side("g1", text), emias=side("e1"), **more)
 
 
-def writes(one: Pair, of: Kind) -> dict[Side, str]:
-    return {to: planned.op for to, planned in merge(one, of).writes.items()}
+def writes(stored_pair: Pair, of: Kind) -> dict[Side, str]:
+    return {to: planned.op for to, planned in merge(stored_pair, of).writes.items()}
 
 
 @pytest.mark.parametrize(("day", "same"), [("1", True), ("2", False)])
@@ -51,65 +51,70 @@ def test_only_patient_may_differ(day: str, same: bool) -> None:
 
 @pytest.mark.parametrize("source", [None, E])
 def test_copy_created_by_medmost_is_deleted(source: Side | None) -> None:
-    one = pair(hold="quarantined", refused="emias X")
-    detach_record(one, E, copied=True)
-    assert (one.hold, one.refused, one.emias.presence, one.emias.ref) == (Hold.REASSIGNED, None, "gone", None)
-    assert writes(one, kind(source)) == {G: "delete"}
+    stored_pair = pair(hold="quarantined", refused="emias X")
+    detach_record(stored_pair, E, copied=True)
+    assert (stored_pair.hold, stored_pair.refused, stored_pair.emias.presence, stored_pair.emias.ref) == (
+        Hold.REASSIGNED,
+        None,
+        "gone",
+        None,
+    )
+    assert writes(stored_pair, kind(source)) == {G: "delete"}
 
 
 @pytest.mark.parametrize(("text", "copied"), [("a", False), ("b", True)])
 def test_record_entered_or_edited_by_user_causes_conflict(text: str, copied: bool) -> None:
-    one = pair(text)
-    detach_record(one, E, copied=copied)
-    merged = merge(one, kind())
+    stored_pair = pair(text)
+    detach_record(stored_pair, E, copied=copied)
+    merged = merge(stored_pair, kind())
     assert (merged.writes, list(merged.conflicts)) == ({}, [WHOLE_RECORD])
 
 
 def test_copy_is_deleted_even_without_stored_body() -> None:
     """The record bodies of an unlinked patient are erased."""
-    one = pair()
-    detach_record(one, E, copied=False)
-    one.gosuslugi.now = one.gosuslugi.settled = None
-    assert writes(one, kind(E)) == {G: "delete"}
-    one.refused = "gosuslugi X"
-    assert writes(one, kind(E)) == {}
-    one.refused, one.gosuslugi = None, SideState(presence="gone")
-    assert side_to_delete(one, kind(E)) is None
-    assert merge(one, kind(E)).over
+    stored_pair = pair()
+    detach_record(stored_pair, E, copied=False)
+    stored_pair.gosuslugi.now = stored_pair.gosuslugi.settled = None
+    assert writes(stored_pair, kind(E)) == {G: "delete"}
+    stored_pair.refused = "gosuslugi X"
+    assert writes(stored_pair, kind(E)) == {}
+    stored_pair.refused, stored_pair.gosuslugi = None, SideState(presence="gone")
+    assert side_to_delete(stored_pair, kind(E)) is None
+    assert merge(stored_pair, kind(E)).over
 
 
 def test_altered_copy_is_recreated() -> None:
-    one = pair(hold="quarantined")
-    recreate_copy(one, G)
-    assert (one.hold, one.gosuslugi.ref, one.gosuslugi.incarnation) == (None, None, 1)
-    assert writes(one, kind(E)) == {G: "create"}
+    stored_pair = pair(hold="quarantined")
+    recreate_copy(stored_pair, G)
+    assert (stored_pair.hold, stored_pair.gosuslugi.ref, stored_pair.gosuslugi.incarnation) == (None, None, 1)
+    assert writes(stored_pair, kind(E)) == {G: "create"}
 
 
 def test_deleting_record_ends_quarantine() -> None:
-    one = pair(hold="quarantined")
-    one.emias = SideState(ref="e1", version=4, presence="gone")
-    assert writes(one, kind(E)) == {}
-    end_quarantine(one, E, known=True)
-    assert writes(one, kind(E)) == {G: "delete"}
+    stored_pair = pair(hold="quarantined")
+    stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
+    assert writes(stored_pair, kind(E)) == {}
+    end_quarantine(stored_pair, E, known=True)
+    assert writes(stored_pair, kind(E)) == {G: "delete"}
 
 
 def test_deleting_unrelated_record_does_not_delete_the_other() -> None:
     """The records were matched only by key, so deleting one implies nothing about the other."""
-    one = pair(hold="quarantined")
-    one.emias = SideState(ref="e1", version=4, presence="gone")
-    end_quarantine(one, E, known=False)
-    assert (one.emias.presence, writes(one, kind(E))) == ("never", {})
+    stored_pair = pair(hold="quarantined")
+    stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
+    end_quarantine(stored_pair, E, known=False)
+    assert (stored_pair.emias.presence, writes(stored_pair, kind(E))) == ("never", {})
 
 
 def test_side_without_record_stays_empty() -> None:
-    one = Pair(id=1, kind="thing", hold="quarantined")
-    one.gosuslugi = SideState(ref="g1", version=4, presence="gone")
-    end_quarantine(one, G, known=True)
-    assert (one.emias.presence, one.gosuslugi.presence) == ("never", "gone")
+    stored_pair = Pair(id=1, kind="thing", hold="quarantined")
+    stored_pair.gosuslugi = SideState(ref="g1", version=4, presence="gone")
+    end_quarantine(stored_pair, G, known=True)
+    assert (stored_pair.emias.presence, stored_pair.gosuslugi.presence) == ("never", "gone")
 
 
 def test_unread_record_is_read_once_the_other_is_deleted() -> None:
-    one = Pair(id=1, kind="thing", hold="quarantined", emias=SideState(ref="e1"))
-    one.gosuslugi = SideState(ref="g1", version=4, presence="gone")
-    end_quarantine(one, G, known=True)
-    assert (one.emias.presence, one.gosuslugi.presence) == ("here", "never")
+    stored_pair = Pair(id=1, kind="thing", hold="quarantined", emias=SideState(ref="e1"))
+    stored_pair.gosuslugi = SideState(ref="g1", version=4, presence="gone")
+    end_quarantine(stored_pair, G, known=True)
+    assert (stored_pair.emias.presence, stored_pair.gosuslugi.presence) == ("here", "never")

@@ -15,7 +15,7 @@ from structlog.testing import capture_logs
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.sync.inbound.webhooks import Receiver
-from support.memory.app import town
+from support.memory.app import memory_env
 
 E, G = Side.EMIAS, Side.GOSUSLUGI
 POLICY = load_mappings()["policy"]
@@ -27,77 +27,77 @@ def policy() -> dict[str, Any]:
 
 @pytest.mark.parametrize("news", [False, True])
 async def test_webhook_for_own_write_triggers_no_read(tmp_path: Path, news: bool) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
-        (ref,) = here.gosuslugi.refs("policy")
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", policy())
+        await env.synchronize()
+        (ref,) = env.gosuslugi.refs("policy")
         receiver = Receiver(
-            here.context, here.database, here.gosuslugi, here.engine.wakeup, "whsec_" + "AAAA" * 8
+            env.context, env.database, env.gosuslugi, env.engine.wakeup, "whsec_" + "AAAA" * 8
         )
         if news:
-            here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
-        before = here.gosuslugi.calls["read"]
+            env.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
+        before = env.gosuslugi.calls["read"]
         messages = {
             "collection": "policies",
             "id": ref,
-            "version": here.gosuslugi.seen("policy", ref).version,
+            "version": env.gosuslugi.observation("policy", ref).version,
         }
         assert await receiver._ingest("n-1", "policy", messages) == "accepted"
-        assert here.gosuslugi.calls["read"] - before == news
-        assert await here.states("policy") == ({"behind": 1} if news else {"level": 1})
+        assert env.gosuslugi.calls["read"] - before == news
+        assert await env.states("policy") == ({"behind": 1} if news else {"level": 1})
         assert await receiver._ingest("n-1", "policy", messages) == "duplicate"
 
 
 async def test_rereading_overlap_saves_nothing(tmp_path: Path) -> None:
     """A polling cycle that reads the same records again counts each one but saves none."""
-    async with town(tmp_path) as here:
-        here.emias.put("policy", policy())
-        await here.settles()
+    async with memory_env(tmp_path) as env:
+        env.emias.put("policy", policy())
+        await env.synchronize()
         query = (
             "SELECT MAX(row_version), (SELECT SUM(count) FROM books WHERE account = 'unchanged') FROM pair"
         )
-        before = await here.database.read(lambda tx: tx.execute(query).fetchone())
-        await here.engine.pollers[E].poll_once("policy", "everything")
-        after = await here.database.read(lambda tx: tx.execute(query).fetchone())
+        before = await env.database.read(lambda tx: tx.execute(query).fetchone())
+        await env.engine.pollers[E].poll_once("policy", "everything")
+        after = await env.database.read(lambda tx: tx.execute(query).fetchone())
         assert after == (before[0], before[1] + 1)
 
 
 async def test_concurrent_webhooks_share_a_transaction(tmp_path: Path) -> None:
     """Each webhook retains its correlation ID, so the journal can trace every record."""
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         example = {rule.name: rule.example for rule in POLICY.rule.fields} | {"snils": None}
         for number in range(30):
-            here.emias.put(
+            env.emias.put(
                 "policy", POLICY.write(E, example | {"policy_number": f"77564108341{number:05}"}, None)
             )
-        await here.settles()
+        await env.synchronize()
         receiver = Receiver(
-            here.context, here.database, here.gosuslugi, here.engine.wakeup, "whsec_" + "AAAA" * 8
+            env.context, env.database, env.gosuslugi, env.engine.wakeup, "whsec_" + "AAAA" * 8
         )
-        refs = here.gosuslugi.refs("policy")
+        refs = env.gosuslugi.refs("policy")
         for ref in refs:
-            here.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
+            env.gosuslugi.edit("policy", ref, Телефон="+7(916)0000001")
         messages = [{"collection": "policies", "id": ref, "version": 99} for ref in refs]
-        before = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
+        before = await env.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
         verdicts = await asyncio.gather(
             *(receiver._ingest(f"n-{message['id']}", "policy", message) for message in messages)
         )
         assert set(verdicts) == {"accepted"}
-        after = await here.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
+        after = await env.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0])
         assert after - before <= 3
         correlations_query = (
             "SELECT COUNT(DISTINCT correlation) FROM delivery WHERE side = 'emias' AND correlation LIKE 'n-%'"
         )
-        assert await here.database.read(lambda tx: tx.execute(correlations_query).fetchone()[0]) == 30
+        assert await env.database.read(lambda tx: tx.execute(correlations_query).fetchone()[0]) == 30
 
 
 async def test_outage_and_recovery_are_each_logged_once(tmp_path: Path) -> None:
     """Hundreds of webhooks arrive every minute, and a log line for each would hide important messages."""
     secret = "whsec_" + "AAAA" * 8
-    async with town(tmp_path) as here:
-        ref = here.emias.put("policy", policy())
-        await here.settles()
-        receiver = Receiver(here.context, here.database, here.emias, here.engine.wakeup, secret)
+    async with memory_env(tmp_path) as env:
+        ref = env.emias.put("policy", policy())
+        await env.synchronize()
+        receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, secret)
 
         async def send_webhooks(first: int, number: int, version: int) -> set[str]:
             verdicts = set()
@@ -114,10 +114,10 @@ async def test_outage_and_recovery_are_each_logged_once(tmp_path: Path) -> None:
             return verdicts
 
         with capture_logs() as lines:
-            here.emias.edit("policy", ref, phone="+79160000001")
-            here.emias.goes_down()
+            env.emias.edit("policy", ref, phone="+79160000001")
+            env.emias.start_outage()
             assert await send_webhooks(0, 5, 99) == {"later"}
-            here.emias.comes_back()
+            env.emias.end_outage()
             assert await send_webhooks(5, 2, 99) == {"accepted"}
     messages = [
         (line["event"], line.get("waited")) for line in lines if "webhook processing" in line["event"]

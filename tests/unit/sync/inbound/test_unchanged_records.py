@@ -21,15 +21,15 @@ COUNT = 200
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Iterator[Bench]:
-    one = Bench(tmp_path, Behavior())
-    yield one
-    one.close()
+    item = Bench(tmp_path, Behavior())
+    yield item
+    item.close()
 
 
 @pytest.fixture
 def listed(bench: Bench) -> list[Observation]:
     """Synchronize many policies and return the Gosuslugi list of them."""
-    people = [bench.users.new_fields("policy", f"77564108{number:08d}") for number in range(COUNT)]
+    policies = [bench.users.new_fields("policy", f"77564108{number:08d}") for number in range(COUNT)]
     for side in BOTH:
         page = [
             Observation(
@@ -37,17 +37,17 @@ def listed(bench: Bench) -> list[Observation]:
                 kind="policy",
                 ref=f"{number}",
                 version=1,
-                doc=bench.users.document("policy", side, one),
+                doc=bench.users.document("policy", side, item),
             )
-            for number, one in enumerate(people)
+            for number, item in enumerate(policies)
         ]
         ingest_page(bench, page)
     assert bench.database.read_sync(lambda tx: tx.execute("SELECT DISTINCT state FROM pair").fetchall()) == [
         ("level",)
     ]
     return [
-        msgspec.structs.replace(one, side=G, doc=bench.users.document("policy", G, fields))
-        for one, fields in zip(page, people, strict=True)
+        msgspec.structs.replace(item, side=G, doc=bench.users.document("policy", G, fields))
+        for item, fields in zip(page, policies, strict=True)
     ]
 
 
@@ -55,9 +55,9 @@ def ingest_page(bench: Bench, page: Sequence[Observation]) -> int:
     return bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
 
 
-def changed(one: Observation, **values: str) -> Observation:
-    doc: Doc = {**(one.doc or {}), **values}
-    return msgspec.structs.replace(one, doc=doc)
+def changed(item: Observation, **values: str) -> Observation:
+    doc: Doc = {**(item.doc or {}), **values}
+    return msgspec.structs.replace(item, doc=doc)
 
 
 def test_few_unchanged_records_are_mapped(
@@ -67,7 +67,7 @@ def test_few_unchanged_records_are_mapped(
     original = Context.map_page
 
     def count(context: Context, page: Sequence[Observation], *, indexed: bool) -> list[MappedObservation]:
-        mapped.extend(one.ref for one in page)
+        mapped.extend(item.ref for item in page)
         return original(context, page, indexed=indexed)
 
     monkeypatch.setattr(Context, "map_page", count)
@@ -80,14 +80,14 @@ def test_few_unchanged_records_are_mapped(
 def test_changed_codes_are_detected_in_unchanged_records(bench: Bench, listed: list[Observation]) -> None:
     """rule: held-field"""
     held = bench.context.watch.held
-    ingest_page(bench, [changed(one, Пол="1-M") for one in listed])
+    ingest_page(bench, [changed(item, Пол="1-M") for item in listed])
     assert held == {(G, "policy"): {"sex"}}
     ingest_page(bench, listed)
     assert held == {}
 
 
 def test_retried_transaction_maps_nothing_twice(bench: Bench, listed: list[Observation]) -> None:
-    updates = [msgspec.structs.replace(changed(one, Телефон="+7(910)7777777"), version=2) for one in listed]
+    updates = [msgspec.structs.replace(changed(item, Телефон="+7(910)7777777"), version=2) for item in listed]
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:
@@ -102,11 +102,11 @@ def test_retried_transaction_maps_nothing_twice(bench: Bench, listed: list[Obser
     before = dict(mapped)
     assert bench.database.write_sync(page) == COUNT
     assert len(before) == COUNT
-    assert all(mapped[index] is one for index, one in before.items())
+    assert all(mapped[index] is item for index, item in before.items())
 
 
 def test_known_unchanged_records_are_counted_but_not_mapped(bench: Bench, listed: list[Observation]) -> None:
-    headers = [msgspec.structs.replace(one, doc={"id": one.ref}, known=True) for one in listed]
+    headers = [msgspec.structs.replace(item, doc={"id": item.ref}, known=True) for item in listed]
     new = msgspec.structs.replace(changed(listed[7], Телефон="+7(910)7777777"), version=2)
 
     def counted() -> Counter[str]:

@@ -49,7 +49,7 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 def due(bench: Bench) -> Bench:
     """Create one Gosuslugi policy that is missing from EMIAS."""
     bench.enter(G)
-    bench.sees()
+    bench.poll_policies()
     return bench
 
 
@@ -58,7 +58,7 @@ def visits(bench: Bench, number: int, patient: str = NUMBER) -> None:
     for _ in range(number):
         fields = bench.users.new_fields("visit", patient)
         bench.systems[G].put("visit", bench.users.document("visit", G, fields))
-    bench.sees_all("visit")
+    bench.poll_both("visit")
 
 
 def claims(bench: Bench, **more: Any) -> list[OutboundRequest]:
@@ -129,11 +129,11 @@ def test_nothing_is_sent_after_link_ends(bench: Bench) -> None:
 
 
 def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     doc = bench.users.document("visit", G, bench.users.new_fields("visit", UNLINKED_PATIENT))
-    seen = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
-    seen.asked = True
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [seen], act=CITIZEN_REQUEST))
+    record = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
+    record.asked = True
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], act=CITIZEN_REQUEST))
     assert [claimed.op for claimed in claims(bench)] == ["create"]
 
 
@@ -147,30 +147,30 @@ def test_decision_is_sent_after_undo_period(due: Bench, seconds: float, reasons:
 def test_only_creates_wait_for_first_full_read(bench: Bench) -> None:
     """The counterpart of a new record may not have been read yet. Existing records can be updated."""
     g = bench.enter(G)
-    bench.hears(bench.systems[G].seen("policy", g))
+    bench.receive(bench.systems[G].observation("policy", g))
     assert (claims(bench), waits(bench)) == ([], [WaitReason.FIRST_READING])
     mapping = bench.context.mappings["policy"]
-    doc = mapping.write(E, mapping.read(G, bench.shown(G)).fields, None)
-    bench.hears(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
+    doc = mapping.write(E, mapping.read(G, bench.remote_doc(G)).fields, None)
+    bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.hears(bench.systems[G].seen("policy", g))
+    bench.receive(bench.systems[G].observation("policy", g))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
 
 
 def test_copy_of_previous_patient_is_deleted_without_link(bench: Bench) -> None:
     """rule: patient-stays"""
-    bench.sees_all("result")
+    bench.poll_both("result")
     fields = bench.users.new_fields("result", NUMBER)
     for side, ref in ((E, "e"), (G, "a")):
         doc = bench.users.document("result", side, fields)
-        bench.hears(Observation(side=side, kind="result", ref=ref, version=1, doc=doc))
+        bench.receive(Observation(side=side, kind="result", ref=ref, version=1, doc=doc))
     edit_pair(bench, lambda row: detach_record(row.pair, E, copied=True), plans=True)
     bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link"))
     requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
     assert [(claimed.op, claimed.ref) for claimed in requests] == [("delete", "a")]
 
 
-def shows_another_patient(row: PairRow) -> None:
+def set_other_patient(row: PairRow) -> None:
     row.pair.gosuslugi.now = (row.pair.gosuslugi.now or {}) | {"policy_number": "7756410834100001"}
 
 
@@ -181,19 +181,19 @@ def test_nothing_is_written_for_another_patient(bench: Bench, tried: bool) -> No
     if tried:
         lose_request(bench)
         bench.clock.at += 60.0
-    edit_pair(bench, shows_another_patient)
+    edit_pair(bench, set_other_patient)
     assert [claimed.only_look for claimed in claims(bench)] == ([True] if tried else [])
     assert bench.row.state == ("behind" if tried else "quarantined")
 
 
 def test_field_changed_alternately_by_both_systems_causes_conflict(bench: Bench) -> None:
     """rule: two-writers"""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     for _ in range(6):
         bench.edit(G, g, "name", "Иванов")
-        bench.settles(1)
+        bench.synchronize(1)
         bench.edit(E, e, "name", "Петров")
-        bench.settles(1)
+        bench.synchronize(1)
     assert bench.open() == ["last_name"]
 
 
@@ -211,7 +211,7 @@ def let_through(bench: Bench, stop: Brake, delivery: str, *, deletes: bool = Fal
 def test_only_approved_changes_pass_safety_stop(due: Bench, held: int, pairs: list[int]) -> None:
     """They are sent as soon as a slot is free."""
     due.enter(G, "7756410834100001")
-    due.sees(G)
+    due.poll_policies(G)
     stop = stopped(due)
     assert claims(due) == []
     let_through(due, stop, "2.emias")
@@ -239,12 +239,12 @@ def test_record_held_by_another_stop_does_not_block_others(due: Bench) -> None:
 @pytest.mark.parametrize("deletes", [False, True])
 def test_update_that_became_a_delete_is_held_again(bench: Bench, deletes: bool) -> None:
     """The delete is sent only if a second operator has approved deletes."""
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
+    bench.poll_policies(G)
     let_through(bench, stopped(bench), "1.emias", deletes=deletes)
     bench.systems[G].remove("policy", g)
-    bench.sees(G)
+    bench.poll_policies(G)
     assert [claimed.op for claimed in claims(bench)] == (["delete"] if deletes else [])
     assert (claims(bench), bench.due()) == ([], [("emias", "in_flight" if deletes else "due")])
 
@@ -252,7 +252,7 @@ def test_update_that_became_a_delete_is_held_again(bench: Bench, deletes: bool) 
 # ---------------------------------------------------------------- scheduling
 def test_only_deliveries_named_by_broker_are_claimed(due: Bench) -> None:
     due.enter(G, "7756410834100001")
-    due.sees(G)
+    due.poll_policies(G)
     assert [item.pair for item in claims(due, choose=lambda tx, kinds, room, take: take([2]))] == [2]
 
 
@@ -265,19 +265,19 @@ def test_patient_with_many_requests_in_flight_waits(bench: Bench) -> None:
 def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     mapping = load_mappings()["organization"]
     monkeypatch.setitem(bench.context.mappings, "organization", mapping)
-    bench.sees_all("policy")
+    bench.poll_both("policy")
     bench.database.write_sync(lambda tx: stages.set_stage(tx, "organization", "full"))
     bench.database.write_sync(lambda tx: cursors.start_cycle(tx, "gosuslugi", "organization", 1.0))
     bench.database.write_sync(lambda tx: cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0))
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
     for number in range(3):
         doc = mapping.write(E, fields | {"oid": f"1.2.643.5.1.13.13.12.2.77.{number}"}, None)
-        bench.hears(Observation(side=E, kind="organization", ref=str(number), version=1, doc=doc))
-    places = Bulkheads(10)
+        bench.receive(Observation(side=E, kind="organization", ref=str(number), version=1, doc=doc))
+    bulkheads = Bulkheads(10)
     for _ in range(3):  # fast responses raise the kind's limit above the per-patient limit
-        places.leave("organization", bench.clock.at)
-        places.finish_request("organization", bench.clock.at, bench.clock.at)
-    slots = SlotsSnapshot(places, {}, {})
+        bulkheads.leave("organization", bench.clock.at)
+        bulkheads.finish_request("organization", bench.clock.at, bench.clock.at)
+    slots = SlotsSnapshot(bulkheads, {}, {})
     requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5, wire=slots)).requests
     assert len(requests) == 3
 
@@ -319,11 +319,11 @@ def test_delivery_claimed_by_another_process_waits_for_local_request(due: Bench)
 # ---------------------------------------------------------------- recorded decisions
 def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
     """Gosuslugi owns the phone number and EMIAS owns the insurer (rule: owner-decides)."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.systems[G].edit("policy", g, **{"Телефон": "+7(910)1111111", "Страховая организация": "Первая"})
-    insurer = {**bench.shown(E, e)["insurer"], "name": "Вторая"}
+    insurer = {**bench.remote_doc(E, e)["insurer"], "name": "Вторая"}
     bench.systems[E].edit("policy", e, phone="+79102222222", insurer=insurer)
-    bench.sees()
+    bench.poll_policies()
     assert [claimed.doc["phone"] for claimed in claims(bench) if claimed.doc] == ["+79101111111"]
     decided = bench.database.read_sync(lambda tx: listed_conflicts(tx, CIPHER, "decided"))
     assert [(item.field, item.gosuslugi, item.emias) for item in decided] == [
@@ -339,7 +339,7 @@ def test_losing_value_is_recorded_when_winner_is_sent(bench: Bench) -> None:
 
 # ---------------------------------------------------------------- retries
 def lose_request(bench: Bench) -> None:
-    bench.step(bench.begins(E), Transient(*LOST))
+    bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
 
 
@@ -355,7 +355,7 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
         bench.systems[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
     elif meanwhile == "pair held":
         edit_pair(bench, lambda row: setattr(row.pair, "hold", Hold.QUARANTINED))
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     bench.clock.at += 60.0
     (claimed,) = claims(bench)
     assert (claimed.again, claimed.only_look) == (True, meanwhile != "nothing")
@@ -367,7 +367,7 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
 def test_lost_create_never_overwrites_user_record(due: Bench) -> None:
     """rule: look-before-repeat"""
     (claimed,) = claims(due)
-    due.hears(Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc))
+    due.receive(Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc))
     due.clock.at += due.context.lease + 1.0
     (retry,) = claims(due)
     assert (retry.op, retry.ref, retry.base) == ("create", None, None)
@@ -378,8 +378,8 @@ def test_lost_create_does_not_restore_deleted_record(due: Bench) -> None:
     """rule: look-before-repeat"""
     (claimed,) = claims(due)
     other = Observation(side=E, kind="policy", ref="theirs", version=1, doc=claimed.doc)
-    due.hears(other)
-    due.hears(msgspec.structs.replace(other, version=2, doc=None))
+    due.receive(other)
+    due.receive(msgspec.structs.replace(other, version=2, doc=None))
     due.clock.at += due.context.lease + 1.0
     assert [retry.only_look for retry in claims(due)] == [True]
 
@@ -403,11 +403,11 @@ def test_only_request_that_reached_system_counts_as_retry(
 
 def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
     """Each update has its own idempotency key (rule: look-before-repeat)."""
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     keys = []
     for phone in ("+7(910)1111111", "+7(910)2222222"):
         bench.edit(G, g, "phone", phone)
-        bench.sees(G)
+        bench.poll_policies(G)
         (claimed,) = claims(bench)
         keys.append(claimed.key)
         assert (claimed.op, claimed.origin) == ("put", None)
@@ -425,9 +425,9 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
 
 
 def test_delete_needs_no_document(bench: Bench) -> None:
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.systems[G].remove("policy", g)
-    bench.sees(G)
+    bench.poll_policies(G)
     assert [(claimed.op, claimed.doc, claimed.base) for claimed in claims(bench)] == [("delete", None, None)]
 
 
@@ -455,9 +455,9 @@ def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
 # ---------------------------------------------------------------- history rows
 def request(bench: Bench) -> Doc:
     """Synchronize a request, add a history row in EMIAS and return the Gosuslugi document."""
-    bench.sees_all("request")
+    bench.poll_both("request")
     doc = bench.users.document("request", G, bench.users.new_fields("request", NUMBER))
-    bench.hears(Observation(side=G, kind="request", ref="g", version=1, doc=doc))
+    bench.receive(Observation(side=G, kind="request", ref="g", version=1, doc=doc))
     (claimed,) = claims(bench)
     longer = bench.users.with_row(E, claimed.doc or {}, 3)
     response = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=claimed.origin)
@@ -466,18 +466,20 @@ def request(bench: Bench) -> Doc:
     return doc
 
 
-@pytest.mark.parametrize(("shown", "noted"), [(True, 1), (False, 2)])
-def test_new_history_rows_record_their_channel(bench: Bench, shown: bool, noted: int) -> None:
+@pytest.mark.parametrize(("row_exists", "expected_count"), [(True, 1), (False, 2)])
+def test_new_history_rows_record_their_channel(bench: Bench, row_exists: bool, expected_count: int) -> None:
     """The channel is shown to operators who view the request."""
     request(bench)
-    if not shown:  # the portal no longer has any of the rows
+    if not row_exists:  # the portal no longer has any of the rows
         edit_pair(bench, lambda row: (row.pair.gosuslugi.now or {}).update(history=None))
     assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
-    assert list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * noted
+    assert (
+        list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * expected_count
+    )
 
 
 def test_rows_sent_to_emias_need_no_channel(bench: Bench) -> None:
     newer = bench.users.with_row(G, request(bench), 4)
-    bench.hears(Observation(side=G, kind="request", ref="g", version=2, doc=newer))
+    bench.receive(Observation(side=G, kind="request", ref="g", version=2, doc=newer))
     assert [claimed.op for claimed in claims(bench)] == ["put"]
     assert bench.row.pair.row_channels == {}

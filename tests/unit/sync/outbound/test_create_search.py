@@ -15,34 +15,34 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound import ingest
 from medmost.sync.inbound.restored_records import rescan_setting
 from medmost.sync.outbound.create_search import SEARCH_AFTER_RESTORE_SECONDS
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.samples import POLICY_NUMBER, document, iso_time
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-async def deliver(here: Town) -> None:
-    await here.engine.deliverers[G].run_until_idle(0.0)
+async def deliver(env: MemoryEnv) -> None:
+    await env.engine.deliverers[G].run_until_idle(0.0)
 
 
 async def test_first_create_of_a_one_way_kind_is_not_searched(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
+    async with memory_env(tmp_path) as env:
         for number in range(5):
-            here.emias.put("organization", document("organization", E, oid=f"1.2.3.{number}"))
-        await here.settles()
-        assert len(here.gosuslugi.refs("organization")) == 5
-        assert here.gosuslugi.calls["find"] == 0
+            env.emias.put("organization", document("organization", E, oid=f"1.2.3.{number}"))
+        await env.synchronize()
+        assert len(env.gosuslugi.refs("organization")) == 5
+        assert env.gosuslugi.calls["find"] == 0
 
 
 @pytest.mark.parametrize("kind", ["policy", "visit"])
 async def test_record_that_a_user_entered_after_the_poll_is_adopted(tmp_path: Path, kind: str) -> None:
-    async with town(tmp_path) as here:
-        await here.links(POLICY_NUMBER)
-        here.emias.put(kind, document(kind, E))
-        await here.engine.poll_once()
-        here.gosuslugi.put(kind, document(kind, G))
-        await deliver(here)
-        assert len(here.gosuslugi.refs(kind)) == 1
+    async with memory_env(tmp_path) as env:
+        await env.link(POLICY_NUMBER)
+        env.emias.put(kind, document(kind, E))
+        await env.engine.poll_once()
+        env.gosuslugi.put(kind, document(kind, G))
+        await deliver(env)
+        assert len(env.gosuslugi.refs(kind)) == 1
 
 
 def restore_system(side: Side) -> Callable[[Transaction, float], None]:
@@ -58,95 +58,95 @@ def restore_system(side: Side) -> Callable[[Transaction, float], None]:
     ],
 )
 async def test_creates_are_searched_for_two_days_after_a_restore(tmp_path: Path, event: Any) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        await here.database.write(lambda tx: event(tx, clock.now()))
-        here.emias.put("organization", document("organization", E))
-        await here.engine.poll_once()
-        here.gosuslugi.put("organization", document("organization", G))
-        await deliver(here)
-        assert len(here.gosuslugi.refs("organization")) == 1
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        await env.database.write(lambda tx: event(tx, clock.now()))
+        env.emias.put("organization", document("organization", E))
+        await env.engine.poll_once()
+        env.gosuslugi.put("organization", document("organization", G))
+        await deliver(env)
+        assert len(env.gosuslugi.refs("organization")) == 1
         clock.at += SEARCH_AFTER_RESTORE_SECONDS + 1
-        here.gosuslugi.calls.clear()
-        here.emias.put("organization", document("organization", E, oid="1.2.3.4"))
-        await here.settles()
-        assert len(here.gosuslugi.refs("organization")) == 2
-        assert here.gosuslugi.calls["find"] == 0
+        env.gosuslugi.calls.clear()
+        env.emias.put("organization", document("organization", E, oid="1.2.3.4"))
+        await env.synchronize()
+        assert len(env.gosuslugi.refs("organization")) == 2
+        assert env.gosuslugi.calls["find"] == 0
 
 
 async def test_creates_are_searched_until_a_rewound_list_is_read_to_its_end(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put("organization", document("organization", E))
-        await here.engine.poll_once()
-        here.gosuslugi.put("organization", document("organization", G))
-        await here.database.write(lambda tx: cursors.rewind_system(tx, G.value))
-        here.gosuslugi.breaks_pages()
-        assert (await here.engine.pollers[G].poll_once("organization")).error is not None
-        await deliver(here)
-        assert len(here.gosuslugi.refs("organization")) == 1
+    async with memory_env(tmp_path) as env:
+        env.emias.put("organization", document("organization", E))
+        await env.engine.poll_once()
+        env.gosuslugi.put("organization", document("organization", G))
+        await env.database.write(lambda tx: cursors.rewind_system(tx, G.value))
+        env.gosuslugi.corrupt_pages()
+        assert (await env.engine.pollers[G].poll_once("organization")).error is not None
+        await deliver(env)
+        assert len(env.gosuslugi.refs("organization")) == 1
 
 
 async def test_creates_are_searched_until_this_process_has_read_the_list(tmp_path: Path) -> None:
     """The database may be a snapshot from before the create, and nothing reveals that yet."""
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        here.emias.put("organization", document("organization", E))
-        await here.engine.poll_once()
-    here.gosuslugi.put("organization", document("organization", G))
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        env.emias.put("organization", document("organization", E))
+        await env.engine.poll_once()
+    env.gosuslugi.put("organization", document("organization", G))
     clock.at += 60
-    async with town(tmp_path, clock=clock, systems=here.systems) as restarted:
+    async with memory_env(tmp_path, clock=clock, systems=env.systems) as restarted:
         await deliver(restarted)
         assert len(restarted.gosuslugi.refs("organization")) == 1
 
 
 async def test_create_after_a_rejection_is_searched(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        here.gosuslugi.refuses("organization", times=1)
-        ref = here.emias.put("organization", document("organization", E))
-        await here.settles()
-        here.emias.edit("organization", ref, **document("organization", E, name="Поликлиника № 2"))
-        await here.engine.poll_once()
-        here.gosuslugi.put("organization", document("organization", G))
-        await deliver(here)
-        assert await here.states("organization") == {"level": 1}
-        assert len(here.gosuslugi.refs("organization")) == 1
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        env.gosuslugi.reject_writes("organization", times=1)
+        ref = env.emias.put("organization", document("organization", E))
+        await env.synchronize()
+        env.emias.edit("organization", ref, **document("organization", E, name="Поликлиника № 2"))
+        await env.engine.poll_once()
+        env.gosuslugi.put("organization", document("organization", G))
+        await deliver(env)
+        assert await env.states("organization") == {"level": 1}
+        assert len(env.gosuslugi.refs("organization")) == 1
 
 
 async def test_key_that_another_pair_is_giving_up_is_searched(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        first = here.emias.put("organization", document("organization", E, oid="1.2.3.1"))
-        await here.settles()
-        here.gosuslugi.loses_requests()
-        here.emias.edit("organization", first, **document("organization", E, oid="1.2.3.2"))
-        here.emias.put("organization", document("organization", E, oid="1.2.3.1"))
-        await here.engine.poll_once()
-        await deliver(here)
-        assert len(here.gosuslugi.refs("organization")) == 1  # the first copy still has the key
+    async with memory_env(tmp_path) as env:
+        first = env.emias.put("organization", document("organization", E, oid="1.2.3.1"))
+        await env.synchronize()
+        env.gosuslugi.drop_requests()
+        env.emias.edit("organization", first, **document("organization", E, oid="1.2.3.2"))
+        env.emias.put("organization", document("organization", E, oid="1.2.3.1"))
+        await env.engine.poll_once()
+        await deliver(env)
+        assert len(env.gosuslugi.refs("organization")) == 1  # the first copy still has the key
 
 
 async def test_extended_slot_whose_pair_was_purged_is_adopted(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
         times = {"starts_at": iso_time(clock.at - 1200), "ends_at": iso_time(clock.at + 1200)}
-        here.emias.put("slot", document("slot", E, **times))
-        await here.engine.poll_once()
-        here.gosuslugi.put("slot", document("slot", G, **times))
-        await deliver(here)
-        assert len(here.gosuslugi.refs("slot")) == 1
+        env.emias.put("slot", document("slot", E, **times))
+        await env.engine.poll_once()
+        env.gosuslugi.put("slot", document("slot", G, **times))
+        await deliver(env)
+        assert len(env.gosuslugi.refs("slot")) == 1
 
 
 async def test_records_of_a_patient_who_was_erased_are_searched(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        cipher = here.context.cipher
+    async with memory_env(tmp_path) as env:
+        cipher = env.context.cipher
         patient = links.patient_index(cipher, POLICY_NUMBER)
-        await here.database.write(lambda tx: erasure.add_erasure_markers(tx, cipher, [patient]))
-        await here.links(POLICY_NUMBER)
-        here.emias.put("result", document("result", E))
-        await here.engine.poll_once()
-        here.gosuslugi.put("result", document("result", G))
-        await deliver(here)
-        assert len(here.gosuslugi.refs("result")) == 1
+        await env.database.write(lambda tx: erasure.add_erasure_markers(tx, cipher, [patient]))
+        await env.link(POLICY_NUMBER)
+        env.emias.put("result", document("result", E))
+        await env.engine.poll_once()
+        env.gosuslugi.put("result", document("result", G))
+        await deliver(env)
+        assert len(env.gosuslugi.refs("result")) == 1
 
 
 @pytest.mark.usefixtures("contained_errors")
@@ -161,12 +161,12 @@ async def test_copy_that_could_not_be_ingested_is_not_created_again(
             raise ZeroDivisionError
         return original(work, record, correlation)
 
-    async with town(tmp_path) as here:
-        here.gosuslugi.put("organization", document("organization", G))
+    async with memory_env(tmp_path) as env:
+        env.gosuslugi.put("organization", document("organization", G))
         with monkeypatch.context() as patch:
             patch.setattr(ingest, "_ingest_with_correlation", failing)
-            await here.engine.poll_once()
-        assert sum((await here.states("organization")).values()) == int(stored)
-        here.emias.put("organization", document("organization", E))
-        await here.settles()
-        assert len(here.gosuslugi.refs("organization")) == 1
+            await env.engine.poll_once()
+        assert sum((await env.states("organization")).values()) == int(stored)
+        env.emias.put("organization", document("organization", E))
+        await env.synchronize()
+        assert len(env.gosuslugi.refs("organization")) == 1

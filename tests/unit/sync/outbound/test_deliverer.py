@@ -16,18 +16,18 @@ from medmost.store.records import deliveries
 from medmost.store.records import refs as record_refs
 from medmost.sync.outbound import deliver
 from medmost.sync.outbound.claim import claim
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 NO_PENDING = dict.fromkeys(("due", "in_flight", "waiting", "awaiting_answer", "dead"), 0)
 
 
-def policies(here: Town, number: int) -> None:
+def policies(env: MemoryEnv, number: int) -> None:
     """Create `number` EMIAS policies that are missing from Gosuslugi."""
-    mapping = here.context.mappings["policy"]
+    mapping = env.context.mappings["policy"]
     for first in range(number):
         fields = {**POLICY, "policy_number": f"775641083412345{first}", "snils": None}
-        here.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
+        env.emias.put("policy", mapping.write(Side.EMIAS, fields, None))
 
 
 class SlowCommits:
@@ -45,78 +45,78 @@ class SlowCommits:
 
 
 async def test_responses_during_commit_are_processed(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        policies(here, 5)
-        await here.engine.poll_once()
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
-        deliverer.database = SlowCommits(here.database)  # type: ignore[assignment]  # partial stub
+    async with memory_env(tmp_path) as env:
+        policies(env, 5)
+        await env.engine.poll_once()
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
+        deliverer.database = SlowCommits(env.database)  # type: ignore[assignment]  # partial stub
         assert await deliverer.run_until_idle(1.0)
-        assert await here.database.read(deliveries.pending) == NO_PENDING
-        assert await here.states("policy") == {"level": 5}
+        assert await env.database.read(deliveries.pending) == NO_PENDING
+        assert await env.states("policy") == {"level": 5}
 
 
 async def test_shutdown_waits_for_requests_in_flight(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        policies(here, 2)
-        await here.engine.poll_once()
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
+    async with memory_env(tmp_path) as env:
+        policies(env, 2)
+        await env.engine.poll_once()
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         await deliverer._commit_and_dispatch()
         await deliverer.drain()
-        assert await here.states("policy") == {"level": 2}
+        assert await env.states("policy") == {"level": 2}
 
 
 async def test_late_response_is_processed_after_other_commits(tmp_path: Path) -> None:
     """One request is still in flight when another response is committed, and is processed afterward."""
-    async with town(tmp_path) as here:
-        policies(here, 2)
-        await here.engine.poll_once()
-        original, calls = here.gosuslugi.write, 0
+    async with memory_env(tmp_path) as env:
+        policies(env, 2)
+        await env.engine.poll_once()
+        original, calls = env.gosuslugi.write, 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
             calls += 1
             if calls == 1:
                 async with asyncio.timeout(60):
-                    while await here.states("policy") != {"level": 1, "behind": 1}:
+                    while await env.states("policy") != {"level": 1, "behind": 1}:
                         await asyncio.sleep(0.01)
             return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # delays the first call
-        assert await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
-        assert await here.states("policy") == {"level": 2}
+        env.gosuslugi.write = write  # type: ignore[method-assign]  # delays the first call
+        assert await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        assert await env.states("policy") == {"level": 2}
 
 
 async def test_new_change_is_sent_while_another_request_is_in_flight(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(deliver, "IDLE_SECONDS", 60.0)  # rule out the periodic scan
-    async with town(tmp_path) as here:
-        mapping = here.context.mappings["policy"]
+    async with memory_env(tmp_path) as env:
+        mapping = env.context.mappings["policy"]
         refs = [
-            here.emias.put(
+            env.emias.put(
                 "policy", mapping.write(Side.EMIAS, {**POLICY, "policy_number": number, "snils": None}, None)
             )
             for number in ("7756410834123450", "7756410834123451")
         ]
-        await here.settles()
-        original, respond = here.gosuslugi.write, asyncio.Event()
+        await env.synchronize()
+        original, respond = env.gosuslugi.write, asyncio.Event()
 
         async def write(wanted: Any) -> Any:
             if wanted.doc["Телефон"] == "+7(916)0000001":
                 await respond.wait()
             return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # blocks one call
-        deliverer, stop = here.engine.deliverers[Side.GOSUSLUGI], asyncio.Event()
+        env.gosuslugi.write = write  # type: ignore[method-assign]  # blocks one call
+        deliverer, stop = env.engine.deliverers[Side.GOSUSLUGI], asyncio.Event()
         running = asyncio.create_task(deliverer.run(stop))
-        here.emias.edit("policy", refs[0], phone="+79160000001")
-        await here.engine.pollers[Side.EMIAS].poll_once("policy")
+        env.emias.edit("policy", refs[0], phone="+79160000001")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy")
         async with asyncio.timeout(60):
-            while await here.database.read(deliveries.pending) != {**NO_PENDING, "in_flight": 1}:
+            while await env.database.read(deliveries.pending) != {**NO_PENDING, "in_flight": 1}:
                 await asyncio.sleep(0.01)
-            here.emias.edit("policy", refs[1], phone="+79160000002")
-            await here.engine.pollers[Side.EMIAS].poll_once("policy")
-            while not any(doc["Телефон"] == "+7(916)0000002" for doc in remote_policies(here)):
+            env.emias.edit("policy", refs[1], phone="+79160000002")
+            await env.engine.pollers[Side.EMIAS].poll_once("policy")
+            while not any(doc["Телефон"] == "+7(916)0000002" for doc in remote_policies(env)):
                 await asyncio.sleep(0.005)
         stop.set()
         respond.set()
@@ -125,12 +125,12 @@ async def test_new_change_is_sent_while_another_request_is_in_flight(
 
 async def test_clock_jump_sends_nothing_twice(tmp_path: Path) -> None:
     """The lease appears expired while this process's request is in flight, so it is extended."""
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        mapping = here.context.mappings["policy"]
-        ref = here.emias.put("policy", mapping.write(Side.EMIAS, {**POLICY, "snils": None}, None))
-        await here.settles()
-        original, respond, calls = here.gosuslugi.write, asyncio.Event(), 0
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        mapping = env.context.mappings["policy"]
+        ref = env.emias.put("policy", mapping.write(Side.EMIAS, {**POLICY, "snils": None}, None))
+        await env.synchronize()
+        original, respond, calls = env.gosuslugi.write, asyncio.Event(), 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
@@ -138,32 +138,32 @@ async def test_clock_jump_sends_nothing_twice(tmp_path: Path) -> None:
             await respond.wait()
             return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # blocks the call
-        here.emias.edit("policy", ref, phone="+79160000001")
-        await here.engine.pollers[Side.EMIAS].poll_once("policy")
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
+        env.gosuslugi.write = write  # type: ignore[method-assign]  # blocks the call
+        env.emias.edit("policy", ref, phone="+79160000001")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy")
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         for _ in range(3):
             await deliverer._commit_and_dispatch()
             await asyncio.sleep(0)
-            clock.at += 2 * here.context.lease
+            clock.at += 2 * env.context.lease
         assert calls == 1
         respond.set()
         assert await deliverer.run_until_idle(1.0)
-        assert (calls, await here.states("policy")) == (1, {"level": 1})
+        assert (calls, await env.states("policy")) == (1, {"level": 1})
 
 
 async def test_creates_are_sent_once_target_has_been_read(tmp_path: Path) -> None:
-    async with town(tmp_path) as here:
-        here.emias.put(
-            "policy", here.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
+    async with memory_env(tmp_path) as env:
+        env.emias.put(
+            "policy", env.context.mappings["policy"].write(Side.EMIAS, {**POLICY, "snils": None}, None)
         )
-        await here.engine.pollers[Side.EMIAS].poll_once("policy")
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
+        await env.engine.pollers[Side.EMIAS].poll_once("policy")
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         assert not await deliverer.run_until_idle(0.0)
-        assert here.gosuslugi.written() == []
-        await here.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
+        assert env.gosuslugi.written() == []
+        await env.engine.pollers[Side.GOSUSLUGI].poll_once("policy")
         assert await deliverer.run_until_idle(0.0)
-        assert len(here.gosuslugi.written()) == 1
+        assert len(env.gosuslugi.written()) == 1
 
 
 async def test_record_created_by_another_pair_is_not_adopted(tmp_path: Path) -> None:
@@ -172,16 +172,16 @@ async def test_record_created_by_another_pair_is_not_adopted(tmp_path: Path) -> 
     A record created from a lost database has no owner and is adopted. A record that was created for
     this pair but now belongs to another, for example after a correction, stays with the other pair.
     """
-    async with town(tmp_path) as here:
-        policies(here, 2)
-        await here.engine.poll_once()
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
+    async with memory_env(tmp_path) as env:
+        policies(env, 2)
+        await env.engine.poll_once()
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         first, other = (
-            await here.database.write(partial(claim, context=here.context, side=Side.GOSUSLUGI, limit=2))
+            await env.database.write(partial(claim, context=env.context, side=Side.GOSUSLUGI, limit=2))
         ).requests
 
         def created_by(pair: int) -> Observation:
-            mark = here.context.cipher.mark(pair, 0)
+            mark = env.context.cipher.mark(pair, 0)
             return Observation(
                 side=Side.GOSUSLUGI, kind="policy", ref="new", version=1, doc=first.doc, origin=mark
             )
@@ -190,26 +190,26 @@ async def test_record_created_by_another_pair_is_not_adopted(tmp_path: Path) -> 
         assert await deliverer._classify_match(first, created_by(other.pair)) == "twin"
         assert await deliverer._classify_match(first, created_by(10**9)) == "ours"
         bound = ("policy", "gosuslugi", "new", other.pair, None)
-        await here.database.write(lambda tx: record_refs.save(tx, [bound]))
+        await env.database.write(lambda tx: record_refs.save(tx, [bound]))
         assert await deliverer._classify_match(first, created_by(first.pair)) == "twin"
 
 
 async def test_broad_search_does_not_adopt_unrelated_record(tmp_path: Path) -> None:
     """Some systems search by part of the key only, such as a visit's time, and return other records too."""
-    async with town(tmp_path) as here:
-        policies(here, 1)
-        await here.engine.poll_once()
+    async with memory_env(tmp_path) as env:
+        policies(env, 1)
+        await env.engine.poll_once()
         unrelated = {**POLICY, "policy_number": "7756410834123499", "snils": None}
-        here.gosuslugi.put("policy", here.context.mappings["policy"].write(Side.GOSUSLUGI, unrelated, None))
-        original = here.gosuslugi.find
+        env.gosuslugi.put("policy", env.context.mappings["policy"].write(Side.GOSUSLUGI, unrelated, None))
+        original = env.gosuslugi.find
 
         async def find(kind: str, *, origin: str | None = None, natural: Any = None) -> list[Observation]:
             return await original(kind, origin=origin, natural=None if natural is None else {})
 
-        here.gosuslugi.find = find  # type: ignore[method-assign]  # ignores the natural key
-        assert await here.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
-        assert len(remote_policies(here)) == 2
+        env.gosuslugi.find = find  # type: ignore[method-assign]  # ignores the natural key
+        assert await env.engine.deliverers[Side.GOSUSLUGI].run_until_idle(1.0)
+        assert len(remote_policies(env)) == 2
 
 
-def remote_policies(here: Town) -> list[dict[str, Any]]:
-    return [here.gosuslugi.doc("policy", ref) for ref in here.gosuslugi.refs("policy")]
+def remote_policies(env: MemoryEnv) -> list[dict[str, Any]]:
+    return [env.gosuslugi.doc("policy", ref) for ref in env.gosuslugi.refs("policy")]

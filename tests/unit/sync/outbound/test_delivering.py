@@ -23,15 +23,15 @@ BOOKED = {"status": "booked"}
 CANCELLED = {"status": "cancelled"}
 
 
-class Bell:
+class FakeWakeup:
     """A wake-up signal that records the notified topics."""
 
     def __init__(self) -> None:
-        self.rung: list[str] = []
+        self.notified: list[str] = []
         self.waited = 0
 
     def ring(self, *topics: str) -> None:
-        self.rung += topics
+        self.notified += topics
 
     def forward(self, *_: str) -> None:
         pass
@@ -86,7 +86,7 @@ def make_deliverer(
         SimpleNamespace(**attributes),  # type: ignore[arg-type]  # partial stub
         State(),  # type: ignore[arg-type]
         Scripted(),  # type: ignore[arg-type]
-        Bell(),  # type: ignore[arg-type]
+        FakeWakeup(),  # type: ignore[arg-type]
         in_flight=5,
         feed=feed,
         told=told,
@@ -105,7 +105,7 @@ def visit(**changes: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("ours", "theirs", "bound", "whose"),
+    ("local_doc", "remote_doc", "bound", "match_type"),
     [
         (visit(), visit(), None, "ours"),
         (visit(), visit(), 1, "ours"),
@@ -120,28 +120,32 @@ def visit(**changes: Any) -> dict[str, Any]:
     ],
 )
 async def test_record_is_adopted_if_unbound_and_equally_active(
-    ours: Any, theirs: Any, bound: int | None, whose: str
+    local_doc: Any, remote_doc: Any, bound: int | None, match_type: str
 ) -> None:
     deliverer = make_deliverer()
     deliverer.database.found = bound
-    found = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=theirs)
-    assert await deliverer._classify_match(put_request(kind="visit", doc=ours, origin="mark"), found) == whose
+    existing = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=remote_doc)
+    assert (
+        await deliverer._classify_match(put_request(kind="visit", doc=local_doc, origin="mark"), existing)
+        == match_type
+    )
 
 
 @pytest.mark.parametrize(
-    ("origin", "mark", "bound", "whose"),
+    ("origin", "mark", "bound", "match_type"),
     [("mark", "mark", None, "ours"), ("mark", "mark", 2, "stranger"), ("mark", "other", None, "stranger"),
      (None, None, None, "stranger")],
 )  # fmt: skip
 async def test_origin_id_matches_record_with_changed_key(
-    origin: str | None, mark: str | None, bound: int | None, whose: str
+    origin: str | None, mark: str | None, bound: int | None, match_type: str
 ) -> None:
     deliverer = make_deliverer()
     deliverer.database.found = bound
     doc = visit(starts_at="2026-12-03T09:00:00+03:00")
-    found = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=doc, origin=origin)
+    existing = Observation(side=Side.EMIAS, kind="visit", ref="x", version=1, doc=doc, origin=origin)
     assert (
-        await deliverer._classify_match(put_request(kind="visit", doc=visit(), origin=mark), found) == whose
+        await deliverer._classify_match(put_request(kind="visit", doc=visit(), origin=mark), existing)
+        == match_type
     )
 
 
@@ -171,21 +175,23 @@ async def test_results_and_claims_share_a_transaction() -> None:
     deliverer._results = [landed]
     deliverer.database.owed = {Side.EMIAS}
     await deliverer._commit(0)
-    assert (reported, deliverer.wakeup.rung, deliverer.database.writes[0]["claim_filter"]) == (
+    assert (reported, deliverer.wakeup.notified, deliverer.database.writes[0]["claim_filter"]) == (
         [[landed]],
         [],
         None,
     )
     deliverer.database.owed = {Side.GOSUSLUGI}
     await deliverer._commit(5)
-    assert (reported, deliverer.wakeup.rung) == ([[landed]], ["deliver.gosuslugi"])
+    assert (reported, deliverer.wakeup.notified) == ([[landed]], ["deliver.gosuslugi"])
 
 
-@pytest.mark.parametrize(("more", "room", "goes_on"), [(True, 5, True), (False, 5, False), (True, 0, False)])
-async def test_broker_with_more_messages_is_polled_again(more: bool, room: int, goes_on: bool) -> None:
+@pytest.mark.parametrize(
+    ("more", "room", "polls_again"), [(True, 5, True), (False, 5, False), (True, 0, False)]
+)
+async def test_broker_with_more_messages_is_polled_again(more: bool, room: int, polls_again: bool) -> None:
     deliverer = make_deliverer(Feed(more=more))
     deliverer._results = [Outcome(flight=put_request(), what=SendResult.OK)]
-    assert (await deliverer._commit(room)).more is goes_on
+    assert (await deliverer._commit(room)).more is polls_again
 
 
 # ---------------------------------------------------------------- when to continue
@@ -208,15 +214,19 @@ async def test_response_during_commit_is_processed_immediately() -> None:
     assert await deliverer._commit_and_dispatch()
 
 
-@pytest.mark.parametrize(("landed", "flying", "together"), [(1, 2, True), (2, 2, False), (1, 0, False)])
-async def test_few_results_wait_for_many_requests_in_flight(landed: int, flying: int, together: bool) -> None:
+@pytest.mark.parametrize(
+    ("landed", "pending_count", "together"), [(1, 2, True), (2, 2, False), (1, 0, False)]
+)
+async def test_few_results_wait_for_many_requests_in_flight(
+    landed: int, pending_count: int, together: bool
+) -> None:
     """Results share a commit. It starts once there are enough, while other requests stay in flight."""
     deliverer = make_deliverer()
     deliverer._last_commit_seconds = 60.0
     deliverer._results = [Outcome(flight=put_request(), what=SendResult.OK) for _ in range(landed)]
-    deliverer._in_flight = {asyncio.create_task(asyncio.sleep(0)) for _ in range(flying)}
+    deliverer._in_flight = {asyncio.create_task(asyncio.sleep(0)) for _ in range(pending_count)}
     await deliverer._commit_and_dispatch()
-    assert all(task.done() for task in deliverer._in_flight) is (together or not flying)
+    assert all(task.done() for task in deliverer._in_flight) is (together or not pending_count)
     await asyncio.sleep(0)
 
 
@@ -250,7 +260,7 @@ async def test_unexpected_error_in_request_stops_loop() -> None:
     await asyncio.wait((task,))
     deliverer._on_request_done(task)
     assert not await deliverer._commit_and_dispatch()
-    assert deliverer.wakeup.rung == ["landed.emias"]
+    assert deliverer.wakeup.notified == ["landed.emias"]
 
 
 @pytest.mark.parametrize(("wake", "quiet"), [(None, True), (61.0, False)])

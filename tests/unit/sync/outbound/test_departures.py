@@ -12,7 +12,7 @@ from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.outbound.send_slots import SendSlots
-from support.memory.app import HandClock, town
+from support.memory.app import ManualClock, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 
@@ -40,10 +40,10 @@ def fast_slots(number: int) -> SendSlots:
 def test_queued_request_takes_next_free_slot() -> None:
     slots, now = fast_slots(10), 0.2
     slots.enqueue(put_request(pair) for pair in range(12))
-    left = list(slots.leaving(now))
-    assert [sent_request.pair for sent_request in left] == list(range(8))  # a fifth stays reserved
+    released = list(slots.leaving(now))
+    assert [sent_request.pair for sent_request in released] == list(range(8))  # a fifth stays reserved
     assert list(slots.leaving(now)) == []
-    slots.landed(left[3], now)
+    slots.landed(released[3], now)
     assert [sent_request.pair for sent_request in slots.leaving(now)] == [8]
     assert (len(slots), slots.tokens()[11]) == (11, 110)
 
@@ -79,15 +79,15 @@ def test_queued_requests_are_released_when_responses_slow_down() -> None:
 
 async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -> None:
     """Stop while one kind fills the slots. Queued requests become due again and need no read-back."""
-    async with town(tmp_path, in_flight=5) as here:
-        mapping = here.context.mappings["policy"]
-        people = [
+    async with memory_env(tmp_path, in_flight=5) as env:
+        mapping = env.context.mappings["policy"]
+        patients = [
             {**POLICY, "policy_number": f"77564108341234{number}", "snils": None} for number in range(10, 40)
         ]
-        refs = [here.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in people]
-        await here.settles()
-        deliverer, stop, respond = here.engine.deliverers[Side.GOSUSLUGI], asyncio.Event(), asyncio.Event()
-        original, read, calls, looks = here.gosuslugi.write, here.gosuslugi.read, 0, 0
+        refs = [env.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in patients]
+        await env.synchronize()
+        deliverer, stop, respond = env.engine.deliverers[Side.GOSUSLUGI], asyncio.Event(), asyncio.Event()
+        original, read, calls, read_count = env.gosuslugi.write, env.gosuslugi.read, 0, 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
@@ -95,41 +95,41 @@ async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -
             await respond.wait()
             return await original(wanted)
 
-        async def look(kind: str, ref: str) -> Any:
-            nonlocal looks
-            looks += 1
+        async def recording_read(kind: str, ref: str) -> Any:
+            nonlocal read_count
+            read_count += 1
             return await read(kind, ref)
 
-        here.gosuslugi.write, here.gosuslugi.read = write, look  # type: ignore[method-assign]  # wrappers
+        env.gosuslugi.write, env.gosuslugi.read = write, recording_read  # type: ignore[method-assign]  # wrappers
         for ref in refs:
-            here.emias.edit("policy", ref, phone="+79160000001")
-        await here.engine.pollers[Side.EMIAS].poll_once("policy")
+            env.emias.edit("policy", ref, phone="+79160000001")
+        await env.engine.pollers[Side.EMIAS].poll_once("policy")
         running = asyncio.create_task(deliverer.run(stop))
         async with asyncio.timeout(60):
-            while (await here.database.read(deliveries.pending))["in_flight"] <= calls or not calls:
+            while (await env.database.read(deliveries.pending))["in_flight"] <= calls or not calls:
                 await asyncio.sleep(0.005)
         stop.set()
-        here.engine.wakeup.ring(deliverer.topic)  # as the engine does
+        env.engine.wakeup.ring(deliverer.topic)  # as the engine does
         await asyncio.sleep(0.01)
         sent = calls
         respond.set()
         await running
         assert calls == sent < 10
-        await here.settles()
+        await env.synchronize()
         assert calls == 30
-        assert looks < 5, "only occasional schema checks, not a read for each record"
+        assert read_count < 5, "only occasional schema checks, not a read for each record"
 
 
 async def test_one_slow_response_leaves_its_kind_a_fifth_of_slots(tmp_path: Path) -> None:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock, in_flight=10) as here:
-        mapping = here.context.mappings["policy"]
-        people = [
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock, in_flight=10) as env:
+        mapping = env.context.mappings["policy"]
+        patients = [
             {**POLICY, "policy_number": f"775641083412345{number}", "snils": None} for number in range(2)
         ]
-        refs = [here.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in people]
-        await here.settles()
-        original, respond, calls = here.gosuslugi.write, asyncio.Event(), 0
+        refs = [env.emias.put("policy", mapping.write(Side.EMIAS, fields, None)) for fields in patients]
+        await env.synchronize()
+        original, respond, calls = env.gosuslugi.write, asyncio.Event(), 0
 
         async def write(wanted: Any) -> Any:
             nonlocal calls
@@ -138,11 +138,11 @@ async def test_one_slow_response_leaves_its_kind_a_fifth_of_slots(tmp_path: Path
                 await respond.wait()
             return await original(wanted)
 
-        here.gosuslugi.write = write  # type: ignore[method-assign]  # blocks the first call
-        deliverer = here.engine.deliverers[Side.GOSUSLUGI]
+        env.gosuslugi.write = write  # type: ignore[method-assign]  # blocks the first call
+        deliverer = env.engine.deliverers[Side.GOSUSLUGI]
         for ref in refs:
-            here.emias.edit("policy", ref, phone="+79160000001")
-            await here.engine.pollers[Side.EMIAS].poll_once("policy")
+            env.emias.edit("policy", ref, phone="+79160000001")
+            await env.engine.pollers[Side.EMIAS].poll_once("policy")
             await deliverer._commit_and_dispatch()
             await asyncio.sleep(0)
             clock.at += 2 * SLOW_RESPONSE_SECONDS

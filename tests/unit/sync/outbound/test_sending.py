@@ -18,7 +18,7 @@ from medmost.systems.contract import Accepted, Unready
 from medmost.systems.http.limits import PURPOSE
 
 ERROR = ("MM-SYS-TEST", "проба", "a test")
-OURS, THEIRS = "our mark", "another mark"
+OWN_ORIGIN, OTHER_ORIGIN = "our mark", "another mark"
 STARTED, LEASE = 1_000.0, 60.0
 """The start time of each test, and the lease duration in seconds."""
 
@@ -37,30 +37,30 @@ class Scripted:
 
     side = Side.EMIAS
 
-    def __init__(self, **answers: Any) -> None:
-        self.answers = answers
+    def __init__(self, **responses: Any) -> None:
+        self.responses = responses
         self.calls: list[str] = []
         self.purposes: set[str] = set()
         self.now = STARTED
         self.each_takes = 0.0
 
     async def find(self, _kind: str, *, origin: str | None = None, natural: Any = None) -> Any:
-        return self._answer("find by mark" if origin else "find by key", "marked" if origin else "alike", [])
+        return self._respond("find by mark" if origin else "find by key", "marked" if origin else "alike", [])
 
     async def read(self, _kind: str, _ref: str) -> Any:
-        return self._answer("read", "read", None)
+        return self._respond("read", "read", None)
 
     async def write(self, _write: Any) -> Any:
-        return self._answer("write", "write", observed())
+        return self._respond("write", "write", observed())
 
     async def delete(self, *_call: Any) -> Any:
-        return self._answer("delete", "delete", GONE)
+        return self._respond("delete", "delete", GONE)
 
-    def _answer(self, call: str, name: str, usual: Any) -> Any:
+    def _respond(self, call: str, name: str, usual: Any) -> Any:
         self.calls.append(call)
         self.purposes.add(PURPOSE.get())
         self.now += self.each_takes
-        response = self.answers.get(name, usual)
+        response = self.responses.get(name, usual)
         if name in {"read", "write", "delete"} and isinstance(response, list):
             response = response.pop(0)
         if isinstance(response, MedmostError):
@@ -72,19 +72,19 @@ def request(op: str, **more: Any) -> OutboundRequest:
     usual: dict[str, Any] = {
         "pair": 1, "side": Side.EMIAS, "kind": "policy", "token": 1, "lease_until": STARTED + LEASE, "op": op,
         "ref": None if op == "create" else "r1", "doc": {"a": 2}, "base": None, "expected": 2, "key": "k",
-        "origin": OURS, "natural": {"number": 1} if op == "create" else None, "again": False,
+        "origin": OWN_ORIGIN, "natural": {"number": 1} if op == "create" else None, "again": False,
         "only_look": False, "repeat": False, "ended": False, "correlation": "", "first_at": 0.0,
     }  # fmt: skip
     return OutboundRequest(**usual | more)
 
 
 async def send_request(
-    system: Scripted, flight: OutboundRequest, whose: MatchType = "ours", **more: Any
+    system: Scripted, request: OutboundRequest, match_type: MatchType = "ours", **more: Any
 ) -> Outcome:
-    async def related(_flight: OutboundRequest, found: Observation) -> MatchType:
-        return "stranger" if found.origin == THEIRS else whose
+    async def related(_request: OutboundRequest, existing: Observation) -> MatchType:
+        return "stranger" if existing.origin == OTHER_ORIGIN else match_type
 
-    return await send(flight, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # partial stub
+    return await send(request, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # partial stub
 
 
 @pytest.mark.parametrize(
@@ -142,43 +142,43 @@ async def test_read_back_only_request_does_not_write() -> None:
 
 
 async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> None:
-    system = Scripted(marked=[observed("theirs", origin=THEIRS), observed("ours", origin=OURS)])
+    system = Scripted(marked=[observed("theirs", origin=OTHER_ORIGIN), observed("ours", origin=OWN_ORIGIN)])
     outcome = await send_request(system, request("create", again=True))
-    assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed("ours", origin=OURS))
-    system = Scripted(marked=[observed("theirs", origin=THEIRS)])
+    assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed("ours", origin=OWN_ORIGIN))
+    system = Scripted(marked=[observed("theirs", origin=OTHER_ORIGIN)])
     assert (await send_request(system, request("create", again=True))).what == SendResult.OK
 
 
 @pytest.mark.parametrize(
-    ("alike", "whose", "what"),
+    ("key_matches", "match_type", "what"),
     [
         ([observed("free")], "ours", SendResult.SEEN),
         ([observed("bound")], "twin", SendResult.TWIN),
-        ([observed("bound"), observed("other", origin=THEIRS)], "twin", SendResult.TWIN),
+        ([observed("bound"), observed("other", origin=OTHER_ORIGIN)], "twin", SendResult.TWIN),
         ([observed("other")], "stranger", SendResult.OK),
         ([GONE], "ours", SendResult.OK),
         ([GONE], "twin", SendResult.OK),
     ],
 )
 async def test_ownership_of_record_with_same_key_determines_result(
-    alike: list[Observation], whose: MatchType, what: SendResult
+    key_matches: list[Observation], match_type: MatchType, what: SendResult
 ) -> None:
-    system = Scripted(alike=alike)
-    outcome = await send_request(system, request("create"), whose)
+    system = Scripted(alike=key_matches)
+    outcome = await send_request(system, request("create"), match_type)
     assert (outcome.what, outcome.seen is not None) == (what, what in (SendResult.SEEN, SendResult.OK))
     assert ("write" in system.calls) is (what == SendResult.OK)
 
 
-@pytest.mark.parametrize(("origin", "what"), [(None, "ok"), (OURS, "ok"), (THEIRS, "other")])
+@pytest.mark.parametrize(("origin", "what"), [(None, "ok"), (OWN_ORIGIN, "ok"), (OTHER_ORIGIN, "other")])
 async def test_create_response_is_accepted_unless_origin_id_differs(origin: str | None, what: str) -> None:
     assert (await send_request(Scripted(write=observed(origin=origin)), request("create"))).what == what
 
 
 # ---------------------------------------------------------------- a rejected create searches again
 @pytest.mark.parametrize(
-    ("found", "what"),
+    ("existing", "what"),
     [
-        ([observed(origin=OURS)], SendResult.SEEN),
+        ([observed(origin=OWN_ORIGIN)], SendResult.SEEN),
         ([], SendResult.REFUSED),
         (Transient(*ERROR), SendResult.WAIT),
         (Refused(*ERROR), SendResult.REFUSED),
@@ -186,15 +186,15 @@ async def test_create_response_is_accepted_unless_origin_id_differs(origin: str 
         (Fatal(*ERROR), SendResult.WAIT),
     ],
 )
-async def test_rejected_create_searches_for_own_copy(found: Any, what: SendResult) -> None:
-    refused = Refused(*ERROR)
-    system = Scripted(write=refused, marked=found)
+async def test_rejected_create_searches_for_own_copy(existing: Any, what: SendResult) -> None:
+    error = Refused(*ERROR)
+    system = Scripted(write=error, marked=existing)
     outcome = await send_request(system, request("create", natural=None))
     assert (outcome.what, system.calls) == (what, ["write", "find by mark"])
-    if isinstance(found, (Transient, Refused)):
-        assert outcome.error is found
-    elif not found:
-        assert outcome.error is refused
+    if isinstance(existing, (Transient, Refused)):
+        assert outcome.error is existing
+    elif not existing:
+        assert outcome.error is error
 
 
 @pytest.mark.parametrize("op", ["put", "delete"])
@@ -220,12 +220,12 @@ def deleted() -> Observation:
 
 
 @pytest.mark.parametrize("op", ["put", "delete"])
-@pytest.mark.parametrize("again", [True, False], ids=["unanswered before", "newer there"])
-async def test_possibly_applied_update_is_read_back_not_repeated(op: str, again: bool) -> None:
+@pytest.mark.parametrize("is_retry", [True, False], ids=["unanswered before", "newer there"])
+async def test_possibly_applied_update_is_read_back_not_repeated(op: str, is_retry: bool) -> None:
     system = Scripted(write=Stale(*ERROR), delete=Stale(*ERROR), read=observed(version=5))
-    outcome = await send_request(system, request(op, again=again))
+    outcome = await send_request(system, request(op, again=is_retry))
     assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed(version=5))
-    assert system.calls == (["read"] if again else ["write" if op == "put" else "delete", "read"])
+    assert system.calls == (["read"] if is_retry else ["write" if op == "put" else "delete", "read"])
 
 
 @pytest.mark.parametrize("call", ["read", "write", "delete"])
@@ -243,7 +243,7 @@ async def test_missing_record_is_not_a_mix_up() -> None:
 
 
 @pytest.mark.parametrize(
-    ("shown", "what"),
+    ("current", "what"),
     [
         (observed(doc={"a": 1}), SendResult.OK),
         (observed(doc={"b": 1}), SendResult.OUTDATED),
@@ -251,16 +251,16 @@ async def test_missing_record_is_not_a_mix_up() -> None:
     ],
     ids=["as read", "renamed", "renamed and changed"],
 )
-async def test_document_with_outdated_schema_is_not_written(shown: Observation, what: SendResult) -> None:
+async def test_document_with_outdated_schema_is_not_written(current: Observation, what: SendResult) -> None:
     """rule: current-form"""
-    system = Scripted(read=shown)
+    system = Scripted(read=current)
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
     assert (outcome.what, "write" in system.calls) == (what, what == SendResult.OK)
 
 
 @pytest.mark.parametrize(
-    ("base", "later", "asks"),
+    ("base", "later", "is_read"),
     [
         ({"a": 1, "b": {"c": 1}}, 1.0, False),
         ({"a": 1, "b": {"c": 1}, "d": None}, 1.0, False),
@@ -272,7 +272,7 @@ async def test_document_with_outdated_schema_is_not_written(shown: Observation, 
         ({"a": 1, "b": {"c": 1}}, -1.0, True),
     ],
 )
-async def test_recently_verified_schema_is_not_read_again(base: Any, later: float, asks: bool) -> None:
+async def test_recently_verified_schema_is_not_read_again(base: Any, later: float, is_read: bool) -> None:
     """A check does not count as recent after the clock is set back (rule: current-form)."""
     system = Scripted(read=observed(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
@@ -280,7 +280,7 @@ async def test_recently_verified_schema_is_not_read_again(base: Any, later: floa
     system.now += later
     system.calls.clear()
     await schema.read_if_unverified("policy", "r1", base)
-    assert bool(system.calls) == asks
+    assert bool(system.calls) == is_read
 
 
 @pytest.mark.parametrize(("with_form", "base"), [(False, {"a": 1}), (True, None)])
@@ -313,7 +313,7 @@ async def test_temporary_failure_waits() -> None:
 
 # ---------------------------------------------------------------- correlation IDs in the journal
 @pytest.mark.parametrize(
-    ("went", "correlation", "noted"),
+    ("went", "correlation", "journal_fields"),
     [
         ([], "own", {}),
         ([(1, ""), (None, "a")], "own", {}),
@@ -322,8 +322,8 @@ async def test_temporary_failure_waits() -> None:
     ],
 )
 def test_unit_of_work_adopts_single_correlation_id(
-    went: list[tuple[int | None, str]], correlation: str, noted: dict[str, Any]
+    went: list[tuple[int | None, str]], correlation: str, journal_fields: dict[str, Any]
 ) -> None:
     work = SimpleNamespace(correlation="own", journal_fields={})
     set_correlation(work, went)  # type: ignore[arg-type]  # partial stub
-    assert (work.correlation, work.journal_fields) == (correlation, noted)
+    assert (work.correlation, work.journal_fields) == (correlation, journal_fields)

@@ -42,13 +42,13 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 def created(bench: Bench) -> OutboundRequest:
     """Enter a policy in Gosuslugi and return its create request, claimed but not sent."""
     bench.enter(G)
-    bench.sees()
+    bench.poll_policies()
     return claimed(bench)
 
 
 def claimed(bench: Bench) -> OutboundRequest:
-    (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
-    return flight
+    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
+    return request
 
 
 def apply_result(bench: Bench, flight: OutboundRequest, what: SendResult, **more: Any) -> None:
@@ -96,37 +96,37 @@ def test_unfinished_delivery_waits_with_reason(
     assert waiting(bench) == (DeliveryState.WAITING, reason)
 
 
-@pytest.mark.parametrize(("arrived", "kept"), [(True, True), (False, False)])
-def test_only_possibly_applied_write_stays_unconfirmed(bench: Bench, arrived: bool, kept: bool) -> None:
+@pytest.mark.parametrize(("arrived", "retained"), [(True, True), (False, False)])
+def test_only_possibly_applied_write_stays_unconfirmed(bench: Bench, arrived: bool, retained: bool) -> None:
     apply_result(bench, created(bench), SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
-    assert (bench.row.pair.emias.sent is not None) is kept
+    assert (bench.row.pair.emias.sent is not None) is retained
 
 
 def test_empty_read_back_after_deadline_discards_write(bench: Bench) -> None:
-    flight = msgspec.structs.replace(created(bench), again=True, ended=True)
-    apply_result(bench, flight, SendResult.NOTHING)
+    request = msgspec.structs.replace(created(bench), again=True, ended=True)
+    apply_result(bench, request, SendResult.NOTHING)
     state = bench.row.pair.emias
     assert (state.sent, state.incarnation, waiting(bench)) == (None, 1, (DeliveryState.DUE, ""))
 
 
 def test_duplicate_may_be_own_record_before_deadline(bench: Bench) -> None:
-    flight = msgspec.structs.replace(created(bench), again=True)
-    apply_result(bench, flight, SendResult.TWIN)
+    request = msgspec.structs.replace(created(bench), again=True)
+    apply_result(bench, request, SendResult.TWIN)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.UNANSWERED)
     assert bench.row.pair.emias.sent is not None
 
 
 def test_duplicate_after_deadline_is_another_record(bench: Bench) -> None:
-    flight = msgspec.structs.replace(created(bench), again=True, ended=True)
-    apply_result(bench, flight, SendResult.TWIN)
+    request = msgspec.structs.replace(created(bench), again=True, ended=True)
+    apply_result(bench, request, SendResult.TWIN)
     assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TWIN), None)
 
 
 def test_create_may_still_be_applied_after_retry_is_rejected(bench: Bench) -> None:
     """rule: late-write-is-no-change"""
-    flight = msgspec.structs.replace(created(bench), again=True)
+    request = msgspec.structs.replace(created(bench), again=True)
     apply_result(
-        bench, flight, SendResult.REFUSED, error=Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="")
+        bench, request, SendResult.REFUSED, error=Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="")
     )
     state = bench.row.pair.emias
     assert (state.late["policy_number"], bench.row.state) == ([NUMBER], "refused")
@@ -134,45 +134,45 @@ def test_create_may_still_be_applied_after_retry_is_rejected(bench: Bench) -> No
 
 def test_result_after_lease_expiry_does_not_change_delivery(bench: Bench) -> None:
     """rule: one-request-at-a-time"""
-    flight = created(bench)
+    request = created(bench)
     bench.clock.at += bench.context.lease + 1.0
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET state = 'due'"))
-    apply_result(bench, flight, SendResult.LATE)
+    apply_result(bench, request, SendResult.LATE)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
 def test_response_after_poll_completes_delivery(bench: Bench) -> None:
-    flight = created(bench)
-    bench.hears(response(bench, flight))
+    request = created(bench)
+    bench.receive(response(bench, request))
     assert bench.row.pair.emias.sent is not None
-    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
+    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
     assert (waiting(bench), bench.row.state) == (None, "level")
 
 
 def test_created_record_bound_to_another_pair_holds_both(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    flight = created(bench)
+    request = created(bench)
     bench.enter(E, "7756410834100003")
-    bench.sees(E)
+    bench.poll_policies(E)
     (taken,) = bench.systems[E].refs("policy")
-    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight, taken))
+    apply_result(bench, request, SendResult.OK, seen=response(bench, request, taken))
     assert [row.pair.hold for row in bench.rows()] == [Hold.DUPLICATE, Hold.DUPLICATE]
 
 
 def test_read_back_of_other_pairs_record_waits(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    flight = created(bench)
+    request = created(bench)
     bench.enter(E, "7756410834100003")
-    bench.sees(E)
+    bench.poll_policies(E)
     (taken,) = bench.systems[E].refs("policy")
-    apply_result(bench, flight, SendResult.SEEN, seen=response(bench, flight, taken))
+    apply_result(bench, request, SendResult.SEEN, seen=response(bench, request, taken))
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.BOUND)
 
 
 def test_read_back_of_deleted_copy_propagates_delete(bench: Bench) -> None:
-    flight = created(bench)
-    gone = msgspec.structs.replace(response(bench, flight), version=2, doc=None)
-    apply_result(bench, flight, SendResult.SEEN, seen=gone)
+    request = created(bench)
+    gone = msgspec.structs.replace(response(bench, request), version=2, doc=None)
+    apply_result(bench, request, SendResult.SEEN, seen=gone)
     state = bench.row.pair.emias
     assert (state.presence, state.ref, waiting(bench)) == (Presence.GONE, "made", None)
     assert bench.due() == [("gosuslugi", "due")]
@@ -185,10 +185,10 @@ def test_tombstone_before_response_applies_unless_older(
     bench: Bench, version: int, presence: Presence, due: list[tuple[str, str]]
 ) -> None:
     """rule: tombstones-stay"""
-    flight = created(bench)
-    shown = response(bench, flight)
-    bench.hears(msgspec.structs.replace(shown, version=2, doc=None, origin=None))
-    apply_result(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, version=version))
+    request = created(bench)
+    returned = response(bench, request)
+    bench.receive(msgspec.structs.replace(returned, version=2, doc=None, origin=None))
+    apply_result(bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, version=version))
     assert (bench.row.pair.emias.presence, bench.due()) == (presence, due)
 
 
@@ -199,26 +199,26 @@ def test_accepted_write_waits_for_result(bench: Bench) -> None:
 
 def test_accepted_update_is_checked_after_its_timeout(bench: Bench) -> None:
     """The record still has its previous version, which is inconclusive."""
-    flight, _ = changed(bench)
-    apply_result(bench, flight, SendResult.ACCEPTED, accepted=Accepted(patience=5.0))
+    request, _ = changed(bench)
+    apply_result(bench, request, SendResult.ACCEPTED, accepted=Accepted(patience=5.0))
     assert waiting(bench) == (DeliveryState.AWAITING, WaitReason.ACCEPTED)
     assert not_before(bench) - bench.clock.at == 5.0
 
 
 def test_accepted_write_already_observed_is_complete(bench: Bench) -> None:
-    flight = created(bench)
-    bench.hears(response(bench, flight))
-    apply_result(bench, flight, SendResult.ACCEPTED)
+    request = created(bench)
+    bench.receive(response(bench, request))
+    apply_result(bench, request, SendResult.ACCEPTED)
     assert (waiting(bench), bench.row.state) == (None, "level")
 
 
 def test_accepted_write_already_observed_unblocks_next(bench: Bench) -> None:
     """A change that the source made in the meantime is due immediately."""
-    flight = created(bench)
-    bench.hears(response(bench, flight))
+    request = created(bench)
+    bench.receive(response(bench, request))
     bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
-    bench.sees(G)
-    apply_result(bench, flight, SendResult.ACCEPTED)
+    bench.poll_policies(G)
+    apply_result(bench, request, SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
@@ -230,43 +230,43 @@ def counter(bench: Bench, account: str) -> int:
 
 def test_response_after_lost_lease_is_not_counted_as_delivery(bench: Bench) -> None:
     """The returned record is ingested like any other (rule: one-request-at-a-time)."""
-    flight = created(bench)
+    request = created(bench)
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET token = token + 1"))
-    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
+    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
     assert (bench.row.pair.emias.ref, counter(bench, "delivered")) == ("made", 0)
 
 
 def test_update_confirmed_by_poll_unblocks_next(bench: Bench) -> None:
-    flight, shown = changed(bench)
-    bench.hears(shown)
+    request, returned = changed(bench)
+    bench.receive(returned)
     assert bench.row.pair.emias.sent is None
     bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)2222222")
-    bench.sees(G)
-    apply_result(bench, flight, SendResult.OK, seen=shown)
+    bench.poll_policies(G)
+    apply_result(bench, request, SendResult.OK, seen=returned)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
 def test_response_for_erased_pair_is_ingested_as_new_record(bench: Bench) -> None:
-    flight = created(bench)
+    request = created(bench)
     for query in ("DELETE FROM delivery", "DELETE FROM alias", "DELETE FROM pair"):
         bench.database.write_sync(lambda tx, query=query: tx.execute(query))
-    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
+    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [(None, "made")]
 
 
 # ---------------------------------------------------------------- response content
 def changed(bench: Bench, **document: Any) -> tuple[OutboundRequest, Observation]:
     """Return a claimed phone number update for EMIAS and a response that contains it."""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    flight = claimed(bench)
-    doc = {name: value for name, value in {**(flight.doc or {}), **document}.items() if value is not None}
-    return flight, Observation(side=E, kind="policy", ref=e, version=2, doc=doc)
+    bench.poll_policies(G)
+    request = claimed(bench)
+    doc = {name: value for name, value in {**(request.doc or {}), **document}.items() if value is not None}
+    return request, Observation(side=E, kind="policy", ref=e, version=2, doc=doc)
 
 
 @pytest.mark.parametrize(
-    ("what", "document", "unkept"),
+    ("what", "document", "dropped_fields"),
     [
         (SendResult.OK, {"email": None}, ("email",)),
         (SendResult.OK, {"email": None, "birthDate": "вчера"}, ()),  # an invalid record is inconclusive
@@ -274,52 +274,55 @@ def changed(bench: Bench, **document: Any) -> tuple[OutboundRequest, Observation
     ],
 )
 def test_field_dropped_from_write_is_not_an_edit(
-    bench: Bench, what: SendResult, document: dict[str, Any], unkept: tuple[str, ...]
+    bench: Bench, what: SendResult, document: dict[str, Any], dropped_fields: tuple[str, ...]
 ) -> None:
-    flight, shown = changed(bench, **document)
-    apply_result(bench, flight, what, seen=shown)
-    assert bench.row.pair.emias.unkept == unkept
+    request, returned = changed(bench, **document)
+    apply_result(bench, request, what, seen=returned)
+    assert bench.row.pair.emias.unkept == dropped_fields
 
 
 def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
     """A user may have cleared the field since the write (rule: unanswered-until-seen)."""
-    flight, shown = changed(bench, email=None)
-    apply_result(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, read_back=True))
+    request, returned = changed(bench, email=None)
+    apply_result(bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, read_back=True))
     assert bench.row.pair.emias.unkept == ()
 
 
 def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
     """rule: own-delete-is-nobodys"""
-    g, e = bench.level()
+    g, e = bench.synced_policy()
     bench.systems[G].remove("policy", g)
-    bench.sees(G)
-    flight = claimed(bench)
+    bench.poll_policies(G)
+    request = claimed(bench)
     bench.enter(G)
-    bench.sees(G)
+    bench.poll_policies(G)
     apply_result(
-        bench, flight, SendResult.OK, seen=Observation(side=E, kind="policy", ref=e, version=2, doc=None)
+        bench, request, SendResult.OK, seen=Observation(side=E, kind="policy", ref=e, version=2, doc=None)
     )
     assert bench.due() == [("emias", "due")]
 
 
 def test_update_of_concurrently_deleted_record_ends(bench: Bench) -> None:
-    flight, shown = changed(bench)
-    apply_result(bench, flight, SendResult.OK, seen=msgspec.structs.replace(shown, doc=None))
+    request, returned = changed(bench)
+    apply_result(bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, doc=None))
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
 
 
 def test_policy_with_corrected_number_is_not_held(bench: Bench) -> None:
     """A user corrects the number while the update is in flight (rule: patient-stays)."""
-    flight, shown = changed(bench, policyNumber="7756410834100001")
-    apply_result(bench, flight, SendResult.OK, seen=shown)
+    request, returned = changed(bench, policyNumber="7756410834100001")
+    apply_result(bench, request, SendResult.OK, seen=returned)
     assert bench.row.pair.hold is None
 
 
 def test_update_with_outdated_schema_is_rebuilt(bench: Bench) -> None:
     """Nothing was sent, so this does not count as an attempt (rule: current-form)."""
-    flight, shown = changed(bench)
+    request, returned = changed(bench)
     apply_result(
-        bench, flight, SendResult.OUTDATED, seen=msgspec.structs.replace(shown, version=1, doc=flight.base)
+        bench,
+        request,
+        SendResult.OUTDATED,
+        seen=msgspec.structs.replace(returned, version=1, doc=request.base),
     )
     assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TURN), None)
 
@@ -333,22 +336,22 @@ def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **more: Any
 
 def booked(bench: Bench) -> OutboundRequest:
     """Return the create request for a visit booked in Gosuslugi."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "a"))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "a"))
     return claimed(bench)
 
 
 def test_response_without_patient_is_not_a_mix_up(bench: Bench) -> None:
     """rule: patient-stays"""
-    flight = booked(bench)
-    doc = {name: value for name, value in (flight.doc or {}).items() if name != "policyNumber"}
-    seen = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=flight.origin)
-    apply_result(bench, flight, SendResult.OK, seen=seen)
+    request = booked(bench)
+    doc = {name: value for name, value in (request.doc or {}).items() if name != "policyNumber"}
+    observation = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=request.origin)
+    apply_result(bench, request, SendResult.OK, seen=observation)
     assert bench.row.state == "invalid"
 
 
 @pytest.mark.parametrize(
-    ("shown", "state"),
+    ("returned", "state"),
     [
         ({}, "level"),
         ({"policyNumber": "7756410834100001"}, "quarantined"),
@@ -356,23 +359,25 @@ def test_response_without_patient_is_not_a_mix_up(bench: Bench) -> None:
     ],
 )
 def test_response_with_other_patient_quarantines_pair(
-    bench: Bench, shown: dict[str, str], state: str
+    bench: Bench, returned: dict[str, str], state: str
 ) -> None:
     """Nothing from that record is stored (rule: patient-stays)."""
-    flight = booked(bench)
-    doc = (flight.doc or {}) | shown
-    seen = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=flight.origin)
-    apply_result(bench, flight, SendResult.OK, seen=seen)
+    request = booked(bench)
+    doc = (request.doc or {}) | returned
+    observation = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=request.origin)
+    apply_result(bench, request, SendResult.OK, seen=observation)
     assert (bench.row.state, bench.row.pair.emias.doc is None) == (state, state == "quarantined")
 
 
 @pytest.mark.parametrize("what", [SendResult.OK, SendResult.OTHER])
 def test_response_for_another_policy_quarantines_pair(bench: Bench, what: SendResult) -> None:
     """rule: patient-stays"""
-    flight = created(bench)
-    doc = (flight.doc or {}) | {"policyNumber": "7756410834100001"}
-    seen = msgspec.structs.replace(response(bench, flight), doc=doc) if what == SendResult.OK else None
-    apply_result(bench, flight, what, seen=seen)
+    request = created(bench)
+    doc = (request.doc or {}) | {"policyNumber": "7756410834100001"}
+    observation = (
+        msgspec.structs.replace(response(bench, request), doc=doc) if what == SendResult.OK else None
+    )
+    apply_result(bench, request, what, seen=observation)
     assert bench.row.state == "quarantined"
 
 
@@ -388,80 +393,80 @@ def test_response_for_another_organization_is_only_retried(bench: Bench) -> None
     bench.context = dataclasses.replace(bench.context, mappings=mappings)
     clinic = {rule.name: rule.example for rule in mappings["organization"].rule.fields}
     doc = mappings["organization"].write(E, clinic, None)
-    bench.hears(Observation(side=E, kind="organization", ref="o", version=1, doc=doc))
+    bench.receive(Observation(side=E, kind="organization", ref="o", version=1, doc=doc))
 
-    def begin(tx: Any) -> OutboundRequest:
+    def start_write(tx: Any) -> OutboundRequest:
         stages.set_stage(tx, "organization", "full")
         cursors.start_cycle(tx, "gosuslugi", "organization", 1.0)
         cursors.finish_cycle(tx, "gosuslugi", "organization", 1.0)
-        (flight,) = claim(tx, bench.context, G, 1).requests
-        return flight
+        (request,) = claim(tx, bench.context, G, 1).requests
+        return request
 
-    apply_result(bench, bench.database.write_sync(begin), SendResult.OTHER)
+    apply_result(bench, bench.database.write_sync(start_write), SendResult.OTHER)
     assert (bench.row.pair.hold, bench.due()) == (None, [("gosuslugi", "waiting")])
 
 
 # ---------------------------------------------------------------- two records for one side
 def test_two_created_records_require_review(bench: Bench) -> None:
     """rule: one-pair-per-record"""
-    flight = created(bench)
-    bench.hears(response(bench, flight, "copied"))
-    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
+    request = created(bench)
+    bench.receive(response(bench, request, "copied"))
+    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
 def entered_there(bench: Bench, *, deleted: bool) -> OutboundRequest:
     """Enter the record in EMIAS while the create is in flight, and optionally delete it again."""
-    flight = created(bench)
-    entered = msgspec.structs.replace(response(bench, flight, "theirs"), origin=None)
-    bench.hears(entered)
+    request = created(bench)
+    entered = msgspec.structs.replace(response(bench, request, "theirs"), origin=None)
+    bench.receive(entered)
     if deleted:
-        bench.hears(msgspec.structs.replace(entered, version=2, doc=None))
-    return flight
+        bench.receive(msgspec.structs.replace(entered, version=2, doc=None))
+    return request
 
 
 @pytest.mark.parametrize("what", [SendResult.OK, SendResult.SEEN])
 def test_created_record_replaces_concurrently_entered_record(bench: Bench, what: SendResult) -> None:
     """The other record gets its own pair (rule: one-pair-per-record)."""
-    flight = entered_there(bench, deleted=False)
-    apply_result(bench, flight, what, seen=response(bench, flight))
+    request = entered_there(bench, deleted=False)
+    apply_result(bench, request, what, seen=response(bench, request))
     assert [row.pair.emias.ref for row in bench.rows()] == ["made", "theirs"]
 
 
 def test_created_record_replaces_concurrently_deleted_record(bench: Bench) -> None:
-    flight = entered_there(bench, deleted=True)
-    apply_result(bench, flight, SendResult.OK, seen=response(bench, flight))
+    request = entered_there(bench, deleted=True)
+    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", None)
 
 
 def test_read_back_replaces_concurrently_deleted_record(bench: Bench) -> None:
-    flight = entered_there(bench, deleted=True)
-    apply_result(bench, flight, SendResult.SEEN, seen=response(bench, flight))
+    request = entered_there(bench, deleted=True)
+    apply_result(bench, request, SendResult.SEEN, seen=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == ("made", Presence.HERE)
 
 
 @pytest.mark.parametrize("again", [False, True])
 def test_read_back_older_than_delete_restores_nothing(bench: Bench, again: bool) -> None:
     """rule: newer-versions-only"""
-    flight = msgspec.structs.replace(entered_there(bench, deleted=True), again=again)
-    seen = msgspec.structs.replace(response(bench, flight, "theirs"), origin=None)
-    apply_result(bench, flight, SendResult.SEEN, seen=seen)
+    request = msgspec.structs.replace(entered_there(bench, deleted=True), again=again)
+    observation = msgspec.structs.replace(response(bench, request, "theirs"), origin=None)
+    apply_result(bench, request, SendResult.SEEN, seen=observation)
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
 
 
 def test_other_person_replacing_deleted_record_requires_review(bench: Bench) -> None:
     """The review concerns one pair, not two (rule: never-by-name)."""
-    flight = entered_there(bench, deleted=True)
+    request = entered_there(bench, deleted=True)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    shown = msgspec.structs.replace(
-        response(bench, flight), doc={**(flight.doc or {}), **person}, origin=None
+    returned = msgspec.structs.replace(
+        response(bench, request), doc={**(request.doc or {}), **person}, origin=None
     )
-    apply_result(bench, flight, SendResult.SEEN, seen=shown)
+    apply_result(bench, request, SendResult.SEEN, seen=returned)
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", Hold.IDENTITY)
 
 
 @pytest.mark.parametrize(
-    ("again", "ended", "shown", "reason"),
+    ("again", "ended", "returned", "reason"),
     [
         (True, False, {}, WaitReason.UNANSWERED),  # it may still be applied
         (True, True, {}, ""),
@@ -470,51 +475,56 @@ def test_other_person_replacing_deleted_record_requires_review(bench: Bench) -> 
     ],
 )
 def test_unapplied_update_is_discarded_once_it_cannot_arrive(
-    bench: Bench, again: bool, ended: bool, shown: dict[str, str], reason: str
+    bench: Bench, again: bool, ended: bool, returned: dict[str, str], reason: str
 ) -> None:
     """rule: unanswered-until-seen"""
-    flight, seen = changed(bench)
-    flight = msgspec.structs.replace(flight, again=again, ended=ended)
-    seen = msgspec.structs.replace(seen, version=2 if shown else 1, doc=(flight.base or {}) | shown)
-    apply_result(bench, flight, SendResult.SEEN, seen=seen)
+    request, observation = changed(bench)
+    request = msgspec.structs.replace(request, again=again, ended=ended)
+    observation = msgspec.structs.replace(
+        observation, version=2 if returned else 1, doc=(request.base or {}) | returned
+    )
+    apply_result(bench, request, SendResult.SEEN, seen=observation)
     assert waiting(bench) == (DeliveryState.WAITING if reason else DeliveryState.DUE, reason)
 
 
-@pytest.mark.parametrize(("ours", "hold"), [(False, Hold.IDENTITY), (True, None)])
+@pytest.mark.parametrize(("own_origin", "hold"), [(False, Hold.IDENTITY), (True, None)])
 def test_read_back_of_other_person_requires_review_unless_origin_id_matches(
-    bench: Bench, ours: bool, hold: Hold | None
+    bench: Bench, own_origin: bool, hold: Hold | None
 ) -> None:
     """A record that medmost created may have been edited since (rule: never-by-name)."""
-    flight = created(bench)
+    request = created(bench)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
-    found = msgspec.structs.replace(response(bench, flight), doc={**(flight.doc or {}), **person})
+    existing = msgspec.structs.replace(response(bench, request), doc={**(request.doc or {}), **person})
     apply_result(
-        bench, flight, SendResult.SEEN, seen=found if ours else msgspec.structs.replace(found, origin=None)
+        bench,
+        request,
+        SendResult.SEEN,
+        seen=existing if own_origin else msgspec.structs.replace(existing, origin=None),
     )
     assert bench.row.pair.hold == hold
 
 
 def test_read_back_of_deleted_record_ends_update(bench: Bench) -> None:
-    flight, shown = changed(bench)
-    apply_result(bench, flight, SendResult.SEEN, seen=msgspec.structs.replace(shown, doc=None))
+    request, returned = changed(bench)
+    apply_result(bench, request, SendResult.SEEN, seen=msgspec.structs.replace(returned, doc=None))
     assert (bench.row.pair.emias.presence, bench.open()) == (Presence.GONE, ["*"])
 
 
 def test_persistent_duplicate_requires_review(bench: Bench) -> None:
-    flight = created(bench)
+    request = created(bench)
     set_attempts(bench, 10, WaitReason.TWIN)
-    apply_result(bench, flight, SendResult.TWIN)
+    apply_result(bench, request, SendResult.TWIN)
     assert (bench.row.state, bench.row.pair.refused, waiting(bench)) == ("refused", "emias MM-TWIN", None)
 
 
 def test_create_does_not_treat_lasting_duplicate_as_parent(bench: Bench) -> None:
     """Only the record of a previous patient is going to be deleted."""
-    flight = created(bench)
+    request = created(bench)
     e = bench.enter(E, "7756410834100001")
-    bench.sees(E)
+    bench.poll_policies(E)
     bench.edit(E, e, "key", NUMBER)
-    bench.sees(E)
-    apply_result(bench, flight, SendResult.TWIN)
+    bench.poll_policies(E)
+    apply_result(bench, request, SendResult.TWIN)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.TWIN)
 
 
@@ -523,9 +533,9 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
     bench: Bench, corrected_at: Side, reason: str
 ) -> None:
     """One system has corrected the patient, and the other still has the copy (rule: patient-stays)."""
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     for side, ref in ((G, "a"), (E, "h")):
-        bench.hears(visit(bench, side, ref))
+        bench.receive(visit(bench, side, ref))
 
     def corrected(tx: Any) -> None:
         work = UnitOfWork(tx, bench.context, "test")
@@ -535,9 +545,9 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
         work.commit()
 
     bench.database.write_sync(corrected)
-    bench.hears(visit(bench, G, "b"))
-    flights = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 5)).requests
-    apply_result(bench, next(flight for flight in flights if flight.pair == 2), SendResult.TWIN)
+    bench.receive(visit(bench, G, "b"))
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 5)).requests
+    apply_result(bench, next(request for request in requests if request.pair == 2), SendResult.TWIN)
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
 
@@ -546,20 +556,20 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
 @pytest.mark.parametrize("what", ["unready", "unreachable"])
 def test_unsent_first_attempt_is_discarded(bench: Bench, what: str, again: bool) -> None:
     """A retry stays unconfirmed, because an earlier attempt may have arrived (rule: look-before-repeat)."""
-    flight = msgspec.structs.replace(created(bench), again=again)
+    request = msgspec.structs.replace(created(bench), again=again)
     if what == "unready":
-        apply_result(bench, flight, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
+        apply_result(bench, request, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
     else:
-        apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
+        apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
     assert (bench.row.pair.emias.sent is not None) is again
 
 
 @pytest.mark.parametrize(("arrived", "seconds"), [(False, 10.0), (True, 320.0)])
 def test_delivery_is_retried_soon_during_outage(bench: Bench, arrived: bool, seconds: float) -> None:
     """In contrast, a write that reaches the system and fails gets an increasing backoff."""
-    flight = created(bench)
+    request = created(bench)
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET attempts = 25"))
-    apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
+    apply_result(bench, request, SendResult.WAIT, error=Transient("MM-X", "", "", arrived=arrived))
     assert not_before(bench) - bench.clock.at == seconds
 
 
@@ -568,21 +578,23 @@ def rejection(means: Any = None) -> Refused:
 
 
 @pytest.mark.parametrize(
-    ("op", "again", "kept"), [("create", False, True), ("put", False, False), ("put", True, True)]
+    ("op", "again", "retained"), [("create", False, True), ("put", False, False), ("put", True, True)]
 )
-def test_update_rejected_by_busy_system_is_rebuilt(bench: Bench, op: str, again: bool, kept: bool) -> None:
+def test_update_rejected_by_busy_system_is_rebuilt(
+    bench: Bench, op: str, again: bool, retained: bool
+) -> None:
     """A create stays pending as it was sent, and so does any write that may have been applied."""
-    flight = created(bench) if op == "create" else changed(bench)[0]
+    request = created(bench) if op == "create" else changed(bench)[0]
     busy = Transient("MM-SYS-BUSY", "", "", refusal=rejection())
-    apply_result(bench, msgspec.structs.replace(flight, again=again), SendResult.WAIT, error=busy)
+    apply_result(bench, msgspec.structs.replace(request, again=again), SendResult.WAIT, error=busy)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.AT_WORK)
-    assert (bench.row.pair.emias.sent is not None) is kept
+    assert (bench.row.pair.emias.sent is not None) is retained
 
 
 def test_persistently_busy_system_counts_as_rejection(bench: Bench) -> None:
-    flight = created(bench)
+    request = created(bench)
     set_attempts(bench, 8, WaitReason.AT_WORK)
-    apply_result(bench, flight, SendResult.WAIT, error=Transient("MM-SYS-BUSY", "", "", refusal=rejection()))
+    apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-BUSY", "", "", refusal=rejection()))
     assert (bench.row.state, waiting(bench)) == ("refused", None)
 
 
@@ -601,46 +613,46 @@ def test_retry_after_of_busy_system_is_respected(bench: Bench) -> None:
 @pytest.mark.parametrize("before", [None, "deleted since"])
 def test_copy_is_found_by_slot_after_source_is_canceled(bench: Bench, before: str | None) -> None:
     """The system stores no origin ID, so the search uses the sent values (rule: one-pair-per-record)."""
-    flight = booked(bench)
+    request = booked(bench)
     if before is not None:
         own = visit(bench, E, "own")
-        bench.hears(own)
-        bench.hears(msgspec.structs.replace(own, version=2, doc=None))
-    bench.hears(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
-    again = msgspec.structs.replace(flight, again=True, ended=True)
+        bench.receive(own)
+        bench.receive(msgspec.structs.replace(own, version=2, doc=None))
+    bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
+    again = msgspec.structs.replace(request, again=True, ended=True)
     apply_result(bench, again, SendResult.SEEN, seen=visit(bench, E, "made"))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [("a", "made")]
 
 
 # ---------------------------------------------------------------- rejections
-@pytest.mark.parametrize(("reason", "told"), [("", "emias NO"), ("занято", "emias NO: занято")])
-def test_rejection_is_stored_with_remote_message(bench: Bench, reason: str, told: str) -> None:
+@pytest.mark.parametrize(("reason", "expected_message"), [("", "emias NO"), ("занято", "emias NO: занято")])
+def test_rejection_is_stored_with_remote_message(bench: Bench, reason: str, expected_message: str) -> None:
     error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason=reason)
     apply_result(bench, created(bench), SendResult.REFUSED, error=error)
-    assert bench.row.pair.refused == told
+    assert bench.row.pair.refused == expected_message
 
 
 @pytest.mark.parametrize("then", ["corrected", "deleted"])
 def test_rejection_is_ignored_if_source_has_changed(bench: Bench, then: str) -> None:
     """The rejection applies to a value that the source no longer has."""
-    g, _ = bench.level()
+    g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
-    bench.sees(G)
-    flight = claimed(bench)
+    bench.poll_policies(G)
+    request = claimed(bench)
     if then == "corrected":
         bench.edit(G, g, "phone", "+7(910)2222222")
     else:
         bench.systems[G].remove("policy", g)
-    bench.sees(G)
-    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
+    bench.poll_policies(G)
+    apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert claimed(bench).op == ("put" if then == "corrected" else "delete")
 
 
 def test_rejected_create_of_deleted_source_closes_pair(bench: Bench) -> None:
-    flight = created(bench)
+    request = created(bench)
     bench.systems[G].remove("policy", *bench.systems[G].refs("policy"))
-    bench.sees(G)
-    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
+    bench.poll_policies(G)
+    apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert (bench.rows(), bench.due()) == ([], [])
 
 
@@ -658,22 +670,22 @@ def test_only_missing_parent_error_waits_for_parent(
     bench: Bench, means: Any, state: str, wait: tuple[DeliveryState, str] | None
 ) -> None:
     """The policy is still in flight, but the visit may be rejected for another reason."""
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     bench.enter(G)
-    bench.sees()
-    bench.hears(visit(bench, G, "a"))
+    bench.poll_policies()
+    bench.receive(visit(bench, G, "a"))
     claimed(bench)
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=rejection(means))
     assert (bench.rows()[1].state, waiting(bench, 2)) == (state, wait)
 
 
 def test_visit_rejected_for_other_reason_ignores_freed_slot(bench: Bench) -> None:
-    flight = booked(bench)
+    request = booked(bench)
     holder = visit(bench, E, "h", "7756410834100001")
-    bench.hears(holder)
-    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
+    bench.receive(holder)
+    apply_result(bench, request, SendResult.REFUSED, error=rejection())
     ended = visit(bench, E, "h", "7756410834100001", status="cancelled")
-    bench.hears(msgspec.structs.replace(ended, version=2))
+    bench.receive(msgspec.structs.replace(ended, version=2))
     assert bench.rows()[0].state == "refused"
 
 
@@ -683,27 +695,27 @@ TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="заня
 @pytest.mark.parametrize("cancelled", [False, True])
 def test_visit_without_slot_is_rejected_at_source(bench: Bench, cancelled: bool) -> None:
     """EMIAS is authoritative for its time slots. A visit that has already ended is left unchanged."""
-    flight = booked(bench)
+    request = booked(bench)
     if cancelled:
-        bench.hears(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
-    apply_result(bench, flight, SendResult.REFUSED, error=TAKEN)
+        bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
+    apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
     wanted = {name: item.value for name, item in bench.row.pair.wanted.items()}
     assert wanted == ({} if cancelled else {"status": "rejected", "cancel_reason": "занято"})
 
 
 def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
     apply_result(bench, booked(bench), SendResult.REFUSED, error=TAKEN)
-    (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
-    apply_result(bench, flight, SendResult.REFUSED, error=rejection())
+    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
+    apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert (bench.row.state, bench.due()) == ("refused", [])
 
 
 def test_visit_that_cannot_move_requires_review(bench: Bench) -> None:
     """The visit still has its previous slot, so its status does not become rejected."""
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     for side, ref in ((G, "a"), (E, "h")):
-        bench.hears(visit(bench, side, ref))
-    bench.hears(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
+        bench.receive(visit(bench, side, ref))
+    bench.receive(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
     assert (bench.row.pair.refused, bench.row.pair.wanted) == ("emias TAKEN: занято", {})
 
@@ -713,15 +725,15 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
     """After several attempts the pair is reported to operators, but it still resumes once the slot is
     free.
     """
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "h", "7756410834100001"))
-    bench.hears(visit(bench, E, "b"))
-    (flight,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "h", "7756410834100001"))
+    bench.receive(visit(bench, E, "b"))
+    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
     set_attempts(bench, tries, WaitReason.HOUR)
-    apply_result(bench, flight, SendResult.REFUSED, error=TAKEN)
+    apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
     ended = visit(bench, G, "h", "7756410834100001", status="cancelled")
-    bench.hears(msgspec.structs.replace(ended, version=2))
+    bench.receive(msgspec.structs.replace(ended, version=2))
     assert ("gosuslugi", "due") in bench.due()
 
 
@@ -729,36 +741,36 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
 def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
     """Return the parent pair that must reach EMIAS before this pair's delivery."""
 
-    def look(tx: Transaction) -> int | None:
+    def query(tx: Transaction) -> int | None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([pair])
         if not read:
             work.rows[pair].pair.gosuslugi.now = None
         return pending_parent(work, work.rows[pair], E)
 
-    return bench.database.write_sync(look)
+    return bench.database.write_sync(query)
 
 
 def test_visit_waits_only_for_its_policy(bench: Bench) -> None:
     """Organizations and schedules are not synchronized in this setup (rule: parents-first)."""
     bench.enter(G)
     bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
-    bench.sees(G)
+    bench.poll_policies(G)
     bench.finish(bench.poll(G, "visit"))
     policy, visit = [row.pair.id for row in bench.rows()]
     assert (parent_of(bench, visit), parent_of(bench, visit, read=False)) == (policy, None)
-    bench.settles(2)
+    bench.synchronize(2)
     assert parent_of(bench, visit) is None
 
 
 def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
     """rule: parents-first"""
-    flight = created(bench)
+    request = created(bench)
     bench.systems[G].put("visit", bench.users.document("visit", G, bench.users.new_fields("visit", NUMBER)))
     bench.finish(bench.poll(G, "visit"))
     child = "UPDATE delivery SET state = 'waiting', reason = 'parent:1', not_before = 1e12 WHERE pair = 2"
     bench.database.write_sync(lambda tx: tx.execute(child))
-    page = [bench.context.map_observation(response(bench, flight))]
+    page = [bench.context.map_observation(response(bench, request))]
     owed = [
         bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, act="poll")).owed
         for _ in range(2)
@@ -772,6 +784,6 @@ def test_self_referencing_organization_does_not_wait(bench: Bench, monkeypatch: 
     monkeypatch.setitem(bench.context.mappings, "organization", kind)
     fields = {rule.name: rule.example for rule in kind.rule.fields}
     doc = kind.write(G, fields | {"parent_oid": fields["oid"]}, None)
-    bench.hears(Observation(side=G, kind="organization", ref="1", version=1, doc=doc))
+    bench.receive(Observation(side=G, kind="organization", ref="1", version=1, doc=doc))
     assert bench.row.pair.gosuslugi.presence == Presence.HERE
     assert parent_of(bench, bench.row.pair.id) is None

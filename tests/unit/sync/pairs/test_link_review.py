@@ -27,7 +27,7 @@ from medmost.features.pairs.service import list_pairs, release_pair
 from medmost.store.records import links, pairs
 from medmost.sync.pairs.link_review import report_death
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import document, result, results
 
 FIRST, SECOND = "7756410834123459", "7752410895000045"
@@ -43,34 +43,34 @@ EIGHTEENTH_BIRTHDAY = datetime(2027, 6, 1, tzinfo=MOSCOW).timestamp()
 class Clinic:
     """Actions at EMIAS and at medmost. Each action is followed by a synchronization."""
 
-    def __init__(self, here: Town, clock: HandClock) -> None:
-        self.here, self.clock, self.cards = here, clock, dict[str, dict[str, Any]]()
+    def __init__(self, env: MemoryEnv, clock: ManualClock) -> None:
+        self.env, self.clock, self.cards = env, clock, dict[str, dict[str, Any]]()
         self.app: Any = SimpleNamespace(
-            context=here.context,
-            database=here.database,
-            engine=here.engine,
-            wakeup=here.engine.wakeup,
-            systems=here.systems,
+            context=env.context,
+            database=env.database,
+            engine=env.engine,
+            wakeup=env.engine.wakeup,
+            systems=env.systems,
         )
 
     async def sync(self) -> None:
-        await self.here.settles()
-        await self.here.settles()
+        await self.env.synchronize()
+        await self.env.synchronize()
 
     async def register(self, number: str, person: dict[str, Any]) -> str:
         fields = person | {"policy_number": number}
-        ref = self.here.emias.put("policy", document("policy", Side.EMIAS, **fields))
+        ref = self.env.emias.put("policy", document("policy", Side.EMIAS, **fields))
         self.cards[ref] = fields
         await self.sync()
         return ref
 
     async def edit(self, ref: str, **changes: Any) -> None:
         self.cards[ref] |= changes
-        self.here.emias.put("policy", document("policy", Side.EMIAS, **self.cards[ref]), ref)
+        self.env.emias.put("policy", document("policy", Side.EMIAS, **self.cards[ref]), ref)
         await self.sync()
 
     async def delete(self, ref: str) -> None:
-        self.here.emias.remove("policy", ref)
+        self.env.emias.remove("policy", ref)
         await self.sync()
 
     async def link(self, number: str, account: str = "1", consent: Any = None, **options: Any) -> int:
@@ -78,23 +78,23 @@ class Clinic:
         request = LinkRequest(
             account=account, policy_number=number, consent=consent, consent_hash=str(consent), **options
         )
-        opened = await self.here.database.write(lambda tx: open_link(tx, self.here.context, request))
+        opened = await self.env.database.write(lambda tx: open_link(tx, self.env.context, request))
         await self.sync()
         return opened.id
 
     async def sends(self, number: str, name: str) -> bool:
         """Enter a result and return whether it reaches Gosuslugi."""
-        self.here.emias.put("result", result(number, name, title=name))
+        self.env.emias.put("result", result(number, name, title=name))
         await self.sync()
         return self.has_sent(name)
 
     def has_sent(self, name: str) -> bool:
-        return name in dict(results(self.here, Side.GOSUSLUGI))
+        return name in dict(results(self.env, Side.GOSUSLUGI))
 
     async def stored(self, link: int = 1) -> links.Link:
-        found = await self.here.database.read(lambda tx: links.by_id(tx, self.here.context.cipher, link))
-        assert found is not None
-        return found
+        result = await self.env.database.read(lambda tx: links.by_id(tx, self.env.context.cipher, link))
+        assert result is not None
+        return result
 
     async def choice(
         self, person: dict[str, Any], number: str, account: str = "1", *, child: bool = False
@@ -102,18 +102,18 @@ class Clinic:
         holder = EsiaPolicyHolder(
             oid=account, child=child, policies=(Policy(number=number, verified=True),), **person
         )
-        (choice,) = await self.here.database.read(lambda tx: choices_of(tx, self.here.context, [holder]))
+        (choice,) = await self.env.database.read(lambda tx: choices_of(tx, self.env.context, [holder]))
         return choice
 
-    async def shown(self, choice: Choice) -> list[str]:
+    async def exported_results(self, choice: Choice) -> list[str]:
         """Return the results in the citizen's export, which uses the same records as the citizen's page."""
         copy = export.as_json(
-            await self.here.database.read(lambda tx: export.collect(tx, self.here.context, [choice])), 0
+            await self.env.database.read(lambda tx: export.collect(tx, self.env.context, [choice])), 0
         )
         return [record["emias"]["title"] for policy in copy["policies"] for record in policy["records"]]
 
     async def release(self, kind: str, state: str) -> None:
-        for id_ in await self.here.database.read(lambda tx: pairs.ids_in_states(tx, [kind], [state], 10)):
+        for id_ in await self.env.database.read(lambda tx: pairs.ids_in_states(tx, [kind], [state], 10)):
             await release_pair(self.app, ReleasePair(pair=id_))
         await self.sync()
 
@@ -123,20 +123,20 @@ class Clinic:
 
     async def events(self) -> list[str]:
         query = "SELECT code FROM event WHERE event = 'link' ORDER BY id"
-        return [code for (code,) in await self.here.database.read(lambda tx: tx.execute(query).fetchall())]
+        return [code for (code,) in await self.env.database.read(lambda tx: tx.execute(query).fetchall())]
 
     async def migrate(self) -> None:
         """Apply the data steps of the migration."""
         migration = import_module("medmost.store.migrations.versions.0037_link_holders")
 
-        await self.here.database.write(lambda tx: tx.execute(migration.SUSPEND_UNTIL_CHECKED))
+        await self.env.database.write(lambda tx: tx.execute(migration.SUSPEND_UNTIL_CHECKED))
 
 
 @pytest.fixture
 async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
-    clock = HandClock()
-    async with town(tmp_path, clock=clock) as here:
-        yield Clinic(here, clock)
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        yield Clinic(env, clock)
 
 
 @pytest.fixture
@@ -162,12 +162,12 @@ async def test_a_link_follows_its_corrected_number_and_leaves_the_old_one(
         await clinic.release("policy", "ambiguous")
     assert not await clinic.sends(FIRST, "Zoya's")
     assert await clinic.sends(SECOND, "Anna's")
-    assert await clinic.shown(await clinic.choice(ANNA, FIRST)) == ["Anna's"]
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["Anna's"]
     assert "MM-LINK-NUMBER-REUSED" in await clinic.events()
 
     await clinic.release("policy", "ambiguous")
     await clinic.link(FIRST, "2")
-    assert await clinic.shown(await clinic.choice(ZOYA, FIRST, "2")) == ["Zoya's"]
+    assert await clinic.exported_results(await clinic.choice(ZOYA, FIRST, "2")) == ["Zoya's"]
 
 
 async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(clinic: Clinic) -> None:
@@ -176,7 +176,7 @@ async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(clini
     await clinic.edit(ref, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
     await clinic.link(FIRST, "2")
-    clinic.here.emias.put("result", result(FIRST, "Anna's"), at=entered)
+    clinic.env.emias.put("result", result(FIRST, "Anna's"), at=entered)
     assert await clinic.sends(FIRST, "Zoya's")
     assert not clinic.has_sent("Anna's")
 
@@ -186,11 +186,11 @@ async def test_the_new_holders_policy_waits_until_the_old_records_are_moved(
 ) -> None:
     await clinic.edit(card, policy_number=SECOND)
     await clinic.register(FIRST, ZOYA)
-    assert len(clinic.here.gosuslugi.refs("policy")) == 1
-    (old,) = clinic.here.emias.refs("result")
-    clinic.here.emias.put("result", result(SECOND, "old", title="old"), old)
+    assert len(clinic.env.gosuslugi.refs("policy")) == 1
+    (old,) = clinic.env.emias.refs("result")
+    clinic.env.emias.put("result", result(SECOND, "old", title="old"), old)
     await clinic.sync()
-    assert results(clinic.here, Side.GOSUSLUGI) == [("old", SECOND)]
+    assert results(clinic.env, Side.GOSUSLUGI) == [("old", SECOND)]
 
 
 async def test_a_deleted_policy_suspends_the_link_and_a_reassigned_number_ends_it(
@@ -230,20 +230,20 @@ async def test_the_link_resumes_when_the_holder_is_registered_again(
         (ZOYA | {"snils": ANNA["snils"]}, "different"),
     ],
 )
-def test_corrections_are_told_apart_from_another_person(changes: dict[str, Any], verdict: str) -> None:
+def test_correction_is_distinguished_from_another_patient(changes: dict[str, Any], verdict: str) -> None:
     assert compare_with_consenter(Person(**ANNA), Person(**ANNA | changes)).answer == verdict
 
 
 async def test_nothing_leaves_under_a_quarantined_policy(clinic: Clinic, card: str) -> None:
     await clinic.edit(card, **ZOYA)
     assert not await clinic.sends(FIRST, "new")
-    assert await clinic.shown(await clinic.choice(ANNA, FIRST)) == []
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == []
     with pytest.raises(Fatal, match="cannot be resumed"):
         await clinic.confirm()
     await clinic.edit(card, **ANNA)
     await clinic.release("policy", "quarantined")
     assert clinic.has_sent("new")
-    assert len(clinic.here.gosuslugi.written("result")) == 2, "the suspension caused no other write"
+    assert len(clinic.env.gosuslugi.written("result")) == 2, "the suspension caused no other write"
 
 
 async def test_a_card_overwritten_in_separate_edits_is_quarantined(clinic: Clinic, card: str) -> None:
@@ -251,17 +251,17 @@ async def test_a_card_overwritten_in_separate_edits_is_quarantined(clinic: Clini
     assert not await clinic.sends(FIRST, "new")
     await clinic.edit(card, snils=ZOYA["snils"])
     await clinic.edit(card, birth_date=ZOYA["birth_date"])
-    assert await clinic.here.states("policy") == {"quarantined": 1}
+    assert await clinic.env.states("policy") == {"quarantined": 1}
 
     await clinic.release("policy", "quarantined")
     assert (await clinic.stored()).suspension == Suspension.OTHER_PERSON
     await clinic.link(FIRST, "2", proven=True)
     assert not clinic.has_sent("new"), "it may be either patient's"
-    assert await clinic.shown(await clinic.choice(ZOYA, FIRST, "2")) == []
+    assert await clinic.exported_results(await clinic.choice(ZOYA, FIRST, "2")) == []
 
 
 async def test_an_invalid_card_cannot_hide_another_person(clinic: Clinic, card: str) -> None:
-    clinic.here.emias.put(
+    clinic.env.emias.put(
         "policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA) | {"status": "?"}, card
     )
     assert not await clinic.sends(FIRST, "new")
@@ -283,7 +283,7 @@ async def test_a_namesakes_policy_leaves_the_link_when_its_snils_is_corrected(
     assert await clinic.sends(SECOND, "before the correction")
     await clinic.edit(namesake, snils=snils)
     assert not await clinic.sends(SECOND, "the namesake's")
-    assert await clinic.shown(await clinic.choice(ANNA, FIRST)) == ["old"]
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old"]
 
 
 async def test_a_link_does_not_extend_to_a_twin_without_a_first_name(clinic: Clinic) -> None:
@@ -297,7 +297,7 @@ async def test_a_link_does_not_extend_to_a_twin_without_a_first_name(clinic: Cli
 async def test_an_account_of_another_person_sees_nothing(clinic: Clinic, card: str) -> None:
     choice = await clinic.choice(ZOYA, FIRST)
     assert choice.obstacle == "suspended"
-    assert await clinic.shown(replace(choice, obstacle="")) == []
+    assert await clinic.exported_results(replace(choice, obstacle="")) == []
 
 
 # ---------------------------------------------------------------- age and death
@@ -310,7 +310,7 @@ async def test_representation_ends_on_the_birthday(clinic: Clinic, consent: dict
     parents_page = await clinic.choice(CHILD, FIRST, child=True)
 
     clinic.clock.at = EIGHTEENTH_BIRTHDAY
-    assert await clinic.shown(parents_page) == [], "even before the daily review"
+    assert await clinic.exported_results(parents_page) == [], "even before the daily review"
     assert not await clinic.sends(FIRST, "adult")
     assert await clinic.events() == ["MM-LINK-AGE"]
     assert (await clinic.choice(CHILD, FIRST)).obstacle == "ended"
@@ -332,13 +332,13 @@ async def test_own_consent_needs_the_minimum_age(clinic: Clinic, born: str, vali
 
 @pytest.mark.parametrize("source", ["emias", "gosuslugi", "register"])
 async def test_a_reported_death_suspends_the_link_for_review(clinic: Clinic, card: str, source: str) -> None:
-    here = clinic.here
+    env = clinic.env
     if source == "register":
-        await here.database.write(lambda tx: report_death(tx, here.context, 1))
+        await env.database.write(lambda tx: report_death(tx, env.context, 1))
     elif source == "emias":
-        here.emias.edit("policy", card, deceasedDateTime="2026-11-01")
+        env.emias.edit("policy", card, deceasedDateTime="2026-11-01")
     else:
-        here.gosuslugi.edit("policy", here.gosuslugi.refs("policy")[0], **{"Дата смерти": "01.11.2026"})
+        env.gosuslugi.edit("policy", env.gosuslugi.refs("policy")[0], **{"Дата смерти": "01.11.2026"})
     await clinic.sync()
     assert not await clinic.sends(FIRST, "new")
     assert (await clinic.stored()).suspension == Suspension.DECEASED
@@ -349,12 +349,12 @@ async def test_a_reported_death_suspends_the_link_for_review(clinic: Clinic, car
 async def test_the_review_list_includes_the_records_of_a_suspended_link(clinic: Clinic, card: str) -> None:
     await clinic.register(SECOND, ZOYA)
     assert not await clinic.sends(SECOND, "never linked")
-    clinic.here.emias.edit("policy", card, deceasedDateTime="2026-11-01")
+    clinic.env.emias.edit("policy", card, deceasedDateTime="2026-11-01")
     await clinic.sync()
     assert not await clinic.sends(FIRST, "new")
 
     lines = await list_pairs(clinic.app, ListPairs())
-    emias = clinic.here.emias
+    emias = clinic.env.emias
     listed = {str(await emias.read("result", line.emias.ref)) for line in lines}
     assert any("new" in record for record in listed)
     assert not any("never linked" in record for record in listed)
@@ -372,21 +372,21 @@ async def test_the_review_list_includes_the_records_of_a_suspended_link(clinic: 
     ("event", "suspension"),
     [("renumbered", None), ("reused", Suspension.UNVERIFIED), ("deleted", Suspension.POLICY_DELETED)],
 )
-async def test_existing_links_are_migrated_and_doubtful_ones_wait(
+async def test_existing_links_are_migrated_and_ambiguous_links_are_held(
     clinic: Clinic, monkeypatch: pytest.MonkeyPatch, event: str, suspension: Suspension | None
 ) -> None:
     with monkeypatch.context() as previous_release:
         previous_release.setattr("medmost.sync.pairs.link_review.LinkReview.run", lambda *_: None)
         previous_release.setattr(links, "ids_unreviewed", lambda *_: [])
         ref = await clinic.register(FIRST, ANNA)
-        await clinic.here.links(FIRST)
+        await clinic.env.link(FIRST)
         assert await clinic.sends(FIRST, "old")
         await (clinic.delete(ref) if event == "deleted" else clinic.edit(ref, policy_number=SECOND))
         if event == "reused":
             await clinic.register(FIRST, ZOYA)
     await clinic.migrate()
-    writes = len(clinic.here.gosuslugi.written())
+    writes = len(clinic.env.gosuslugi.written())
     assert await clinic.sends(FIRST, "new") is (suspension is None)
     link = await clinic.stored()
     assert (link.suspension, link.holder is not None) == (suspension, True)
-    assert len(clinic.here.gosuslugi.written()) - writes == (suspension is None)
+    assert len(clinic.env.gosuslugi.written()) - writes == (suspension is None)

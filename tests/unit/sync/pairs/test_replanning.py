@@ -25,7 +25,7 @@ from medmost.sync.pairs.replan import (
     replan,
 )
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import MASTER, HandClock, empty_state, mappings
+from support.memory.app import MASTER_KEY, ManualClock, empty_database, mappings
 
 G, E = BOTH
 ANNA, BORIS = "7756410834123459", "7752410895000045"
@@ -35,7 +35,7 @@ ANNA, BORIS = "7756410834123459", "7752410895000045"
 def state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[sqlite3.Connection]:
     """Yield a database shared by all tests. Each test's changes are rolled back."""
     path: Path = tmp_path_factory.mktemp("replanning") / "state.db"
-    path.write_bytes(empty_state())
+    path.write_bytes(empty_database())
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         yield connection
 
@@ -44,7 +44,7 @@ def state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[sqlite3.Connecti
 def work(state: sqlite3.Connection) -> Iterator[UnitOfWork]:
     """Yield a unit of work in which Anna's policy is linked and Boris's is not."""
     state.execute("BEGIN")
-    context = Context(dict(mappings()), Cipher(MASTER), HandClock())
+    context = Context(dict(mappings()), Cipher(MASTER_KEY), ManualClock())
     links.add(state, context.cipher, at=0.0, account="anna", policy_number=ANNA, consent={}, consent_hash="")
     yield UnitOfWork(state, context, "test")
     state.execute("ROLLBACK")
@@ -75,7 +75,7 @@ def pair(work: UnitOfWork, kind: str, *, plan: bool = True, **sides: Any) -> Pai
     return row
 
 
-def level(work: UnitOfWork, kind: str = "policy", **changes: Any) -> PairRow:
+def synced_pair(work: UnitOfWork, kind: str = "policy", **changes: Any) -> PairRow:
     fields = example(kind, **changes)
     return pair(work, kind, gosuslugi=here("g", fields), emias=here("e", fields))
 
@@ -86,7 +86,7 @@ def behind(work: UnitOfWork, row: PairRow) -> list[Side]:
 
 # ---------------------------------------------------------------- deliveries
 def test_outdated_side_has_delivery_until_in_sync(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
@@ -98,7 +98,7 @@ def test_outdated_side_has_delivery_until_in_sync(work: UnitOfWork) -> None:
 
 def test_request_in_flight_retains_its_delivery(work: UnitOfWork) -> None:
     """An unconfirmed write also retains its delivery, even if both sides agree."""
-    row = level(work)
+    row = synced_pair(work)
     row.pair.gosuslugi.sent = sent("put")
     replan(work, row)
     assert behind(work, row) == [G]
@@ -120,7 +120,7 @@ def test_request_in_flight_retains_its_delivery(work: UnitOfWork) -> None:
 def test_change_ends_wait_for_signature(
     work: UnitOfWork, before: DeliveryState, reason: WaitReason, after: DeliveryState
 ) -> None:
-    row = level(work)
+    row = synced_pair(work)
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
     delivery = work.delivery(row.pair.id, G)
@@ -131,7 +131,7 @@ def test_change_ends_wait_for_signature(
 
 
 def test_obsolete_document_stops_waiting_for_signature(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
     delivery = work.delivery(row.pair.id, G)
@@ -143,7 +143,7 @@ def test_obsolete_document_stops_waiting_for_signature(work: UnitOfWork) -> None
 
 
 def test_field_returned_again_is_no_longer_marked_missing(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     row.pair.emias.unshown = ("phone",)
     replan(work, row)
     assert row.pair.emias.unshown == ()
@@ -151,7 +151,7 @@ def test_field_returned_again_is_no_longer_marked_missing(work: UnitOfWork) -> N
 
 # ---------------------------------------------------------------- closing
 def test_pair_without_records_is_closed_permanently(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     row.pair.emias.now = example("policy", last_name="Другая", birth_date="1990-01-01")
     row.pair.gosuslugi.now = example("policy", last_name="Третья", birth_date="1991-01-01")
     replan(work, row)
@@ -173,14 +173,14 @@ def test_pair_without_records_is_closed_permanently(work: UnitOfWork) -> None:
 def test_reassigned_pair_with_both_records_resumes(work: UnitOfWork) -> None:
     """An operator chose to leave the record with this patient. Other holds do not end this way."""
     fields = example("visit")
-    kept = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.REASSIGNED)
-    assert (kept.pair.hold, kept.state) == (None, PairState.LEVEL)
+    held_row = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.REASSIGNED)
+    assert (held_row.pair.hold, held_row.state) == (None, PairState.LEVEL)
     fields = example("visit", starts_at="2026-12-02T09:00:00+03:00")
     held = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
     assert (held.pair.hold, held.state) == (Hold.SURPLUS, PairState.AMBIGUOUS)
     fields = example("visit", starts_at="2026-12-03T09:00:00+03:00")
-    given_up = SideState(presence=Presence.GONE)
-    previous = pair(work, "visit", gosuslugi=here("g", fields), emias=given_up, hold=Hold.REASSIGNED)
+    deleted_side = SideState(presence=Presence.GONE)
+    previous = pair(work, "visit", gosuslugi=here("g", fields), emias=deleted_side, hold=Hold.REASSIGNED)
     assert previous.pair.hold == Hold.REASSIGNED
 
 
@@ -188,11 +188,11 @@ def test_copy_deleted_on_receiving_side_is_recreated(work: UnitOfWork) -> None:
     """It is not recreated if a write is unconfirmed or the authoritative record is also deleted."""
     fields = example("result")
 
-    def result(there: SideState, source: SideState, number: str) -> PairRow:
+    def result(target_state: SideState, source: SideState, number: str) -> PairRow:
         if source.now is not None:
-            source.now = there.now = {**fields, "document_id": number}
-            there.now = None
-        return pair(work, "result", gosuslugi=there, emias=source)
+            source.now = target_state.now = {**fields, "document_id": number}
+            target_state.now = None
+        return pair(work, "result", gosuslugi=target_state, emias=source)
 
     gone = result(SideState(presence=Presence.GONE), here("e", fields), "1")
     assert (gone.pair.gosuslugi.incarnation, behind(work, gone)) == (1, [G])
@@ -200,7 +200,7 @@ def test_copy_deleted_on_receiving_side_is_recreated(work: UnitOfWork) -> None:
     assert unconfirmed.pair.gosuslugi.incarnation == 0
     over = result(SideState(presence=Presence.GONE), SideState(presence=Presence.GONE), "3")
     assert (over.pair.gosuslugi.incarnation, over.state) == (0, PairState.CLOSED)
-    assert level(work, "result").pair.gosuslugi.incarnation == 0
+    assert synced_pair(work, "result").pair.gosuslugi.incarnation == 0
     visit = example("visit")
     row = pair(work, "visit", gosuslugi=SideState(presence=Presence.GONE), emias=here("e", visit))
     assert row.pair.gosuslugi.incarnation == 0
@@ -213,8 +213,8 @@ def test_nothing_is_stored_or_sent_without_link(work: UnitOfWork) -> None:
     linked = pair(work, "visit", emias=here("e2", example("visit", policy_number=ANNA)))
     assert (linked.state, behind(work, linked)) == (PairState.BEHIND, [G])
     fields = example("visit", policy_number=BORIS, starts_at="2026-12-03T09:00:00+03:00")
-    asked = pair(work, "visit", emias=here("e3", fields), asked=True)
-    assert (asked.state, behind(work, asked)) == (PairState.BEHIND, [G])
+    review_row = pair(work, "visit", emias=here("e3", fields), asked=True)
+    assert (review_row.state, behind(work, review_row)) == (PairState.BEHIND, [G])
     at = "2026-12-04T09:00:00+03:00"
     sides = (example("visit", policy_number=BORIS, starts_at=at, comment=text) for text in ("a", "b"))
     differing = pair(
@@ -238,7 +238,7 @@ def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> Non
 
 
 def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
-    row = level(work, "visit")
+    row = synced_pair(work, "visit")
     patient = row.patient_index
     row.pair.emias.now = example("visit", policy_number=BORIS)
     replan(work, row)
@@ -249,7 +249,7 @@ def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
 @pytest.mark.parametrize(("hold", "follows"), [(None, True), (Hold.IDENTITY, False)])
 def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | None, follows: bool) -> None:
     """A held policy is excluded because it may belong to another person."""
-    row = level(work)
+    row = synced_pair(work)
     previous, row.pair.hold = row.patient_index, hold
     replan(work, row)
     assert work._previous_policy_numbers == []
@@ -260,7 +260,7 @@ def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | 
 
 def test_only_policies_record_previous_numbers(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(work, "same_patient", lambda *_: True)
-    row = level(work, "visit")
+    row = synced_pair(work, "visit")
     row.pair.emias.now = row.pair.gosuslugi.now = example("visit", policy_number=BORIS)
     replan(work, row)
     assert (row.pair.hold, work._previous_policy_numbers) == (None, [])
@@ -268,22 +268,22 @@ def test_only_policies_record_previous_numbers(work: UnitOfWork, monkeypatch: py
 
 def test_only_complete_key_of_active_pair_is_live(work: UnitOfWork) -> None:
     fields = example("policy", policy_number=BORIS)
-    assert level(work).key_live
+    assert synced_pair(work).key_live
     held = pair(work, "policy", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
     assert not held.key_live
-    assert not level(work, "visit", starts_at=None).key_live
+    assert not synced_pair(work, "visit", starts_at=None).key_live
 
 
 def test_identifying_fields_prefer_emias(work: UnitOfWork) -> None:
     """The fallbacks are the Gosuslugi record, then all source fields of a pending create."""
-    one = Pair(id=1, kind="policy", gosuslugi=here("g", {"a": 1}), emias=here("e", {"a": 2}))
-    assert identifying_fields(one) == {"a": 2}
-    one.emias.now = None
-    assert identifying_fields(one) == {"a": 1}
-    one.gosuslugi.now, one.gosuslugi.sent = None, sent("put", a=3)
-    assert identifying_fields(one) is None
-    one.gosuslugi.sent = sent("create", a=4)
-    assert identifying_fields(one) == {"a": 4}
+    first = Pair(id=1, kind="policy", gosuslugi=here("g", {"a": 1}), emias=here("e", {"a": 2}))
+    assert identifying_fields(first) == {"a": 2}
+    first.emias.now = None
+    assert identifying_fields(first) == {"a": 1}
+    first.gosuslugi.now, first.gosuslugi.sent = None, sent("put", a=3)
+    assert identifying_fields(first) is None
+    first.gosuslugi.sent = sent("create", a=4)
+    assert identifying_fields(first) == {"a": 4}
 
 
 def test_slot_expires_at_its_end_time(work: UnitOfWork) -> None:
@@ -302,56 +302,56 @@ def half(work: UnitOfWork, side: Side, kind: str = "policy", *, plan: bool = Tru
 
 
 def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
-    one, other = half(work, G), half(work, E)
-    assert [row.pair.closed for row in (one, other)] == [False, True]
-    assert (one.pair.gosuslugi.ref, one.pair.emias.ref, one.state) == (
+    first, other = half(work, G), half(work, E)
+    assert [row.pair.closed for row in (first, other)] == [False, True]
+    assert (first.pair.gosuslugi.ref, first.pair.emias.ref, first.state) == (
         "gosuslugi-half",
         "emias-half",
         "level",
     )
-    assert work.alias("policy", E, "emias-half") == (one.pair.id, None)
+    assert work.alias("policy", E, "emias-half") == (first.pair.id, None)
 
 
 def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
     """Unsent deliveries are canceled, and those with an unconfirmed write remain."""
-    one, other = level(work), level(work, policy_number=BORIS)
-    one.pair.emias.now = example("policy", phone="+79990000001")
-    replan(work, one)
+    first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
+    first.pair.emias.now = example("policy", phone="+79990000001")
+    replan(work, first)
     other.pair.emias.sent = sent("put", phone="1")
     replan(work, other)
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
-    assert behind(work, one) == [G]
+    assert behind(work, first) == [G]
     replan(work, other)
-    assert [(row.pair.hold, row.state, row.key_live) for row in (one, other)] == [
+    assert [(row.pair.hold, row.state, row.key_live) for row in (first, other)] == [
         (Hold.DUPLICATE, PairState.AMBIGUOUS, False)
     ] * 2
-    assert (behind(work, one), behind(work, other)) == ([], [E])
+    assert (behind(work, first), behind(work, other)) == ([], [E])
 
 
 def test_half_with_pending_request_takes_over_the_other(work: UnitOfWork) -> None:
     """A half cannot move to another pair before its response arrives."""
-    one, other = half(work, E), half(work, G, plan=False)
+    first, other = half(work, E), half(work, G, plan=False)
     other.pair.gosuslugi.sent = sent("put")
     replan(work, other)
-    assert (one.pair.closed, other.pair.closed, other.pair.emias.ref) == (True, False, "emias-half")
+    assert (first.pair.closed, other.pair.closed, other.pair.emias.ref) == (True, False, "emias-half")
 
 
 def test_held_half_is_not_merged(work: UnitOfWork) -> None:
     held = half(work, G)
     held_for_key(work, held)
-    newcomer = half(work, E)
-    assert (held.pair.closed, held.pair.hold, newcomer.pair.closed) == (False, Hold.DUPLICATE, False)
+    new_row = half(work, E)
+    assert (held.pair.closed, held.pair.hold, new_row.pair.closed) == (False, Hold.DUPLICATE, False)
 
 
 def test_released_key_can_be_reused(work: UnitOfWork) -> None:
     """A held pair claims no key, and a canceled visit has released its slot."""
-    held, other = level(work), level(work, policy_number=BORIS)
+    held, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
     held.pair.hold = Hold.SURPLUS
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
     replan(work, other)
     assert (other.pair.hold, other.state) == (None, PairState.LEVEL)
-    cancelled = level(work, "visit", status="cancelled")
-    booked = level(work, "visit", status="booked")
+    cancelled = synced_pair(work, "visit", status="cancelled")
+    booked = synced_pair(work, "visit", status="booked")
     assert (cancelled.pair.hold, booked.pair.hold) == (None, None)
     replan(work, cancelled)
     assert (cancelled.pair.hold, booked.pair.hold) == (None, None)
@@ -360,7 +360,7 @@ def test_released_key_can_be_reused(work: UnitOfWork) -> None:
 @pytest.mark.parametrize(("marks", "never"), [((E, E), 1), ((E, G), 0), ((E, None), 0), ((None, None), 0)])
 def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks: Any, never: int) -> None:
     work.tx.execute("INSERT INTO trial VALUES ('policy', 1, 0, '', '', '', '', 0, 0, 0, 0, 0, NULL)")
-    rows = [level(work), level(work, policy_number=BORIS)]
+    rows = [synced_pair(work), synced_pair(work, policy_number=BORIS)]
     for row, side in zip(rows, marks, strict=True):
         if side is not None:
             row.pair.side(side).origin = work.context.cipher.mark(row.pair.id, 0)
@@ -388,8 +388,13 @@ def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks:
     ],
 )
 def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, what: str, joins: bool) -> None:
-    one, other = half(work, E, plan=False), half(work, G, plan=False)
-    mine, across, free, there = one.pair.emias, one.pair.gosuslugi, other.pair.emias, other.pair.gosuslugi
+    first, other = half(work, E, plan=False), half(work, G, plan=False)
+    mine, across, free, target_state = (
+        first.pair.emias,
+        first.pair.gosuslugi,
+        other.pair.emias,
+        other.pair.gosuslugi,
+    )
     but = None
     if what == "known there":
         free.ref = "x"
@@ -412,19 +417,19 @@ def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, wha
     elif what == "no id":
         mine.ref = None
     elif what == "nobody there":
-        there.presence = Presence.GONE
+        target_state.presence = Presence.GONE
     elif what == "another person":
         mine.now = example(
             "policy", last_name="Другая", first_name="Анна", birth_date="1990-01-01", snils=None
         )
-    assert merge_halves(work, one, other, but) is joins
-    assert one.pair.closed is joins
+    assert merge_halves(work, first, other, but) is joins
+    assert first.pair.closed is joins
 
 
-def test_only_people_are_compared(work: UnitOfWork) -> None:
+def test_only_policy_holders_are_compared(work: UnitOfWork) -> None:
     """Two halves of a visit match by key, regardless of their other fields."""
-    one = half(work, E, "visit", plan=False, comment="a")
-    assert merge_halves(work, one, half(work, G, "visit", plan=False, comment="b"))
+    first = half(work, E, "visit", plan=False, comment="a")
+    assert merge_halves(work, first, half(work, G, "visit", plan=False, comment="b"))
 
 
 # ---------------------------------------------------------------- duplicate key holds
@@ -435,39 +440,39 @@ def held_for_key(work: UnitOfWork, *rows: PairRow) -> None:
 
 def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None:
     """If a third record also claims the key, review is required."""
-    one, other = half(work, G, plan=False), half(work, E, plan=False)
-    for row in (one, other):
+    first, other = half(work, G, plan=False), half(work, E, plan=False)
+    for row in (first, other):
         work.index_key(
             row, work.context.key_index(work.context.kind("policy"), example("policy")), live=False
         )
-    held_for_key(work, one, other)
+    held_for_key(work, first, other)
     third = half(work, E, plan=False)
-    work.index_key(third, one.key_index, live=False)
+    work.index_key(third, first.key_index, live=False)
     held_for_key(work, third)
-    replan(work, one)
-    assert one.pair.hold == Hold.DUPLICATE
+    replan(work, first)
+    assert first.pair.hold == Hold.DUPLICATE
     third.pair.closed = True
     other.pair.hold = Hold.SURPLUS
-    replan(work, one)
-    assert one.pair.hold == Hold.DUPLICATE
+    replan(work, first)
+    assert first.pair.hold == Hold.DUPLICATE
     other.pair.hold = Hold.DUPLICATE
-    replan(work, one)
-    assert [row.pair.hold for row in (one, other) if not row.pair.closed] == [None]
+    replan(work, first)
+    assert [row.pair.hold for row in (first, other) if not row.pair.closed] == [None]
 
 
 def test_complete_pairs_with_same_key_stay_held(work: UnitOfWork) -> None:
-    one, other = level(work), level(work, policy_number=BORIS)
+    first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
     replan(work, other)
-    for row in (one, other):
+    for row in (first, other):
         replan(work, row)
         assert (row.pair.hold, row.state) == (Hold.DUPLICATE, PairState.AMBIGUOUS)
 
 
 def test_pair_resumes_once_competitor_releases_key(work: UnitOfWork) -> None:
     visits = [
-        level(work, "visit", status="booked"),
-        level(work, "visit", starts_at="2026-12-03T09:00:00+03:00"),
+        synced_pair(work, "visit", status="booked"),
+        synced_pair(work, "visit", starts_at="2026-12-03T09:00:00+03:00"),
     ]
     visits[1].pair.emias.now = visits[1].pair.gosuslugi.now = example("visit", status="booked")
     replan(work, visits[1])
@@ -481,14 +486,14 @@ def test_pair_resumes_once_competitor_releases_key(work: UnitOfWork) -> None:
 
 
 def test_pair_waits_while_held_competitor_has_key(work: UnitOfWork) -> None:
-    one, other = level(work), level(work, policy_number=BORIS)
-    held_for_key(work, one)
+    first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
+    held_for_key(work, first)
     other.pair.hold = Hold.SURPLUS
     other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
     replan(work, other)
-    assert one.key_index is not None
-    release_key_duplicates(work, "policy", one.key_index)
-    assert one.pair.hold == Hold.DUPLICATE
+    assert first.key_index is not None
+    release_key_duplicates(work, "policy", first.key_index)
+    assert first.pair.hold == Hold.DUPLICATE
 
 
 GONE = SideState(ref="gone", presence=Presence.GONE)
@@ -497,7 +502,7 @@ CANCELLED = example("visit", status="cancelled")
 
 
 @pytest.mark.parametrize(
-    ("one", "other", "rivals"),
+    ("first", "other", "rivals"),
     [
         ({}, {"gosuslugi": here("g", BOOKED)}, False),
         ({"gosuslugi": here("g", BOOKED)}, {}, False),
@@ -512,16 +517,16 @@ CANCELLED = example("visit", status="cancelled")
          "perhaps halves", "one was deleted"],
 )  # fmt: skip
 def test_pair_with_possibly_same_record_is_a_competitor(
-    work: UnitOfWork, one: dict[str, Any], other: dict[str, Any], rivals: bool
+    work: UnitOfWork, first: dict[str, Any], other: dict[str, Any], rivals: bool
 ) -> None:
-    rows = [pair(work, "visit", plan=False, **sides) for sides in (one, other)]
+    rows = [pair(work, "visit", plan=False, **sides) for sides in (first, other)]
     for row in rows:
         work.index_key(row, work.context.key_index(work.context.kind("visit"), BOOKED), live=False)
     assert _competing_pairs(work, rows[0]) == (rows[1:] if rivals else [])
 
 
 def test_releasing_key_does_not_end_other_holds(work: UnitOfWork) -> None:
-    row = level(work)
+    row = synced_pair(work)
     row.pair.hold = Hold.SURPLUS
     assert row.key_index is not None
     release_key_duplicates(work, "policy", row.key_index)
@@ -552,11 +557,11 @@ BAD = (Problem("phone", "format", "text"),)
 def test_pair_reports_most_severe_state(
     work: UnitOfWork, kind: str, change: dict[str, Any], expected: PairState
 ) -> None:
-    row = level(work, kind)
+    row = synced_pair(work, kind)
     for name, value in change.items():
         if isinstance(value, dict):
-            for member, one in value.items():
-                setattr(getattr(row.pair, name), member, one)
+            for member, first in value.items():
+                setattr(getattr(row.pair, name), member, first)
         else:
             setattr(row.pair, name, value)
     replan(work, row)
@@ -574,15 +579,15 @@ def test_record_only_on_receiving_side_is_foreign(work: UnitOfWork) -> None:
 
 def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
     """The conflict is updated if a newer version changes it."""
-    row = level(work)
+    row = synced_pair(work)
     row.pair.unsure = ["phone"]
     row.pair.emias.now = example("policy", phone="+79990000001")
     replan(work, row)
     assert list(work.open_conflicts[row.pair.id]) == ["phone"]
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 1)
-    found = work._new_conflicts[row.pair.id, "phone"]
+    conflict = work._new_conflicts[row.pair.id, "phone"]
     replan(work, row)
-    assert work._new_conflicts[row.pair.id, "phone"] is found, "a conflict is not opened twice"
+    assert work._new_conflicts[row.pair.id, "phone"] is conflict, "a conflict is not opened twice"
     row.pair.emias.version = 2
     replan(work, row)
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 2)

@@ -16,7 +16,7 @@ from medmost.sync.guards import held_releases
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.console.conflicts import listed_conflicts
-from support.memory.app import HandClock, Town, town
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import (
     ANNA,
     BORIS,
@@ -35,9 +35,9 @@ G, E = BOTH
 
 
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[Town]:
+async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
     """Gosuslugi rejects a taken time slot, a second result with one number, and reviving a canceled visit."""
-    async with town(tmp_path, systems=both_systems(), clock=HandClock()) as opened:
+    async with memory_env(tmp_path, systems=both_systems(), clock=ManualClock()) as opened:
         portal = opened.gosuslugi
 
         def others(kind: str, doc: Doc) -> list[Doc]:
@@ -56,135 +56,134 @@ async def here(tmp_path: Path) -> AsyncIterator[Town]:
         def backward(doc: Doc) -> bool:
             return "id" in doc and booked(doc) and not booked(portal.doc("visit", doc["id"]))
 
-        portal.refuses("visit", "slot_taken", when=slot_taken)
-        portal.refuses("visit", "status_backward", when=backward)
-        portal.refuses("result", "duplicate", when=duplicate)
+        portal.reject_writes("visit", "slot_taken", when=slot_taken)
+        portal.reject_writes("visit", "status_backward", when=backward)
+        portal.reject_writes("result", "duplicate", when=duplicate)
         await register_patients(opened)
         yield opened
 
 
-async def run(here: Town, rounds: int = 8) -> None:
+async def run(env: MemoryEnv, rounds: int = 8) -> None:
     """Poll and deliver while the clock advances past the retry delays."""
-    clock: Any = here.context.clock
+    clock: Any = env.context.clock
     for _ in range(rounds):
         clock.at += 5
-        await here.engine.poll_once()
-        for deliverer in here.engine.deliverers.values():
+        await env.engine.poll_once()
+        for deliverer in env.engine.deliverers.values():
             await deliverer.run_until_idle(0.0)
 
 
-async def conflict_fields(here: Town) -> list[str]:
+async def conflict_fields(env: MemoryEnv) -> list[str]:
     return [
-        found.field
-        for found in await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
+        found.field for found in await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
     ]
 
 
-async def resolve(here: Town, **decision: Any) -> None:
-    (conflict,) = await here.database.read(lambda tx: listed_conflicts(tx, here.context.cipher))
+async def resolve(env: MemoryEnv, **decision: Any) -> None:
+    (conflict,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
     app: Any = SimpleNamespace(
-        context=here.context,
-        database=here.database,
-        wakeup=here.engine.wakeup,
+        context=env.context,
+        database=env.database,
+        wakeup=env.engine.wakeup,
         engine=SimpleNamespace(running=True),
     )
     await resolve_conflict(app, ResolveConflict(id=conflict.id, **decision))
 
 
-def deletes(here: Town, kind: str) -> list[int]:
-    return [sum(write.op == "delete" for write in here.systems[side].written(kind)) for side in BOTH]
+def deletes(env: MemoryEnv, kind: str) -> list[int]:
+    return [sum(write.op == "delete" for write in env.systems[side].written(kind)) for side in BOTH]
 
 
 @pytest.mark.parametrize("patients", [(ANNA, BORIS), (ANNA, BORIS, VERA), (ANNA, ANNA)])
 @pytest.mark.parametrize("response_lost", [False, True])
 async def test_visits_that_swap_times_reach_gosuslugi(
-    here: Town, patients: tuple[str, ...], response_lost: bool
+    env: MemoryEnv, patients: tuple[str, ...], response_lost: bool
 ) -> None:
-    refs = [here.emias.put("visit", visit(E, patient, 9 + n)) for n, patient in enumerate(patients)]
-    await run(here, 2)
+    refs = [env.emias.put("visit", visit(E, patient, 9 + n)) for n, patient in enumerate(patients)]
+    await run(env, 2)
     for n, (ref, patient) in enumerate(zip(refs, patients, strict=True)):
-        here.emias.put("visit", visit(E, patient, 9 + (n + 1) % len(patients)), ref)
-    wanted = visits(here, E)
+        env.emias.put("visit", visit(E, patient, 9 + (n + 1) % len(patients)), ref)
+    wanted = visits(env, E)
     if response_lost:
-        here.gosuslugi.meanwhile("delete", here.gosuslugi.loses_answers)
-    await run(here)
-    assert visits(here, G) == visits(here, E) == wanted
-    assert (deletes(here, "visit"), await here.states("visit")) == ([1, 0], {"level": len(patients)})
+        env.gosuslugi.before_call("delete", env.gosuslugi.drop_responses)
+    await run(env)
+    assert visits(env, G) == visits(env, E) == wanted
+    assert (deletes(env, "visit"), await env.states("visit")) == ([1, 0], {"level": len(patients)})
 
 
-async def test_chain_of_moves_deletes_nothing(here: Town) -> None:
-    first, second = (here.emias.put("visit", visit(E, *entry)) for entry in ((ANNA, 9), (BORIS, 10)))
-    await run(here, 2)
-    here.emias.put("visit", visit(E, ANNA, 10), first)
-    await run(here, 2)
-    here.emias.put("visit", visit(E, BORIS, 11), second)
-    await run(here)
-    assert (visits(here, G), deletes(here, "visit")) == (visits(here, E), [0, 0])
+async def test_chain_of_moves_deletes_nothing(env: MemoryEnv) -> None:
+    first, second = (env.emias.put("visit", visit(E, *entry)) for entry in ((ANNA, 9), (BORIS, 10)))
+    await run(env, 2)
+    env.emias.put("visit", visit(E, ANNA, 10), first)
+    await run(env, 2)
+    env.emias.put("visit", visit(E, BORIS, 11), second)
+    await run(env)
+    assert (visits(env, G), deletes(env, "visit")) == (visits(env, E), [0, 0])
 
 
 @pytest.mark.parametrize("second_patient", [ANNA, BORIS])
-async def test_results_that_swap_numbers_reach_gosuslugi(here: Town, second_patient: str) -> None:
-    first = here.emias.put("result", result(ANNA, "1", conclusion="первый"))
-    second = here.emias.put("result", result(second_patient, "2", conclusion="второй"))
-    await run(here, 2)
-    here.emias.put("result", result(ANNA, "2", conclusion="первый"), first)
-    here.emias.put("result", result(second_patient, "1", conclusion="второй"), second)
-    await run(here)
-    found = {(r["document_id"], r["policy_number"], r["conclusion"]) for r in records(here, G, "result")}
+async def test_results_that_swap_numbers_reach_gosuslugi(env: MemoryEnv, second_patient: str) -> None:
+    first = env.emias.put("result", result(ANNA, "1", conclusion="первый"))
+    second = env.emias.put("result", result(second_patient, "2", conclusion="второй"))
+    await run(env, 2)
+    env.emias.put("result", result(ANNA, "2", conclusion="первый"), first)
+    env.emias.put("result", result(second_patient, "1", conclusion="второй"), second)
+    await run(env)
+    found = {(r["document_id"], r["policy_number"], r["conclusion"]) for r in records(env, G, "result")}
     assert found == {("2", ANNA, "первый"), ("1", second_patient, "второй")}
-    assert await here.states("result") == {"level": 2}
+    assert await env.states("result") == {"level": 2}
 
 
 @pytest.mark.parametrize("tombstone_first", [True, False])
-async def test_reentered_result_moves_to_correct_patient(here: Town, tombstone_first: bool) -> None:
-    mistaken = here.emias.put("result", result(ANNA, "lab"))
-    await run(here, 2)
-    here.emias.remove("result", mistaken)
-    correct = here.emias.put("result", result(BORIS, "lab"))
+async def test_reentered_result_moves_to_correct_patient(env: MemoryEnv, tombstone_first: bool) -> None:
+    mistaken = env.emias.put("result", result(ANNA, "lab"))
+    await run(env, 2)
+    env.emias.remove("result", mistaken)
+    correct = env.emias.put("result", result(BORIS, "lab"))
     if not tombstone_first:
-        early = [here.context.map_observation(here.emias.seen("result", correct))]
-        await here.database.write(lambda tx: ingest_mapped(tx, here.context, early, act=WEBHOOK))
-    await run(here)
-    assert (results(here, G), await here.states("result")) == ([("lab", BORIS)], {"level": 1})
+        early = [env.context.map_observation(env.emias.observation("result", correct))]
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, early, act=WEBHOOK))
+    await run(env)
+    assert (results(env, G), await env.states("result")) == ([("lab", BORIS)], {"level": 1})
 
 
 @pytest.mark.parametrize(("take", "status"), [(E, "booked"), (G, "cancelled")])
-async def test_cancellation_reversed_by_clinic_is_a_conflict(here: Town, take: Any, status: str) -> None:
-    ref = here.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
-    await run(here, 2)
-    here.emias.put("visit", visit(E, ANNA, 9), ref)
-    await run(here, 2)
-    assert (visits(here, E), await conflict_fields(here)) == ([(ANNA, 9, "booked")], ["status"])
-    await resolve(here, take=take)
-    await run(here, 3)
-    assert visits(here, G) == visits(here, E) == [(ANNA, 9, status)]
-    assert await here.states("visit") == {"level": 1}
+async def test_cancellation_reversed_by_clinic_is_a_conflict(env: MemoryEnv, take: Any, status: str) -> None:
+    ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    await run(env, 2)
+    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    await run(env, 2)
+    assert (visits(env, E), await conflict_fields(env)) == ([(ANNA, 9, "booked")], ["status"])
+    await resolve(env, take=take)
+    await run(env, 3)
+    assert visits(env, G) == visits(env, E) == [(ANNA, 9, status)]
+    assert await env.states("visit") == {"level": 1}
 
 
 @pytest.mark.parametrize("status", ["cancelled", "fulfilled", "booked"])
-async def test_visit_after_rejected_visit_is_separate(here: Town, status: str) -> None:
-    here.emias.refuses("visit", "SIM_SLOT_TAKEN", times=1)
-    here.gosuslugi.put("visit", visit(G, ANNA, 9))
-    await run(here, 2)
-    here.emias.put("visit", visit(E, ANNA, 9, status))
-    await run(here, 3)
-    assert (visits(here, G), visits(here, E)) == (
+async def test_visit_after_rejected_visit_is_separate(env: MemoryEnv, status: str) -> None:
+    env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", times=1)
+    env.gosuslugi.put("visit", visit(G, ANNA, 9))
+    await run(env, 2)
+    env.emias.put("visit", visit(E, ANNA, 9, status))
+    await run(env, 3)
+    assert (visits(env, G), visits(env, E)) == (
         [(ANNA, 9, status), (ANNA, 9, "rejected")],
         [(ANNA, 9, status)],
     )
-    assert await conflict_fields(here) == []
+    assert await conflict_fields(env) == []
 
 
 @pytest.mark.parametrize("evidence", ["pair", "conflict"])
-async def test_end_of_field_hold_preserves_operator_decision(here: Town, evidence: str) -> None:
+async def test_end_of_field_hold_preserves_operator_decision(env: MemoryEnv, evidence: str) -> None:
     person = {"policy_number": "7756410834100001", "snils": "20000000220", "last_name": "Горина"}
-    here.gosuslugi.put("policy", document("policy", G, **person, patronymic="Чужовна"))
-    here.emias.put("policy", document("policy", E, **person, patronymic=None))
-    await run(here, 2)
-    await resolve(here, leave=True)
+    env.gosuslugi.put("policy", document("policy", G, **person, patronymic="Чужовна"))
+    env.emias.put("policy", document("policy", E, **person, patronymic=None))
+    await run(env, 2)
+    await resolve(env, leave=True)
 
     def end_hold(tx: Any) -> None:
-        work = UnitOfWork(tx, here.context, "drift.end")
+        work = UnitOfWork(tx, env.context, "drift.end")
         if evidence == "pair":  # retention has deleted the conflict
             tx.execute("DELETE FROM conflict")
         else:  # an earlier release stored the decision
@@ -194,32 +193,32 @@ async def test_end_of_field_hold_preserves_operator_decision(here: Town, evidenc
         held_releases.start_release(work, E, "policy", "patronymic", 0.0)
         work.commit()
 
-    await here.database.write(end_hold)
-    await run(here, 3)
-    assert here.emias.written("policy") == []
+    await env.database.write(end_hold)
+    await run(env, 3)
+    assert env.emias.written("policy") == []
 
 
-async def test_copy_is_replaced_only_after_emias_has_its_changes(here: Town) -> None:
-    ref = here.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
-    await run(here, 2)
-    here.emias.put("visit", visit(E, ANNA, 9), ref)
-    await run(here, 2)
-    (copy,) = here.gosuslugi.refs("visit")
-    here.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled", comment="нужна коляска"), copy)
-    await run(here, 2)
-    await resolve(here, take=E)
-    here.emias.loses_requests()
+async def test_copy_is_replaced_only_after_emias_has_its_changes(env: MemoryEnv) -> None:
+    ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    await run(env, 2)
+    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    await run(env, 2)
+    (copy,) = env.gosuslugi.refs("visit")
+    env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled", comment="нужна коляска"), copy)
+    await run(env, 2)
+    await resolve(env, take=E)
+    env.emias.drop_requests()
     for side in (E, G):
-        await here.engine.deliverers[side].run_until_idle(0.0)
-    await run(here, 30)
-    assert visits(here, G) == visits(here, E) == [(ANNA, 9, "booked")]
-    assert [records(here, side, "visit")[0]["comment"] for side in BOTH] == ["нужна коляска"] * 2
+        await env.engine.deliverers[side].run_until_idle(0.0)
+    await run(env, 30)
+    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+    assert [records(env, side, "visit")[0]["comment"] for side in BOTH] == ["нужна коляска"] * 2
 
 
-async def test_held_result_leaves_the_wrong_patient(here: Town) -> None:
-    ref = here.emias.put("result", result(ANNA, "lab"))
-    await run(here, 2)
-    here.emias.put("result", result(BORIS, "lab") | {"newClinicalMember": "1"}, ref)
-    await run(here, 3)
-    assert results(here, G) == []
-    assert (await here.states("result"))["invalid"] == 1
+async def test_held_result_leaves_the_wrong_patient(env: MemoryEnv) -> None:
+    ref = env.emias.put("result", result(ANNA, "lab"))
+    await run(env, 2)
+    env.emias.put("result", result(BORIS, "lab") | {"newClinicalMember": "1"}, ref)
+    await run(env, 3)
+    assert results(env, G) == []
+    assert (await env.states("result"))["invalid"] == 1

@@ -52,7 +52,7 @@ def reject(bench: Bench, flight: OutboundRequest, error: Refused = TAKEN) -> Non
 
 
 def confirm(bench: Bench, flight: OutboundRequest, ref: str = "made") -> None:
-    seen = Observation(
+    observation = Observation(
         side=flight.side,
         kind="visit",
         ref=ref,
@@ -60,7 +60,7 @@ def confirm(bench: Bench, flight: OutboundRequest, ref: str = "made") -> None:
         doc=flight.doc,
         origin=flight.origin,
     )
-    outcome = Outcome(flight=flight, what=SendResult.OK, seen=seen)
+    outcome = Outcome(flight=flight, what=SendResult.OK, seen=observation)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
@@ -72,11 +72,11 @@ def deliveries(bench: Bench, pair: int = 2) -> list[tuple[str, str, int]]:
 # ---------------------------------------------------------------- contested times
 def contested(bench: Bench, patient: str = OTHER) -> OutboundRequest:
     """Give pair 1 the slot in Gosuslugi and return the create request of pair 2 for the same slot."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "h", policy_number=patient))
-    bench.hears(visit(bench, E, "b"))
-    (flight,) = claimed(bench, G)
-    return flight
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "h", policy_number=patient))
+    bench.receive(visit(bench, E, "b"))
+    (request,) = claimed(bench, G)
+    return request
 
 
 @pytest.mark.parametrize("patient", [OTHER, UNLINKED_PATIENT])
@@ -96,55 +96,55 @@ def test_slot_is_free_once_its_holder_leaves(
     reject(bench, contested(bench, patient))
     assert deliveries(bench) == [("waiting", "slot", 1)]
     later = visit(bench, G, "h", 2, policy_number=patient, **(change or {}))
-    bench.hears(later if change else msgspec.structs.replace(later, doc=None))
+    bench.receive(later if change else msgspec.structs.replace(later, doc=None))
     known = patient == OTHER or change == {"status": "cancelled"}
     assert deliveries(bench) == [("due", "slot", 0) if free and known else ("waiting", "slot", 1)]
 
 
 def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:
     """Another visit has taken the slot since."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "old", policy_number=UNLINKED_PATIENT))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "old", policy_number=UNLINKED_PATIENT))
     ended = visit(bench, G, "h", policy_number=OTHER, status="cancelled")
-    bench.hears(ended)
-    bench.hears(visit(bench, E, "b"))
-    reject(bench, next(flight for flight in claimed(bench, G) if flight.pair == 3))
-    bench.hears(msgspec.structs.replace(ended, version=2, doc=None))
+    bench.receive(ended)
+    bench.receive(visit(bench, E, "b"))
+    reject(bench, next(request for request in claimed(bench, G) if request.pair == 3))
+    bench.receive(msgspec.structs.replace(ended, version=2, doc=None))
     assert deliveries(bench, 3) == [("waiting", "slot", 1)]
 
 
 def test_slot_is_free_once_cancellation_is_confirmed(bench: Bench) -> None:
     """The response is sufficient, without polling."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "h", policy_number=OTHER))
-    bench.hears(visit(bench, E, "c", policy_number=OTHER))
-    bench.hears(visit(bench, E, "b"))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "h", policy_number=OTHER))
+    bench.receive(visit(bench, E, "c", policy_number=OTHER))
+    bench.receive(visit(bench, E, "b"))
     reject(bench, *claimed(bench, G))
-    bench.hears(visit(bench, E, "c", 2, policy_number=OTHER, status="cancelled"))
-    (flight,) = claimed(bench, G)
-    confirm(bench, flight, "h")
+    bench.receive(visit(bench, E, "c", 2, policy_number=OTHER, status="cancelled"))
+    (request,) = claimed(bench, G)
+    confirm(bench, request, "h")
     assert deliveries(bench) == [("due", "slot", 0)]
 
 
-@pytest.mark.parametrize("on_the_wire", [False, True])
-def test_attempts_are_reset_once_slot_is_free(bench: Bench, on_the_wire: bool) -> None:
+@pytest.mark.parametrize("request_pending", [False, True])
+def test_attempts_are_reset_once_slot_is_free(bench: Bench, request_pending: bool) -> None:
     """A request in flight may still be rejected for the earlier state (rule: one-request-at-a-time)."""
     reject(bench, contested(bench))
-    if on_the_wire:
+    if request_pending:
         bench.clock.at += 60.0
         claimed(bench, G)
-    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
-    assert deliveries(bench) == [("in_flight" if on_the_wire else "due", "slot", 0)]
+    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    assert deliveries(bench) == [("in_flight" if request_pending else "due", "slot", 0)]
 
 
 def test_free_slot_does_not_end_unrelated_wait(bench: Bench) -> None:
     reject(bench, contested(bench))
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET reason = 'MM-SYS-LOST'"))
-    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == [("waiting", "MM-SYS-LOST", 1)]
 
 
-def refused_by(tx: Transaction, bench: Bench, side: Side) -> None:
+def mark_rejected(tx: Transaction, bench: Bench, side: Side) -> None:
     work = UnitOfWork(tx, bench.context, "test")
     work.load([2])
     work.rows[2].pair.refused = f"{side.value} NO"
@@ -154,28 +154,28 @@ def refused_by(tx: Transaction, bench: Bench, side: Side) -> None:
 
 @pytest.mark.parametrize(("by", "state"), [(G, "behind"), (E, "refused")])
 def test_only_rejection_by_same_system_is_retried(bench: Bench, by: Side, state: str) -> None:
-    flight = contested(bench)
+    request = contested(bench)
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET attempts = 8, reason = 'slot'"))
-    reject(bench, flight)
+    reject(bench, request)
     assert (bench.rows()[1].state, deliveries(bench)) == ("refused", [])
-    bench.database.write_sync(lambda tx: refused_by(tx, bench, by))
-    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    bench.database.write_sync(lambda tx: mark_rejected(tx, bench, by))
+    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert bench.rows()[1].state == state
 
 
 def test_ended_visit_stops_waiting_for_slot(bench: Bench) -> None:
     reject(bench, contested(bench))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
-    bench.hears(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
+    bench.receive(visit(bench, G, "h", 2, policy_number=OTHER, status="cancelled"))
     assert deliveries(bench) == []
 
 
 def test_rebooked_visit_resumes_once_first_is_canceled(bench: Bench) -> None:
     """Both visits belong to one patient, and the new one is received first."""
-    bench.hears(visit(bench, E, "1"))
-    bench.hears(visit(bench, E, "2"))
+    bench.receive(visit(bench, E, "1"))
+    bench.receive(visit(bench, E, "2"))
     assert [row.pair.hold for row in bench.rows()] == [None, "duplicate"]
-    bench.hears(visit(bench, E, "1", 2, status="cancelled"))
+    bench.receive(visit(bench, E, "1", 2, status="cancelled"))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
@@ -184,54 +184,54 @@ def test_rebooked_visit_resumes_once_first_is_canceled(bench: Bench) -> None:
 def test_rebooked_visit_resumes_once_either_has_moved(bench: Bench, moved: str, unreadable: bool) -> None:
     """An intermediate version of the moved visit may be invalid."""
     for ref in ("1", "2"):
-        bench.hears(visit(bench, E, ref))
+        bench.receive(visit(bench, E, ref))
     if unreadable:
         invalid = visit(bench, E, moved, 2)
-        bench.hears(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "status": "?"}))
-    bench.hears(visit(bench, E, moved, 3, **bench.users.time_slot()))
+        bench.receive(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "status": "?"}))
+    bench.receive(visit(bench, E, moved, 3, **bench.users.time_slot()))
     assert [row.pair.hold for row in bench.rows()] == [None, None]
 
 
 def test_visit_resumes_once_competing_create_is_found_unapplied(bench: Bench) -> None:
     """A visit is booked and deleted in Gosuslugi with no response from EMIAS. Another moves to its slot."""
-    bench.sees_all("visit")
-    bench.hears(visit(bench, G, "a"))
-    (flight,) = claimed(bench, E)
-    bench.hears(visit(bench, E, "1", **bench.users.time_slot()))
-    bench.hears(visit(bench, E, "1", 2))
-    bench.hears(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
+    bench.poll_both("visit")
+    bench.receive(visit(bench, G, "a"))
+    (request,) = claimed(bench, E)
+    bench.receive(visit(bench, E, "1", **bench.users.time_slot()))
+    bench.receive(visit(bench, E, "1", 2))
+    bench.receive(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
     assert [row.pair.hold for row in bench.rows()] == ["duplicate", "duplicate"]
-    nothing = Outcome(flight=msgspec.structs.replace(flight, ended=True), what=SendResult.NOTHING)
+    nothing = Outcome(flight=msgspec.structs.replace(request, ended=True), what=SendResult.NOTHING)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [nothing], lambda: 0.5))
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None)]
 
 
 def test_create_returning_canceled_visit_requires_review(bench: Bench) -> None:
     """A system that never books a slot twice would return the same record on every retry."""
-    bench.sees_all("visit")
+    bench.poll_both("visit")
     for side, ref in ((G, "h"), (E, "1")):
-        bench.hears(visit(bench, side, ref, status="cancelled"))
-    bench.hears(visit(bench, E, "2"))
-    (flight,) = claimed(bench, G)
-    confirm(bench, flight, "h")
+        bench.receive(visit(bench, side, ref, status="cancelled"))
+    bench.receive(visit(bench, E, "2"))
+    (request,) = claimed(bench, G)
+    confirm(bench, request, "h")
     assert (bench.rows()[1].pair.hold, deliveries(bench)) == ("duplicate", [])
 
 
 def test_canceled_visit_without_time_frees_no_slot(bench: Bench) -> None:
     reject(bench, contested(bench))
     invalid = visit(bench, G, "new", status="cancelled")
-    bench.hears(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "Начало приёма": None}))
+    bench.receive(msgspec.structs.replace(invalid, doc={**(invalid.doc or {}), "Начало приёма": None}))
     assert deliveries(bench) == [("waiting", "slot", 1)]
 
 
 def test_delete_rejected_as_slot_taken_is_retried(bench: Bench) -> None:
     """No visit needs the slot any longer, but the delete is still retried."""
-    bench.hears(visit(bench, G, "h"))
-    bench.hears(visit(bench, E, "b"))
-    bench.hears(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
-    (flight,) = claimed(bench, G)
-    reject(bench, flight)
-    assert (flight.op, deliveries(bench, 1)) == ("delete", [("waiting", "slot", 1)])
+    bench.receive(visit(bench, G, "h"))
+    bench.receive(visit(bench, E, "b"))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "b", 2), doc=None))
+    (request,) = claimed(bench, G)
+    reject(bench, request)
+    assert (request.op, deliveries(bench, 1)) == ("delete", [("waiting", "slot", 1)])
 
 
 # ---------------------------------------------------------------- slots
@@ -250,7 +250,7 @@ def slot(bench: Bench, status: str) -> None:
         name: known[name] for name in ("schedule_id", "starts_at")
     }
     doc = mapping.write(E, fields | {"status": status}, None)
-    bench.hears(Observation(side=E, kind="slot", ref="s", version=1, doc=doc))
+    bench.receive(Observation(side=E, kind="slot", ref="s", version=1, doc=doc))
     assert bench.rows()[-1].pair.emias.presence == Presence.HERE
 
 
@@ -275,7 +275,7 @@ def test_slot_inconsistent_with_visit_is_read_again(
     slots: Bench, side: Side, status: str, known: str, again: bool
 ) -> None:
     slot(slots, known)
-    slots.hears(visit(slots, side, "v", status=status))
+    slots.receive(visit(slots, side, "v", status=status))
     assert is_read_again(slots) is again
 
 
@@ -296,33 +296,33 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
 
 def test_slot_stays_marked_for_reading(slots: Bench) -> None:
     slot(slots, "free")
-    slots.hears(visit(slots, E, "v"))
-    slots.hears(visit(slots, E, "v", 2, status="cancelled"))
+    slots.receive(visit(slots, E, "v"))
+    slots.receive(visit(slots, E, "v", 2, status="cancelled"))
     assert is_read_again(slots)
 
 
 @pytest.mark.parametrize("end", ["moved", "deleted"])
 def test_vacated_slot_is_read_again(slots: Bench, end: str) -> None:
-    slots.hears(visit(slots, E, "v"))
+    slots.receive(visit(slots, E, "v"))
     slot(slots, "busy")
     later = visit(slots, E, "v", 2, **slots.users.time_slot())
-    slots.hears(later if end == "moved" else msgspec.structs.replace(later, doc=None))
+    slots.receive(later if end == "moved" else msgspec.structs.replace(later, doc=None))
     assert is_read_again(slots)
 
 
 @pytest.mark.parametrize("side", list(Side))
 def test_slot_booked_by_medmost_is_read_again(slots: Bench, side: Side) -> None:
     """Only EMIAS maintains its own slots."""
-    slots.sees_all("visit")
-    slots.hears(visit(slots, side.other, "v"))
+    slots.poll_both("visit")
+    slots.receive(visit(slots, side.other, "v"))
     slot(slots, "busy" if side is G else "free")
-    (flight,) = [flight for flight in claimed(slots, side) if flight.kind == "visit"]
-    confirm(slots, flight)
+    (request,) = [request for request in claimed(slots, side) if request.kind == "visit"]
+    confirm(slots, request)
     assert is_read_again(slots) is (side is E)
 
 
 def test_deleted_slot_is_not_read(slots: Bench) -> None:
     slot(slots, "free")
-    slots.hears(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
-    slots.hears(visit(slots, E, "v"))
+    slots.receive(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
+    slots.receive(visit(slots, E, "v"))
     assert E not in slots.context.watch.to_read

@@ -14,7 +14,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs import waits
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.waits import pending_parent, release_children, wait, wait_with_backoff
-from unit.sync.pairs.test_replanning import E, G, half, here, level, pair, state, work
+from unit.sync.pairs.test_replanning import E, G, half, here, pair, state, synced_pair, work
 
 __all__ = ["state", "work"]  # fixtures
 
@@ -97,7 +97,7 @@ def test_large_batch_skips_release_if_nothing_is_waiting(
 ) -> None:
     released_sides: list[str] = []
     monkeypatch.setattr(deliveries, "release_waiting", lambda _, side, __: released_sides.append(side) or [])
-    level(work)
+    synced_pair(work)
     release_children(work)
     assert released_sides == [G, E]
     monkeypatch.setattr(waits, "PRECHECK_THRESHOLD", 0)

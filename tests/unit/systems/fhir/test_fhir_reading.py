@@ -72,15 +72,15 @@ REFERENCE_FORMS = ("{}", BASE + "/{}", "{}/_history/1", BASE + "/{}/_history/1")
 @pytest.mark.parametrize("seed", range(4))
 async def test_mutated_report_is_correct_or_held(seed: int) -> None:
     """Every combination has a known outcome, so holding a readable report fails the test too."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     for _ in range(120):
-        value, expected = chance.choice(VALUES)
-        status = chance.choice([*REPORT_STATUSES, "final", "final"])
-        own_status = chance.choice(["final", "final", "amended", "corrected", "entered-in-error", "unknown"])
-        modified = chance.choice(["report", "observation", "", "", "", "", "", ""])
-        form = chance.choice(["contained", "referenced", "panel", "component"])
-        subject = chance.choice([*REFERENCE_FORMS, "https://other.invalid/fhir/{}"])
-        target = chance.choice(REFERENCE_FORMS).format
+        value, expected = rng.choice(VALUES)
+        status = rng.choice([*REPORT_STATUSES, "final", "final"])
+        own_status = rng.choice(["final", "final", "amended", "corrected", "entered-in-error", "unknown"])
+        modified = rng.choice(["report", "observation", "", "", "", "", "", ""])
+        form = rng.choice(["contained", "referenced", "panel", "component"])
+        subject = rng.choice([*REFERENCE_FORMS, "https://other.invalid/fhir/{}"])
+        target = rng.choice(REFERENCE_FORMS).format
         if form == "component":
             value = {"component": [{"code": {"text": "Глюкоза"}, **value}]}
         measured = observation(status=own_status, **value, **(MODIFIER if modified == "observation" else {}))
@@ -113,7 +113,7 @@ async def test_mutated_report_is_correct_or_held(seed: int) -> None:
 
 
 async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
-    chance = random.Random(1)
+    rng = random.Random(1)
     dates = {"2026-10-01": "2026-10-01", "2026-09-30T22:30:00Z": "2026-10-01", "2026-10": None, "2026": None}
     modifiers: list[Resource] = [
         MODIFIER,
@@ -122,9 +122,9 @@ async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
         {"refused": True},
     ]
     for _ in range(100):
-        status = chance.choice(["completed", "completed", "not-done", "entered-in-error", None])
-        date, extra = chance.choice([*dates]), chance.choice([*modifiers, *[{"isSubpotent": False}] * 4])
-        holder = ref(chance.choice(REFERENCE_FORMS).format("Patient/p"))
+        status = rng.choice(["completed", "completed", "not-done", "entered-in-error", None])
+        date, extra = rng.choice([*dates]), rng.choice([*modifiers, *[{"isSubpotent": False}] * 4])
+        holder = ref(rng.choice(REFERENCE_FORMS).format("Patient/p"))
         clinic = Clinic(
             patient(), immunization(status=status, occurrenceDateTime=date, patient=holder, **extra)
         )

@@ -11,7 +11,7 @@ import pytest
 from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from medmost.systems.fhir.identifiers import SNILS
 from medmost.systems.http.transport import HttpRequest
-from support.memory.app import Town
+from support.memory.app import MemoryEnv
 from support.memory.fhir_clinic import (
     OTHER_POLICY,
     POLICY,
@@ -26,8 +26,8 @@ from support.memory.fhir_clinic import (
 )
 
 
-async def at_gosuslugi(app: Town, kind: str) -> list[dict[str, Any]]:
-    await app.settles()
+async def gosuslugi_docs(app: MemoryEnv, kind: str) -> list[dict[str, Any]]:
+    await app.synchronize()
     return [r.doc async for page in app.gosuslugi.everything(kind) for r in page.observations if r.doc]
 
 
@@ -41,20 +41,20 @@ async def test_report_follows_its_observations(tmp_path: Path, is_opaque: bool) 
     async with clinic.synchronized(tmp_path) as app:
 
         async def values() -> list[str]:
-            return [row["Значение"] for r in await at_gosuslugi(app, "result") for row in r["Показатели"]]
+            return [row["Значение"] for r in await gosuslugi_docs(app, "result") for row in r["Показатели"]]
 
         assert await values() == ["5"]
         clinic.put(observation(valueInteger=6, status="corrected"))
         assert await values() == ["6"]
         clinic.server.remove("Observation", "o")
-        await app.settles()
+        await app.synchronize()
         assert await app.states("result") == {"invalid": 1}
         clinic.put(observation(valueInteger=7))
         assert await values() == ["7"]
         clinic.put(report(contained=[observation(valueInteger=8)], result=[ref("#o")], status="corrected"))
         assert await values() == ["8"]
         clinic.put(report(status="entered-in-error"))
-        assert await at_gosuslugi(app, "result") == []
+        assert await gosuslugi_docs(app, "result") == []
 
 
 @pytest.mark.parametrize("ignores", [set(), {"type history"}])
@@ -64,41 +64,41 @@ async def test_withdrawn_and_deleted_vaccinations_are_removed(tmp_path: Path, ig
     async with clinic.synchronized(tmp_path) as app:
         for status, count in (("completed", 1), ("entered-in-error", 0), ("completed", 1)):
             clinic.put(immunization(status=status))
-            assert len(await at_gosuslugi(app, "vaccination")) == count
+            assert len(await gosuslugi_docs(app, "vaccination")) == count
         clinic.server.remove("Immunization", "i")
-        assert await at_gosuslugi(app, "vaccination") == []
+        assert await gosuslugi_docs(app, "vaccination") == []
 
 
 async def test_policy_follows_its_coverage(tmp_path: Path) -> None:
     clinic = Clinic(patient())
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(coverage(status="cancelled"))
-        assert [p["Статус"] for p in await at_gosuslugi(app, "policy")] == ["Погашен"]
+        assert [p["Статус"] for p in await gosuslugi_docs(app, "policy")] == ["Погашен"]
         covered = await clinic.record("policy", "p")
         clinic.server.remove("Coverage", "c")
-        assert [p["Статус"] for p in await at_gosuslugi(app, "policy")] == ["Действует"]
+        assert [p["Статус"] for p in await gosuslugi_docs(app, "policy")] == ["Действует"]
         assert (await clinic.record("policy", "p")).version > covered.version
 
 
 @pytest.mark.parametrize("number", [POLICY, OTHER_POLICY])
-@pytest.mark.parametrize("is_seen_earlier", [False, True])
+@pytest.mark.parametrize("is_observed_earlier", [False, True])
 async def test_merged_patient_continues_as_the_survivor(
-    tmp_path: Path, number: str, is_seen_earlier: bool
+    tmp_path: Path, number: str, is_observed_earlier: bool
 ) -> None:
     snils = {"system": SNILS, "value": "11223344595"}
     old, new = [policy(), snils], [policy(number), snils]
     clinic = Clinic(patient(identifier=old))
     async with clinic.synchronized(tmp_path) as app:
         clinic.put(patient("new", identifier=new))
-        if is_seen_earlier:
-            await app.settles()
+        if is_observed_earlier:
+            await app.synchronize()
         clinic.put(
             patient(identifier=old, active=False, link=[{"type": "replaced-by", "other": ref("Patient/new")}])
         )
-        await app.settles()
+        await app.synchronize()
         phone = {"system": "phone", "value": "+79100000001"}
         clinic.put(patient("new", identifier=new, telecom=[phone]), report())
-        active = [p for p in await at_gosuslugi(app, "policy") if p["Статус"] == "Действует"]
+        active = [p for p in await gosuslugi_docs(app, "policy") if p["Статус"] == "Действует"]
         assert [(p["Номер полиса"], p.get("Телефон")) for p in active] == [(number, "+7(910)0000001")]
         assert set(await app.states("policy")) == {"level"}
         assert (await clinic.fields("result", "r"))["policy_number"] == number
@@ -142,14 +142,14 @@ async def test_records_are_read_while_the_capability_statement_is_unavailable() 
     clinic = Clinic(patient())
     clinic.server.before = lambda r: clinic.server.respond(504) if r.url.endswith("/metadata") else None
     assert [r.ref async for page in clinic.system.changes("policy", None) for r in page.observations] == ["p"]
-    assert sum(url.endswith("/metadata") for url in clinic.server.asked) == 1
+    assert sum(url.endswith("/metadata") for url in clinic.server.requested_urls) == 1
 
 
 async def test_repair_removes_a_refused_vaccination_that_an_earlier_release_delivered(tmp_path: Path) -> None:
     clinic = Clinic(patient(), immunization())
     async with clinic.synchronized(tmp_path) as app:
-        assert len(await at_gosuslugi(app, "vaccination")) == 1
+        assert len(await gosuslugi_docs(app, "vaccination")) == 1
         clinic.server.records["Immunization"]["i"]["status"] = "not-done"  # the version stays the same
         record = app.context.map_observation(await clinic.record("vaccination", "i"))
         await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], act=REPAIR))
-        assert await at_gosuslugi(app, "vaccination") == []
+        assert await gosuslugi_docs(app, "vaccination") == []

@@ -129,7 +129,7 @@ $(FORMER)/medmost:
 	$(MAKE) -C build/former setup
 
 former: setup-dev $(FORMER)/medmost ## test that the previous release still works with its database after an upgrade is rolled back
-	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest tests/e2e/cli/test_former_program.py $(ARGS)
+	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest tests/e2e/cli/test_previous_release.py $(ARGS)
 
 FULL_TESTS = $(shell grep -rl --include='test_*.py' 'mark\.full' tests)
 test-full: setup-dev $(FORMER)/medmost ## run the long tests that `make test` skips: planted mistakes, incidents, rollback to a release

@@ -692,7 +692,7 @@ V14.2.1:
   ru: Номера полисов не попадают в URL.
   en: URLs never contain policy numbers.
   tests:
-    - browser/test_console_acts.py::test_policy_number_never_appears_in_urls
+    - browser/test_console_actions.py::test_policy_number_never_appears_in_urls
 V14.2.2 V14.3.2:
   ru: Кеширование страниц в браузере и на прокси запрещено.
   en: Browsers and proxies are not allowed to cache pages.

@@ -111,9 +111,13 @@ def _digits(value: str, _: int) -> str:
 
 
 VISIT_STATUSES = (
-    ("Записан", "BOOKED"), ("Прибыл", "ARRIVED"), ("Завершён", "FULFILLED"), ("Не явился", "NOSHOW"),
-    ("Отменена", "CANCELLED"), ("Отклонена", "REJECTED"),
-)  # fmt: skip
+    ("Записан", "BOOKED"),
+    ("Прибыл", "ARRIVED"),
+    ("Завершён", "FULFILLED"),
+    ("Не явился", "NOSHOW"),
+    ("Отменена", "CANCELLED"),
+    ("Отклонена", "REJECTED"),
+)
 
 
 def _amount(text: str) -> Any:

@@ -28,10 +28,15 @@ ALL = 18
 def connect(name: str, address: str, **changes: object) -> DescribedSystem:
     system = load_system(FILES / f"{name}.yaml")
     settings = {
-        "base_url": address, "client_id": NAME, "client_secret": PASSWORD, "api_key": "",
+        "base_url": address,
+        "client_id": NAME,
+        "client_secret": PASSWORD,
+        "api_key": "",
         "webhook_secret": "",
-        "environment": "stand", "collections": system.collections, **changes,
-    }  # fmt: skip
+        "environment": "stand",
+        "collections": system.collections,
+        **changes,
+    }
     return connect_emias(
         msgspec.convert(settings, EmiasSettings), MemoryVault(), MachineClock(), system=system
     )

@@ -28,10 +28,14 @@ def connect(directory: Path, address: str) -> DescribedSystem:
     file = directory / "clinic.yaml"
     file.write_text(SYSTEM, encoding="utf-8")
     settings = {
-        "base_url": address, "client_id": NAME, "client_secret": PASSWORD, "api_key": "",
+        "base_url": address,
+        "client_id": NAME,
+        "client_secret": PASSWORD,
+        "api_key": "",
         "webhook_secret": "",
-        "environment": "stand", "collections": {"policy": "patients"},
-    }  # fmt: skip
+        "environment": "stand",
+        "collections": {"policy": "patients"},
+    }
     system = load_system(file)
     return connect_emias(
         msgspec.convert(settings, EmiasSettings), MemoryVault(), MachineClock(), system=system

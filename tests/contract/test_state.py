@@ -138,13 +138,25 @@ async def test_pair_round_trips(state: Database) -> None:
         origin=None,
     )
     pair = Pair(
-        id=7, kind="policy", hold="duplicate", refused="no", unsure=["f"], wanted={"g": Wanted("z",
-        [Side.EMIAS])},
-        gosuslugi=SideState(ref="g1", version=3, presence="here", packed_doc=packed({"F": ["a", 1, None]}),
-                            now={"f": "a"},
-                            settled={"f": "a"}, sent=sent, incarnation=2, late={"f": ["c"]}),
+        id=7,
+        kind="policy",
+        hold="duplicate",
+        refused="no",
+        unsure=["f"],
+        wanted={"g": Wanted("z", [Side.EMIAS])},
+        gosuslugi=SideState(
+            ref="g1",
+            version=3,
+            presence="here",
+            packed_doc=packed({"F": ["a", 1, None]}),
+            now={"f": "a"},
+            settled={"f": "a"},
+            sent=sent,
+            incarnation=2,
+            late={"f": ["c"]},
+        ),
         emias=SideState(ref="e1", version=9, presence="gone"),
-    )  # fmt: skip
+    )
     saved = PairRow(pair, b"key", False, b"patient", 17, "conflict", "G", 5.0, 4, {"emias": 2.0})
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
     loaded = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [7, 8]))
@@ -455,8 +467,11 @@ async def test_deliveries_wake_when_due(
 
 async def test_recovered_system_releases_only_its_deliveries(state: Database) -> None:
     late = {"state": "waiting", "not_before": 99.0}
-    rows = [due(1, reason="unreachable", **late), due(2, reason="parent", **late),
-            due(3, Side.GOSUSLUGI, reason="unreachable", **late)]  # fmt: skip
+    rows = [
+        due(1, reason="unreachable", **late),
+        due(2, reason="parent", **late),
+        due(3, Side.GOSUSLUGI, reason="unreachable", **late),
+    ]
     await state.write(lambda tx: deliveries.save(tx, rows))
     await state.write(lambda tx: deliveries.release_waiting(tx, "emias", ["unreachable", "unread"]))
     states = await state.read(lambda tx: deliveries.of_pairs(tx, [1, 2, 3]))
@@ -558,8 +573,10 @@ async def test_statistics_follow_comparison_updates(state: Database) -> None:
     def check(tx: Transaction) -> None:
         (totals,) = comparisons.sum_counters(tx, ["policy"], ("operation",), round_=1)
         assert {name: totals[name] for name in ("compared", "undecided", "emias")} == {
-            "compared": 2, "undecided": 0, "emias": 1,
-        }  # fmt: skip
+            "compared": 2,
+            "undecided": 0,
+            "emias": 1,
+        }
         fields = comparisons.sum_counters(tx, ["policy"], ("field",), since="1970-01-01")
         assert [(row["field"], row["compared"], row["emias"]) for row in fields] == [
             ("phone", 2, 0),

@@ -234,9 +234,12 @@ async def test_the_openid_provider_is_reached_through_a_proxy(authority: Authori
     received: list[str] = []
     async with server(authority.serving()) as port, proxy("clinic:secret", received) as proxy_port:
         settings = OpenId(
-            issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=str(authority.file),
-            proxy=f"http://clinic@127.0.0.1:{proxy_port}", proxy_password="secret",
-        )  # fmt: skip
+            issuer=f"https://127.0.0.1:{port}",
+            client_id="medmost",
+            ca=str(authority.file),
+            proxy=f"http://clinic@127.0.0.1:{proxy_port}",
+            proxy_password="secret",
+        )
         with pytest.raises(MedmostError, match="is unavailable"):  # it connects but returns {}
             await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
     assert f"127.0.0.1:{port}" in received

@@ -125,9 +125,15 @@ def start_ok(port: int, user: str, password: str) -> tuple[int, int]:
     table = b"\x0ccapabilitiesF" + len(capability).to_bytes(4, "big") + capability
     login = f"\0{user}\0{password}".encode()
     payload = (
-        (10).to_bytes(2, "big") + (11).to_bytes(2, "big") + len(table).to_bytes(4, "big") + table
-        + b"\x05PLAIN" + len(login).to_bytes(4, "big") + login + b"\x05en_US"
-    )  # fmt: skip
+        (10).to_bytes(2, "big")
+        + (11).to_bytes(2, "big")
+        + len(table).to_bytes(4, "big")
+        + table
+        + b"\x05PLAIN"
+        + len(login).to_bytes(4, "big")
+        + login
+        + b"\x05en_US"
+    )
     with (
         socket.create_connection(("127.0.0.1", port), timeout=20) as connection,
         connection.makefile("rb") as stream,

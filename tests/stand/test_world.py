@@ -88,9 +88,15 @@ def test_too_few_citizens_are_rejected() -> None:
 
 def test_collection_sizes_are_close_to_the_expected_ones(world: World) -> None:
     sizes = {
-        "policies": 1000, "organizations": 30, "schedules": 80, "slots": 1500,
-        "visits": 1200, "results": 1000, "vaccinations": 1200, "requests": 500,
-    }  # fmt: skip
+        "policies": 1000,
+        "organizations": 30,
+        "schedules": 80,
+        "slots": 1500,
+        "visits": 1200,
+        "results": 1000,
+        "vaccinations": 1200,
+        "requests": 500,
+    }
     for collection, expected in sizes.items():
         keys = {
             key for system in ("gosuslugi", "emias") for key in _parse_records(world, system, collection)[0]

@@ -37,9 +37,16 @@ class Exchange:
 
 
 def masked(
-    mask: Mask, method: str, path: str, query: str, headers: dict[str, str], body: bytes, status: int,
-    answer_headers: dict[str, str], answer: bytes,
-) -> Exchange:  # fmt: skip
+    mask: Mask,
+    method: str,
+    path: str,
+    query: str,
+    headers: dict[str, str],
+    body: bytes,
+    status: int,
+    answer_headers: dict[str, str],
+    answer: bytes,
+) -> Exchange:
     """Return a masked exchange that is safe to store."""
     return Exchange(
         method,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from e2e.console.test_page_words import visible_text
+from e2e.console.test_page_wording import visible_text
 from e2e.rollout.test_audit import edit_without_version
 from support.console.server import console_env, policy
 

@@ -284,12 +284,18 @@ async def test_overview_displays_full_status(client: aiohttp.ClientSession) -> N
     assert code == 200
     assert headers["content-type"] == "text/html; charset=utf-8"
     for expected in (
-        "Синхронизация работает, есть задачи", "истекает срок сертификата",
-        "Госуслуги На связи", "ЕМИАС На связи", "Токен 51 мин 40 с", "Сертификат 12 дн",
+        "Синхронизация работает, есть задачи",
+        "истекает срок сертификата",
+        "Госуслуги На связи",
+        "ЕМИАС На связи",
+        "Токен 51 мин 40 с",
+        "Сертификат 12 дн",
         "Полисы полная синхронизация 99,9 % 99,9 % 12 345 0 конфликт 2 ошибка в данных 1 2 4 с 3 мин",
         "Записи на приём для 25 % пациентов – 0 0 –",
-        "не доставлены 5", "Конфликтов разрешено автоматически 31", "Поддержка: 8-800-000-00-00",
-    ):  # fmt: skip
+        "не доставлены 5",
+        "Конфликтов разрешено автоматически 31",
+        "Поддержка: 8-800-000-00-00",
+    ):
         assert expected in text, expected
     assert "built-in method" not in text, "a template label has the same name as a dict method"
     assert html.index('data-system="gosuslugi"') < html.index('data-system="emias"')

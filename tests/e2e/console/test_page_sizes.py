@@ -38,8 +38,11 @@ UNIQUE_COLUMNS = {
 }
 """Tables that can grow large, with an SQL expression for each unique column other than the IDs."""
 VIEWS = (
-    "/waiting?state=invalid", "/waiting?state=refused", "/conflicts?state=resolved", "/conflicts?kind=policy",
-)  # fmt: skip
+    "/waiting?state=invalid",
+    "/waiting?state=refused",
+    "/conflicts?state=resolved",
+    "/conflicts?kind=policy",
+)
 
 
 def copy_rows(tx: Transaction, table: str, overrides: dict[str, str]) -> None:

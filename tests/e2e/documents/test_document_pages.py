@@ -53,11 +53,19 @@ async def waiting_document(env: ConsoleEnv) -> int:
         (row,) = pairs.by_ids(tx, backend.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
         file = drafts.make(tx, row, 1).body or MINIMAL_FILE
         document = StoredDocument(
-            id=0, uid="u", pair=row.pair.id, kind="result", edition="186", version=1,
-            made_from=row.pair.emias.version, state=DocumentState.UNSIGNED, made_at=0.0, changed_at=0.0,
-            patient=row.patient_index, contents=Contents(file=file, doctor=DOCTOR,
-            doctor_name="Зверев Артём"),
-        )  # fmt: skip
+            id=0,
+            uid="u",
+            pair=row.pair.id,
+            kind="result",
+            edition="186",
+            version=1,
+            made_from=row.pair.emias.version,
+            state=DocumentState.UNSIGNED,
+            made_at=0.0,
+            changed_at=0.0,
+            patient=row.patient_index,
+            contents=Contents(file=file, doctor=DOCTOR, doctor_name="Зверев Артём"),
+        )
         return documents.add(tx, backend.context.cipher, document).id
 
     return await backend.database.write(store_document)

@@ -27,9 +27,13 @@ from support.memory.citizen import citizen_pages
 
 NUMBER, CORRECTED, OLD = "7756410834123459", "7748410896000058", "7752410895000045"
 ANNA: dict[str, Any] = {
-    "last_name": "Воробьёва", "first_name": "Алёна", "patronymic": None, "birth_date": "1985-03-15",
-    "snils": "11223344595", "sex": "female",
-}  # fmt: skip
+    "last_name": "Воробьёва",
+    "first_name": "Алёна",
+    "patronymic": None,
+    "birth_date": "1985-03-15",
+    "snils": "11223344595",
+    "sex": "female",
+}
 
 
 @dataclass

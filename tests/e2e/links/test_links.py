@@ -266,8 +266,11 @@ async def test_policy_unknown_to_emias_is_not_linked(linking: Linking) -> None:
     code, response = await try_operation(systems, "link.import", rows=rows)
     assert (code, len(response["linked"]), response["rounded"]) == (1, 1, False)
     codes = [(row["row"], row["code"], row["field"]) for row in response["refused"]]
-    assert codes == [(1, "MM-LINK-PERSON", "policy_number"), (2, "MM-LINK-PERSON", "policy_number"),
-                     (3, "MM-LINK-POLICY", "policy_number")]  # fmt: skip
+    assert codes == [
+        (1, "MM-LINK-PERSON", "policy_number"),
+        (2, "MM-LINK-PERSON", "policy_number"),
+        (3, "MM-LINK-POLICY", "policy_number"),
+    ]
     assert (await try_operation(systems, "link.import", rows=[rows[0], rows[2]]))[1]["rounded"]
 
 

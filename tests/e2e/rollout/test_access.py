@@ -1,6 +1,6 @@
 """Test with five-second tokens: renewals never overlap, and no write is rejected.
 
-tests/stand/test_doors.py checks that every simulator route rejects invalid credentials.
+tests/stand/test_entry_points.py checks that every simulator route rejects invalid credentials.
 """
 
 from __future__ import annotations

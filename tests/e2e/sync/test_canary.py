@@ -281,12 +281,15 @@ async def human_log(systems: Systems) -> bytes:
     await systems.faults("emias", {"effect": "html-200", "method": "GET"})
     read_fd, write_fd = pty.openpty()
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "medmost.cli.main", "run",
+        sys.executable,
+        "-m",
+        "medmost.cli.main",
+        "run",
         stdin=asyncio.subprocess.DEVNULL,
         stdout=write_fd,
         stderr=write_fd,
         env={**os.environ, "MEDMOST_CONFIG": str(systems.folder), "MEDMOST_LANG": "en", **systems.environ},
-    )  # fmt: skip
+    )
     os.close(write_fd)
     os.set_blocking(read_fd, False)
     output, deadline = b"", time.monotonic() + 40

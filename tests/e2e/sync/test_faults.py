@@ -53,13 +53,18 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
         results = await asyncio.gather(
             *(
                 every_fault(
-                    tmp_path / str(number), seconds=SECONDS, mixture=mixture, life=10, people=40,
+                    tmp_path / str(number),
+                    seconds=SECONDS,
+                    mixture=mixture,
+                    life=10,
+                    people=40,
                     seed=SEED + number,
-                    together=6, only=effects,
+                    together=6,
+                    only=effects,
                 )
                 for number, (effects, mixture) in enumerate(parts)
             )
-        )  # fmt: skip
+        )
     fault_runs = [fault_run for fault_env in results for fault_run in fault_env]
     assert all(fault_run.fired > 0 for fault_run in fault_runs), [str(fault_run) for fault_run in fault_runs]
     assert sum(fault_run.user_actions for fault_run in fault_runs) > 500

@@ -22,9 +22,13 @@ from support.memory.app import mappings
 
 OLD, NEW = "7756410834123459", "7748410896000058"
 ANNA: dict[str, Any] = {
-    "last_name": "Воробьёва", "first_name": "Алёна", "patronymic": None, "birth_date": "1985-03-15",
-    "snils": "11223344595", "sex": "female",
-}  # fmt: skip
+    "last_name": "Воробьёва",
+    "first_name": "Алёна",
+    "patronymic": None,
+    "birth_date": "1985-03-15",
+    "snils": "11223344595",
+    "sex": "female",
+}
 CONSENT = {"text": "на бумаге"}
 
 

@@ -10,15 +10,24 @@ from support.memory.records import TickingClock
 
 NUMBER = "7756410834123459"
 POLICY: dict[str, Any] = {
-    "policyNumber": NUMBER, "policyType": "3", "lastName": "Воробьёва", "firstName": "Алёна",
-    "birthDate": "1985-03-15", "sex": "F", "snils": "11223344595", "status": "ACTIVE",
-}  # fmt: skip
+    "policyNumber": NUMBER,
+    "policyType": "3",
+    "lastName": "Воробьёва",
+    "firstName": "Алёна",
+    "birthDate": "1985-03-15",
+    "sex": "F",
+    "snils": "11223344595",
+    "status": "ACTIVE",
+}
 VISIT: dict[str, Any] = {
-    "Номер полиса": NUMBER, "OID организации": "1.2.643.5.1.13.13.12.2.77.10425",
+    "Номер полиса": NUMBER,
+    "OID организации": "1.2.643.5.1.13.13.12.2.77.10425",
     "СНИЛС врача": "087-654-303 00",
-    "Начало приёма": "23.12.2026 10:00", "Окончание приёма": "23.12.2026 10:12", "Статус записи": "Записан",
+    "Начало приёма": "23.12.2026 10:00",
+    "Окончание приёма": "23.12.2026 10:12",
+    "Статус записи": "Записан",
     "Кем записан": "Пациент",
-}  # fmt: skip
+}
 
 
 async def test_visit_canceled_during_write_is_not_marked_rejected(tmp_path: Path) -> None:

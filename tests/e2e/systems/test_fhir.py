@@ -98,12 +98,15 @@ async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) ->
     with exclusive_server("hapi") as url:
         arguments = ["--once", "--people", "60", "--emias", "fhir-r4", "--emias-url", url, "--folder", "demo"]
         process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "medmost_demo.demo", *arguments,
+            sys.executable,
+            "-m",
+            "medmost_demo.demo",
+            *arguments,
             cwd=tmp_path,
             env={**os.environ, "DEMO_PORTS": ",".join(str(free_port()) for _ in range(3))},
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
-        )  # fmt: skip
+        )
         out, _ = await asyncio.wait_for(process.communicate(), 600)
     assert process.returncode == 0, out.decode()
 

@@ -35,16 +35,26 @@ def policy(number: str) -> dict[str, Body]:
     """Return the same policy as the users of each system enter it."""
     return {
         "gosuslugi": {
-            "Номер полиса": number, "Вид полиса": "Полис ОМС единого образца", "Фамилия": "Воробьёва",
+            "Номер полиса": number,
+            "Вид полиса": "Полис ОМС единого образца",
+            "Фамилия": "Воробьёва",
             "Имя": "Алёна",
-            "Дата рождения": "15.03.1985", "Пол": "Женский", "Телефон": "+7(910)2206415",
+            "Дата рождения": "15.03.1985",
+            "Пол": "Женский",
+            "Телефон": "+7(910)2206415",
             "Статус": "Действует",
         },
         "emias": {
-            "policyNumber": number, "policyType": "3", "lastName": "Воробьёва", "firstName": "Алёна",
-            "birthDate": "1985-03-15", "sex": "F", "phone": "+79102206415", "status": "ACTIVE",
+            "policyNumber": number,
+            "policyType": "3",
+            "lastName": "Воробьёва",
+            "firstName": "Алёна",
+            "birthDate": "1985-03-15",
+            "sex": "F",
+            "phone": "+79102206415",
+            "status": "ACTIVE",
         },
-    }  # fmt: skip
+    }
 
 
 async def wait_for_output(

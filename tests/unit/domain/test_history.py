@@ -90,10 +90,15 @@ def test_shared_row_is_taken_from_first_history() -> None:
 
 
 ROWS = st.lists(
-    st.builds(row, st.sampled_from(["1", "2", "3", None]), st.sampled_from(["1", "2", None]),
-              st.integers(1, 3), st.sampled_from(["10:00:00", "10:00:30", "11:00:00"])),
+    st.builds(
+        row,
+        st.sampled_from(["1", "2", "3", None]),
+        st.sampled_from(["1", "2", None]),
+        st.integers(1, 3),
+        st.sampled_from(["10:00:00", "10:00:30", "11:00:00"]),
+    ),
     max_size=4,
-)  # fmt: skip
+)
 
 
 @given(ROWS, ROWS)

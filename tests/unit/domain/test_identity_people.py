@@ -219,8 +219,15 @@ def under_a_parent(population: Population) -> Iterator[Case]:
 
 
 SCENARIOS: tuple[Callable[[Population], Iterator[Case]], ...] = (
-    ordinary_people, newborn, twins, namesakes, changed_number, changed_name, one_mistake, under_a_parent,
-)  # fmt: skip
+    ordinary_people,
+    newborn,
+    twins,
+    namesakes,
+    changed_number,
+    changed_name,
+    one_mistake,
+    under_a_parent,
+)
 
 
 def test_no_false_match_in_100_000_comparisons(capsys: pytest.CaptureFixture[str]) -> None:

@@ -50,8 +50,11 @@ def describe(merged: MergeResult, name: str = "f") -> str:
         return "conflict"
     if name in merged.level:
         return "level"
-    written = [f"{side.value[0].upper()}:={plan.fields[name] or '-'}" for side, plan in merged.writes.items()
-               if name in plan.fields]  # fmt: skip
+    written = [
+        f"{side.value[0].upper()}:={plan.fields[name] or '-'}"
+        for side, plan in merged.writes.items()
+        if name in plan.fields
+    ]
     decided = "!" if any(decision.field == name for decision in merged.decided) else ""
     return " ".join(written) + decided if written else "nothing"
 
@@ -187,8 +190,12 @@ def test_status_only_moves_forward(before: str, g: str, e: str, _: str, expected
 def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | None, winner: Side) -> None:
     record_kind = kind(Field(name="f", owner=Owner.LATEST))
     stamp = NOON + g_after_e if g_after_e is not None else None
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "x"}, {"f": "a"}, stamp=stamp),
-                emias=live({"f": "y"}, {"f": "a"}, stamp=NOON))  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": "x"}, {"f": "a"}, stamp=stamp),
+        emias=live({"f": "y"}, {"f": "a"}, stamp=NOON),
+    )
     merged = merge(pair, record_kind)
     assert merged.writes[winner.other].fields == {"f": "x" if winner is G else "y"}
     assert [(d.winner, d.lost) for d in merged.decided] == [(winner, "y" if winner is G else "x")]
@@ -214,9 +221,12 @@ def visit(
     def state(now: tuple[str, str | None]) -> dict[str, Any]:
         return {"state": now[0], "reason": now[1]}
 
-    return merge(Pair(id=1, kind="thing", gosuslugi=live(state(g), state(before)), emias=live(state(e),
-                 state(before))),
-                 VISIT)  # fmt: skip
+    return merge(
+        Pair(
+            id=1, kind="thing", gosuslugi=live(state(g), state(before)), emias=live(state(e), state(before))
+        ),
+        VISIT,
+    )
 
 
 def test_operator_chosen_reason_survives_status_change() -> None:
@@ -251,9 +261,12 @@ def test_reason_is_not_sent_during_status_conflict() -> None:
 
 def test_reason_in_unconfirmed_write_is_not_merged() -> None:
     pending = sent("put", reason="ill")
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"state": "booked", "reason": "ill"}, {"state": "booked"}),
-                emias=live({"state": "cancelled", "reason": "late"}, {"state": "booked"},
-                sent=pending))  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"state": "booked", "reason": "ill"}, {"state": "booked"}),
+        emias=live({"state": "cancelled", "reason": "late"}, {"state": "booked"}, sent=pending),
+    )
     merged = merge(pair, VISIT)
     assert merged.writes[G].fields == {"state": "cancelled"}
     assert merged.level == []
@@ -281,8 +294,12 @@ def row(number: int, origin: str | None = None) -> dict[str, Any]:
 
 def test_new_rows_are_sent_in_both_directions() -> None:
     old, g_row, e_row = row(1), row(2), row(3)
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": [old, g_row]}, {"f": [old]}),
-                emias=live({"f": [old, e_row]}, {"f": [old]}))  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": [old, g_row]}, {"f": [old]}),
+        emias=live({"f": [old, e_row]}, {"f": [old]}),
+    )
     merged = merge(pair, GROWING)
     assert [r["id"] for r in merged.writes[G].fields["f"]] == ["1", "2", "3"]
     assert [r["id"] for r in merged.writes[E].fields["f"]] == ["1", "2", "3"]
@@ -291,8 +308,12 @@ def test_new_rows_are_sent_in_both_directions() -> None:
 def test_row_is_sent_even_if_baseline_contains_it() -> None:
     """Storing the union as the baseline must not hide the rows that the source is missing."""
     all_rows = [row(1), row(2), row(3, origin="3")]
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": all_rows}, {"f": all_rows}),
-                emias=live({"f": [row(1), row(3)]}, {"f": [row(1), row(3)]}))  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": all_rows}, {"f": all_rows}),
+        emias=live({"f": [row(1), row(3)]}, {"f": [row(1), row(3)]}),
+    )
     merged = merge(pair, GROWING)
     assert set(merged.writes) == {E}
 
@@ -372,8 +393,12 @@ def test_rejected_visit_is_not_created() -> None:
 
 
 def test_rejection_is_written_back_before_retry() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "booked"}, {"f": "booked"}),
-                wanted={"f": Wanted("rejected", [G])})  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": "booked"}, {"f": "booked"}),
+        wanted={"f": Wanted("rejected", [G])},
+    )
     merged = merge(pair, PLAIN)
     assert merged.writes[G].fields == {"f": "rejected"}
     assert E not in merged.writes
@@ -403,15 +428,23 @@ def test_single_side_field_is_never_propagated() -> None:
 
 def test_field_in_unconfirmed_write_is_not_merged() -> None:
     record_kind = kind(Field(name="f"), Field(name="g"))
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b", "g": "b"}, {"f": "a", "g": "a"}),
-                emias=live({"f": "a", "g": "a"}, {"f": "a", "g": "a"}, sent=sent("put", f="b")))  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": "b", "g": "b"}, {"f": "a", "g": "a"}),
+        emias=live({"f": "a", "g": "a"}, {"f": "a", "g": "a"}, sent=sent("put", f="b")),
+    )
     assert merge(pair, record_kind).writes[E].fields == {"g": "b"}
 
 
 def test_late_write_is_not_treated_as_a_change() -> None:
     record_kind = kind(Field(name="f", owner=Owner.PERSON))
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "new"}, BASE),
-                emias=live({"f": "echo"}, BASE, late={"f": ["echo"]}))  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": "new"}, BASE),
+        emias=live({"f": "echo"}, BASE, late={"f": ["echo"]}),
+    )
     assert describe(merge(pair, record_kind)) == "E:=new"
 
 
@@ -433,9 +466,13 @@ def test_suspect_field_conflicts_until_both_sides_agree() -> None:
 
 
 def test_decision_is_sent_to_outdated_sides() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "x"}, {"f": "x"}), emias=live({"f": "y"},
-                {"f": "y"}),
-                wanted={"f": Wanted("z", [G, E])})  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": "x"}, {"f": "x"}),
+        emias=live({"f": "y"}, {"f": "y"}),
+        wanted={"f": Wanted("z", [G, E])},
+    )
     merged = merge(pair, PLAIN)
     assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
 
@@ -456,9 +493,13 @@ def test_restored_value_replaces_value_shared_by_both_sides() -> None:
 
 
 def test_newer_change_cancels_decision() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "n"}, {"f": "x"}), emias=live({"f": "y"},
-                {"f": "y"}),
-                wanted={"f": Wanted("z", [G, E])})  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=live({"f": "n"}, {"f": "x"}),
+        emias=live({"f": "y"}, {"f": "y"}),
+        wanted={"f": Wanted("z", [G, E])},
+    )
     merged = merge(pair, PLAIN)
     update_baselines(pair, merged)
     assert describe(merged) == "E:=n"
@@ -527,8 +568,12 @@ def test_equal_reason_is_in_sync_while_status_changes() -> None:
 def test_conflict_blocks_entire_clinical_record() -> None:
     fields = Field(name="f", owner=Owner.PERSON), Field(name="g")
     for clinical in (False, True):
-        pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "x", "g": "n"}, {"f": "a", "g": "a"}),
-                    emias=live({"f": "y", "g": "a"}, {"f": "a", "g": "a"}))  # fmt: skip
+        pair = Pair(
+            id=1,
+            kind="thing",
+            gosuslugi=live({"f": "x", "g": "n"}, {"f": "a", "g": "a"}),
+            emias=live({"f": "y", "g": "a"}, {"f": "a", "g": "a"}),
+        )
         merged = merge(pair, kind(*fields, clinical=clinical))
         assert "f" in merged.conflicts
         assert bool(merged.writes) is not clinical

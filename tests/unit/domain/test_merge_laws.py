@@ -26,8 +26,17 @@ def cases(draw: st.DrawFn) -> tuple[Pair, Kind]:
     fields.append(Field(name="state", style=Style.FORWARD, order=ORDER))
     source = draw(st.sampled_from([None, None, *BOTH]))
     creates = BOTH if source is None else (source.other,)
-    kind = Kind(name="thing", collection="things", title_ru="", title_en="", fields=tuple(fields), key=("f",),
-                source=source, creates=creates, clinical=draw(st.booleans()))  # fmt: skip
+    kind = Kind(
+        name="thing",
+        collection="things",
+        title_ru="",
+        title_en="",
+        fields=tuple(fields),
+        key=("f",),
+        source=source,
+        creates=creates,
+        clinical=draw(st.booleans()),
+    )
     return Pair(id=1, kind="thing", gosuslugi=draw(sides()), emias=draw(sides())), kind
 
 

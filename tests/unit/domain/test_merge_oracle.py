@@ -139,10 +139,16 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
         if key not in kinds:
             specs = (Spec("f"), Spec("g", only=only))
             kinds[key] = Kind(
-                name="thing", collection="things", title_ru="", title_en="", key=("f",),
-                fields=tuple(map(cases.field, specs)), source=source and Side(source),
-                creates=tuple(map(Side, creates)), refusal={"NO": {"f": "refused", "g": None}},
-            )  # fmt: skip
+                name="thing",
+                collection="things",
+                title_ru="",
+                title_en="",
+                key=("f",),
+                fields=tuple(map(cases.field, specs)),
+                source=source and Side(source),
+                creates=tuple(map(Side, creates)),
+                refusal={"NO": {"f": "refused", "g": None}},
+            )
         pair = Pair(
             id=1,
             kind="thing",
@@ -198,8 +204,12 @@ def test_pair_is_closed_once_no_write_is_unconfirmed() -> None:
         fields=(cases.field(Spec("f")),),
     )
     for g, e, g_write, e_write in itertools.product(NEVER_OR_GONE, NEVER_OR_GONE, WRITES, WRITES):
-        pair = Pair(id=1, kind="thing", gosuslugi=SideState(presence=g, sent=sent(g_write)),
-                    emias=SideState(presence=e, sent=sent(e_write)))  # fmt: skip
+        pair = Pair(
+            id=1,
+            kind="thing",
+            gosuslugi=SideState(presence=g, sent=sent(g_write)),
+            emias=SideState(presence=e, sent=sent(e_write)),
+        )
         merged = merge(pair, kind)
         assert merged.over is (g_write is e_write is None)
         assert merged == MergeResult(over=merged.over)

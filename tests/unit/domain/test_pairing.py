@@ -49,14 +49,29 @@ def tombstone(version: int) -> Observation:
 
 
 def side(value: Any, settled: Any = "a", version: int = 1, ref: str = "e1", **overrides: Any) -> SideState:
-    return SideState(ref=ref, version=version, presence="here", packed_doc=packed({"f": value}),
-                     now={"f": value}, settled={"f": settled}, **overrides)  # fmt: skip
+    return SideState(
+        ref=ref,
+        version=version,
+        presence="here",
+        packed_doc=packed({"f": value}),
+        now={"f": value},
+        settled={"f": settled},
+        **overrides,
+    )
 
 
 def put(value: Any = "b", source: Any = "b", expected: int = 1) -> Sent:
-    return Sent(op="put", fields={"f": value}, source={"f": source}, doc={"f": value}, expected=expected,
-                ref="e1",
-                key="k", origin=None, before={"f": "a"})  # fmt: skip
+    return Sent(
+        op="put",
+        fields={"f": value},
+        source={"f": source},
+        doc={"f": value},
+        expected=expected,
+        ref="e1",
+        key="k",
+        origin=None,
+        before={"f": "a"},
+    )
 
 
 def pending_pair(now: Any = "b", **overrides: Any) -> Pair:
@@ -129,8 +144,9 @@ def test_last_edit_of_field_survives_changes_to_other_fields() -> None:
     assert observe_version(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}
     assert observe_version(pair, 3, "Belova", f="b", g=1) == {"f": SECOND}
     assert observe_version(pair, 4, "Belova", f="b", g=2) == {
-        "f": SECOND, "g": Edit(datetime(2026, 12, 4, tzinfo=UTC), "Belova"),
-    }  # fmt: skip
+        "f": SECOND,
+        "g": Edit(datetime(2026, 12, 4, tzinfo=UTC), "Belova"),
+    }
     assert "f" not in observe_version(pair, 5, "Belova", f="a", g=2)
 
 
@@ -320,11 +336,22 @@ def test_tombstone_confirms_own_delete() -> None:
 
 
 def test_created_record_replaces_previous_record_with_higher_version() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=side("b", ref="g1"),
-                emias=SideState(ref="e1", version=9, presence="gone"))  # fmt: skip
-    pair.emias.sent = Sent(op="create", fields={"f": "b"}, source={"f": "b"}, doc={}, expected=-1, ref=None,
-                           key="k",
-                           origin="mark")  # fmt: skip
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=side("b", ref="g1"),
+        emias=SideState(ref="e1", version=9, presence="gone"),
+    )
+    pair.emias.sent = Sent(
+        op="create",
+        fields={"f": "b"},
+        source={"f": "b"},
+        doc={},
+        expected=-1,
+        ref=None,
+        key="k",
+        origin="mark",
+    )
     pairing.apply_write_response(pair, kind(), E, *make_observation(1, "b", ref="e2", origin="mark"))
     assert (pair.emias.ref, pair.emias.version, pair.emias.presence) == ("e2", 1, "here")
     assert pair.emias.incarnation == 1

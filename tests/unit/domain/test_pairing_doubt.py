@@ -125,8 +125,14 @@ def test_deferred_write_is_confirmed_once_visible(
 
 
 def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
-    two_field_kind = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",),
-               fields=(Field(name="f", owner=Owner.PERSON), Field(name="g", owner=Owner.PERSON)))  # fmt: skip
+    two_field_kind = Kind(
+        name="thing",
+        collection="things",
+        title_ru="",
+        title_en="",
+        key=("key",),
+        fields=(Field(name="f", owner=Owner.PERSON), Field(name="g", owner=Owner.PERSON)),
+    )
     for in_flight in (True, False):
         emias_state = side("b", now={"f": "b", "g": "x"}, settled={"f": "a", "g": "a"})
         pair = make_pair(emias_state, write("put", fields={"f": "b", "g": "b"}, source={"f": "B", "g": "B"}))
@@ -175,8 +181,15 @@ def test_third_value_requires_review_unless_a_rule_is_safe(
 
 
 def test_one_way_kind_has_no_suspect_fields() -> None:
-    one_way_kind = Kind(name="thing", collection="things", title_ru="", title_en="", key=("key",), source=G,
-               fields=(Field(name="f", owner=Owner.PERSON),))  # fmt: skip
+    one_way_kind = Kind(
+        name="thing",
+        collection="things",
+        title_ru="",
+        title_en="",
+        key=("key",),
+        source=G,
+        fields=(Field(name="f", owner=Owner.PERSON),),
+    )
     pair = make_pair(side("x"), write("put"))
     pairing.resolve_unconfirmed_write(pair, one_way_kind, E, flying=False, ended=False)
     assert (pair.unsure, pair.emias.late, pair.emias.sent) == ([], {}, None)

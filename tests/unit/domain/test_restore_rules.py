@@ -16,13 +16,17 @@ from support.memory.records import START
 
 G, E = BOTH
 KIND = Kind(
-    name="visit", collection="visits", title_ru="", title_en="", key=("room",),
+    name="visit",
+    collection="visits",
+    title_ru="",
+    title_en="",
+    key=("room",),
     fields=(
         Field(name="room", owner=Owner.EMIAS),
         Field(name="phone", owner=Owner.GOSUSLUGI),
         Field(name="status", owner=Owner.EMIAS, style=Style.FORWARD, order={"booked": ("cancelled",)}),
     ),
-)  # fmt: skip
+)
 STORED = {"room": "1", "phone": "1", "status": "cancelled"}
 
 

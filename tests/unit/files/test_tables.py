@@ -106,8 +106,9 @@ def test_row_with_wrong_cell_count_is_reported_without_affecting_others(tmp_path
     result = read(tmp_path, text() + "1,2,на бумаге, подписано,12.05.1980\n1,2\n" + text().split("\n", 1)[1])
     assert cells(result) == ROWS * 2
     assert [(row["row"], row["line"], row["code"]) for row in result.misfits] == [
-        (3, 4, "MM-LINK-ROW"), (4, 5, "MM-LINK-ROW"),
-    ]  # fmt: skip
+        (3, 4, "MM-LINK-ROW"),
+        (4, 5, "MM-LINK-ROW"),
+    ]
 
 
 def test_row_without_its_last_cell_is_accepted_and_reported(tmp_path: Path) -> None:
@@ -206,8 +207,10 @@ def test_every_sheet_is_read_or_reported_and_hidden_rows_are_rejected(tmp_path: 
     consents = read(tmp_path, out.getvalue())
     rows = consents.rows
     assert [(row["row"], row["sheet"], row["line"], row["oid"], row["birth_date"]) for row in rows] == [
-        (1, "Ноябрь", 2, "1", ""), (2, "Декабрь", 2, "2", ""), (4, "Декабрь", 4, "9", "#N/A"),
-    ]  # fmt: skip
+        (1, "Ноябрь", 2, "1", ""),
+        (2, "Декабрь", 2, "2", ""),
+        (4, "Декабрь", 4, "9", "#N/A"),
+    ]
     assert [(row["sheet"], row["line"]) for row in consents.misfits] == [("Декабрь", 3)]
     assert {sheet["sheet"] for sheet in consents.skipped} == {"Отказы", "Старое", "Памятка"}
 

@@ -11,10 +11,15 @@ from medmost.translation import Message
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 VISIT = Kind(
-    name="visit", collection="visits", title_ru="", title_en="", fields=(), key=("key",),
+    name="visit",
+    collection="visits",
+    title_ru="",
+    title_en="",
+    fields=(),
+    key=("key",),
     refusal={"slot_taken": {"status": "rejected"}, "CODE-7": {"status": "cancelled"}},
     refusal_at={"slot_taken": E},
-)  # fmt: skip
+)
 
 
 @pytest.mark.parametrize(
@@ -59,6 +64,8 @@ def test_field_paths_resolve_to_titles() -> None:
     titles = {"history": Message("История", "History"), "history.at": Message("Время", "Time")}
     kind = msgspec.structs.replace(VISIT, titles=titles)
     assert [kind.title_of(path, "en") for path in ("history", "history[0].at", "room")] == [
-        "History", "History: Time", "room",
-    ]  # fmt: skip
+        "History",
+        "History: Time",
+        "room",
+    ]
     assert kind.title_of("history[2].at", "ru") == "История: Время"

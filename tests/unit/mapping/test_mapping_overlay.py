@@ -188,10 +188,13 @@ def test_all_misspelled_keywords_are_reported_together(overlay: Path) -> None:
     content = "extends: policy\nfields:\n  - name: phone\n    emias: {att: x}\n    onwer: emias\nkey_: 1\n"
     (overlay / "policy.yaml").write_text(content)
     (error,) = try_mappings(overlay)[1]
-    assert [re.search(r'line (\d).*unknown keyword "(\w+)"',
-        line).groups() for line in error.en.splitlines()] == [
-        ("4", "att"), ("5", "onwer"), ("6", "key_"),
-    ]  # fmt: skip
+    assert [
+        re.search(r'line (\d).*unknown keyword "(\w+)"', line).groups() for line in error.en.splitlines()
+    ] == [
+        ("4", "att"),
+        ("5", "onwer"),
+        ("6", "key_"),
+    ]
 
 
 HOSTILE = [

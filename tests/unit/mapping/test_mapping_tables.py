@@ -14,8 +14,12 @@ from support.field_tables import KEYS, TABLES
 
 MAPPINGS = load_mappings()
 BY_COLLECTION = {mapping.kind.collection: mapping for mapping in MAPPINGS.values()}
-FLAT = [(mapping, field, leaf) for mapping in MAPPINGS.values() for field in mapping.rule.fields for leaf in
-        ((field, *field.rows))]  # fmt: skip
+FLAT = [
+    (mapping, field, leaf)
+    for mapping in MAPPINGS.values()
+    for field in mapping.rule.fields
+    for leaf in ((field, *field.rows))
+]
 REQUEST = {
     "order_id": ("order.id", "orderId"),
     "service_code": ("order.eserviceId", "serviceCode"),

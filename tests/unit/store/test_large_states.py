@@ -63,9 +63,12 @@ def copy_pairs(connection: sqlite3.Connection, number: int) -> None:
     """Add unrelated pairs by copying the existing ones with new IDs and keys."""
     names = [row[1] for row in connection.execute("PRAGMA table_info(pair)")]
     expressions = {
-        "id": "id + number * 1000", "key_index": "randomblob(32)", "patient_index": "randomblob(32)",
-        "g_ref": "number || g_ref", "e_ref": "number || e_ref",
-    }  # fmt: skip
+        "id": "id + number * 1000",
+        "key_index": "randomblob(32)",
+        "patient_index": "randomblob(32)",
+        "g_ref": "number || g_ref",
+        "e_ref": "number || e_ref",
+    }
     values = ", ".join(expressions.get(name, name) for name in names)
     connection.execute(
         f"{NUMBERS} INSERT INTO pair ({', '.join(names)}) SELECT {values} FROM numbers, (SELECT * FROM pair)",  # noqa: S608  # columns

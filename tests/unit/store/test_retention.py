@@ -30,9 +30,15 @@ async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
                 tx.execute("INSERT INTO inbox (side, id, at) VALUES ('emias', ?, ?)", (str(age), at))
                 for state in ("proposed", "done"):
                     item = Bulk(
-                        act="dead.retry", state=state, number=1, proposed_by="anna", proposed_at=at,
-                        items=["1.emias"], how={}, sums={},
-                    )  # fmt: skip
+                        act="dead.retry",
+                        state=state,
+                        number=1,
+                        proposed_by="anna",
+                        proposed_at=at,
+                        items=["1.emias"],
+                        how={},
+                        sums={},
+                    )
                     bulk_proposals.propose(tx, cipher, item)
                     tx.execute(
                         "UPDATE bulk SET decided_at = ? WHERE state = 'done' AND decided_at IS NULL", (at,)
@@ -58,9 +64,13 @@ async def test_registered_document_files_are_retained_for_25_years(tmp_path: Pat
     async with memory_env(tmp_path) as env:
         now = env.context.clock.now()
         known = [
-            ("registered", 24 * 365), ("registered", 26 * 365),
-            ("refused", 300), ("refused", 400), ("signed", 400), ("unsigned", 400),
-        ]  # fmt: skip
+            ("registered", 24 * 365),
+            ("registered", 26 * 365),
+            ("refused", 300),
+            ("refused", 400),
+            ("signed", 400),
+            ("unsigned", 400),
+        ]
 
         def fill(tx: Any) -> None:
             for number, (state, age) in enumerate(known):

@@ -40,8 +40,9 @@ def test_migrations_match_table_definitions(tmp_path: Path) -> None:
             for index in table.indexes:
                 actual_index = indexes[str(index.name)]
                 assert (actual_index["column_names"], bool(actual_index["unique"])) == (
-                    [column.name for column in index.columns], bool(index.unique),
-                )  # fmt: skip
+                    [column.name for column in index.columns],
+                    bool(index.unique),
+                )
                 condition = index.dialect_options["sqlite"]["where"]
                 actual_where = actual_index.get("dialect_options", {}).get("sqlite_where")
                 assert (None if condition is None else str(condition)) == (
@@ -79,8 +80,9 @@ def test_upgrade_from_release_preserves_counts(tmp_path: Path) -> None:
         assert counts.by_kind(state, "pair") == {"policy": {"level": 1}}
         assert counts.by_kind(state, "conflict") == {"policy": {"open": 1}}
         assert {name: number for name, number in deliveries.pending(state).items() if number} == {
-            "due": 1, "dead": 1,
-        }  # fmt: skip
+            "due": 1,
+            "dead": 1,
+        }
 
 
 def insert(database: sqlite3.Connection, table: str, **values: str) -> None:

@@ -74,9 +74,11 @@ async def test_children_resume_when_parent_is_created(tmp_path: Path) -> None:
         known: set[str] = set()
         oid = "OID"
         env.gosuslugi.reject_writes(
-            "organization", "unknown_reference", "Нет головной организации",
+            "organization",
+            "unknown_reference",
+            "Нет головной организации",
             lambda doc: (doc[oid] if doc[oid] == example["oid"] else "head") not in known,
-        )  # fmt: skip
+        )
         env.emias.put("organization", MAPPINGS["organization"].write(E, child, None))
         env.emias.put("organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None))
         await env.engine.poll_once()

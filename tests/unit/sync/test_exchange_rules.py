@@ -27,9 +27,10 @@ from support.console.conflicts import listed_conflicts
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 NUMBER = "7756410834100000"
-NAMES = {G: {"phone": "Телефон", "insurer": "Страховая организация", "name": "Фамилия",
-         "key": "Номер полиса"},
-         E: {"phone": "phone", "name": "lastName", "key": "policyNumber"}}  # fmt: skip
+NAMES = {
+    G: {"phone": "Телефон", "insurer": "Страховая организация", "name": "Фамилия", "key": "Номер полиса"},
+    E: {"phone": "phone", "name": "lastName", "key": "policyNumber"},
+}
 LOST = ("MM-SYS-LOST", "нет ответа", "no answer")
 
 

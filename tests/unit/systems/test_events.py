@@ -108,9 +108,13 @@ async def test_event_contains_request_status(tmp_path: Path) -> None:
     event = next(transport.sent[0].iter("{*}eventServiceRequest"))
     values = {etree.QName(element).localname: element.text for element in event.iter() if not len(element)}
     assert values == {
-        "orderId": ORDER, "eventDate": "2026-11-23T10:00:07+03:00", "eventComment": "Готово", "techCode": "3",
-        "cancelAllowed": "false", "sendMessageAllowed": "false",
-    }  # fmt: skip
+        "orderId": ORDER,
+        "eventDate": "2026-11-23T10:00:07+03:00",
+        "eventComment": "Готово",
+        "techCode": "3",
+        "cancelAllowed": "false",
+        "sendMessageAllowed": "false",
+    }
     assert event.get("env") == "SVCDEV"
 
 

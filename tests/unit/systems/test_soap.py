@@ -36,9 +36,12 @@ REQUEST = (
     "</e:SNILS></e:Patient_Data><Post_Id>1</Post_Id><Post><Post_Id>2</Post_Id></Post></e:GetPatientInfoRequest>"
 )
 ADDRESSING = Addressing(
-    client_entity_id="5d1a6f0e", action="registerDocument", message_id="b7c2", to="https://ips.example.org/0a&1",
+    client_entity_id="5d1a6f0e",
+    action="registerDocument",
+    message_id="b7c2",
+    to="https://ips.example.org/0a&1",
     reply_to="https://clinic.example.org/remd",
-)  # fmt: skip
+)
 
 
 @pytest.mark.parametrize("version", ["1.1", "1.2"])
@@ -90,8 +93,13 @@ async def test_signature_covers_body_timestamp_and_addressing_headers(tmp_path: 
     by_id = {element.get(ID): element for element in root.iter() if element.get(ID)}
     references = list(root.iter(f"{DS}Reference"))
     assert [by_id[reference.get("URI")[1:]].tag.rpartition("}")[2] for reference in references] == [
-        "Body", "Timestamp", "MessageID", "ReplyTo", "To", "Action",
-    ]  # fmt: skip
+        "Body",
+        "Timestamp",
+        "MessageID",
+        "ReplyTo",
+        "To",
+        "Action",
+    ]
     for reference in references:
         digest = hashlib.sha256(canonical(by_id[reference.get("URI")[1:]])).digest()
         assert base64.b64decode(reference.findtext(f"{DS}DigestValue")) == digest

@@ -29,9 +29,12 @@ from support.signing_keys import ecdsa_files
 
 NOW = datetime(2026, 12, 1, 7, 15, tzinfo=UTC)
 ADDRESSING = Addressing(
-    client_entity_id="5d1a6f0e", action="getDocumentFile", message_id="b7c2", to="https://clinic.example.org",
+    client_entity_id="5d1a6f0e",
+    action="getDocumentFile",
+    message_id="b7c2",
+    to="https://clinic.example.org",
     reply_to="https://ips.example.org/0a",
-)  # fmt: skip
+)
 WSU = b"http://docs.oasis-open.org/wss/2004/01/oasis-200401-wss-wssecurity-utility-1.0.xsd"
 BODY = Markup(
     '<e:getDocumentFileRequest xmlns:e="urn:e"><e:localUid>3f2b</e:localUid></e:getDocumentFileRequest>'

@@ -37,11 +37,15 @@ def test_names_may_contain_dots(path: str, doc: dict[str, Any]) -> None:
 def test_key_without_client_id_is_sent_as_username(name: str, sent: bytes) -> None:
     settings = msgspec.convert(
         {
-            "base_url": "http://127.0.0.1:9", "client_id": name, "client_secret": "key", "api_key": "",
-            "webhook_secret": "", "environment": "stand",
+            "base_url": "http://127.0.0.1:9",
+            "client_id": name,
+            "client_secret": "key",
+            "api_key": "",
+            "webhook_secret": "",
+            "environment": "stand",
         },
         EmiasSettings,
-    )  # fmt: skip
+    )
     header = constant_header(Login(by="basic"), settings)["Authorization"]
     assert base64.b64decode(header.removeprefix("Basic ")) == sent
 

@@ -96,10 +96,14 @@ def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: str) -> s
 
 def _junit(protocol: Mapping[str, Any]) -> bytes:
     results = protocol["tried"]
-    suite = ElementTree.Element("testsuite", name="medmost accept", tests=str(len(results)),
+    suite = ElementTree.Element(
+        "testsuite",
+        name="medmost accept",
+        tests=str(len(results)),
         timestamp=protocol["started"],
-                                failures=str(sum(bool(result["troubles"]) for result in results)),
-                                errors="0")  # fmt: skip
+        failures=str(sum(bool(result["troubles"]) for result in results)),
+        errors="0",
+    )
     for result in results:
         name = f"{result['id']} {result['en'][0]}"
         case = ElementTree.SubElement(

@@ -20,21 +20,36 @@ SURNAME = "Испытательный"
 
 CHANGES: dict[str, Fields] = {
     "organization": {
-        "full_name": "Испытательная поликлиника (переименована)", "short_name": "Испытательная 2",
-        "address": "г. Москва, ул. Испытателей, д. 2", "phone": "+74956120001", "hours": "пн–пт 09:00–21:00",
-        "latitude": "55.8", "longitude": "37.5", "kpp": "773601002",
+        "full_name": "Испытательная поликлиника (переименована)",
+        "short_name": "Испытательная 2",
+        "address": "г. Москва, ул. Испытателей, д. 2",
+        "phone": "+74956120001",
+        "hours": "пн–пт 09:00–21:00",
+        "latitude": "55.8",
+        "longitude": "37.5",
+        "kpp": "773601002",
     },
-    "schedule": {"room": "305", "doctor_first_name": "Пётр", "speciality_name": "Терапевт",
-    "self_booking": False},
+    "schedule": {
+        "room": "305",
+        "doctor_first_name": "Пётр",
+        "speciality_name": "Терапевт",
+        "self_booking": False,
+    },
     "slot": {"status": "closed", "reception_type": "1864"},
     "policy": {
-        "phone": "+79102206416", "email": None, "insurer_code": "77014", "insurer_name": "АО «Другая»",
-        "valid_to": "2041-12-31", "first_name": "Алина", "patronymic": None, "policy_type": "temporary",
+        "phone": "+79102206416",
+        "email": None,
+        "insurer_code": "77014",
+        "insurer_name": "АО «Другая»",
+        "valid_to": "2041-12-31",
+        "first_name": "Алина",
+        "patronymic": None,
+        "policy_type": "temporary",
     },
     "visit": {"room": "306", "comment": "Повторный приём", "doctor_name": "Испытатель А. Д."},
     "result": {"status": "final", "conclusion": "Без патологии", "title": "Анализ крови"},
     "vaccination": {"reaction": "Слабая реакция", "vaccine": "Совигрипп", "series": "A1"},
-}  # fmt: skip
+}
 """The field changes that the tests apply to a record of each kind.
 
 The new first name is a respelling, because an unrelated name would suspend the test patient's link.
@@ -78,9 +93,12 @@ class TestRecords:
 
     def slot(self, number: int) -> Fields:
         return {
-            "schedule_id": self.schedule_id, "starts_at": self._at(number), "ends_at": self._at(number, 12),
-            "status": "free", "reception_type": "1863",
-        }  # fmt: skip
+            "schedule_id": self.schedule_id,
+            "starts_at": self._at(number),
+            "ends_at": self._at(number, 12),
+            "status": "free",
+            "reception_type": "1863",
+        }
 
     def policy(self, number: str) -> Fields:
         return {
@@ -122,11 +140,15 @@ class TestRecords:
 
     def vaccination(self) -> Fields:
         return {
-            "policy_number": self.patient, "infection": "Грипп",
-            "date": (self._day - timedelta(days=40)).date().isoformat(), "dose": 1,
+            "policy_number": self.patient,
+            "infection": "Грипп",
+            "date": (self._day - timedelta(days=40)).date().isoformat(),
+            "dose": 1,
             "vaccine": "Ультрикс Квадри",
-            "series": "U120825", "organization_oid": self.oid, "reaction": "Без реакции",
-        }  # fmt: skip
+            "series": "U120825",
+            "organization_oid": self.oid,
+            "reaction": "Без реакции",
+        }
 
     def _at(self, number: int, minutes: int = 0) -> str:
         return (self._day + timedelta(minutes=12 * number + minutes)).isoformat()

@@ -106,12 +106,19 @@ async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters
     organization = user.organization or chosen.get("organization")
     found = await ports.run(ListCorrections(chosen.get("kind"), organization, limit=MOST + 1))
     return [
-        Row(row.pair, row.kind, row.key, [
-            system_name(row.correct_at, lang), ", ".join(title[lang] for title in row.titles.values()),
-            row.organization, at(row.since, lang),
-        ])
+        Row(
+            row.pair,
+            row.kind,
+            row.key,
+            [
+                system_name(row.correct_at, lang),
+                ", ".join(title[lang] for title in row.titles.values()),
+                row.organization,
+                at(row.since, lang),
+            ],
+        )
         for row in found.rows
-    ]  # fmt: skip
+    ]
 
 
 SHEETS: Final[dict[str, tuple[Label, tuple[Label, ...], Reader]]] = {

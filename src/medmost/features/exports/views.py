@@ -24,14 +24,18 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.responses import PROBLEMS
 
 RIGHTS: Final = {
-    "conflicts": Right.RECORDS, "waiting": Right.RECORDS, "dead": Right.RECORDS, "corrections": Right.RECORDS,
-    "journal": Right.JOURNAL, "links": Right.LINKS, "users": Right.USERS,
-}  # fmt: skip
+    "conflicts": Right.RECORDS,
+    "waiting": Right.RECORDS,
+    "dead": Right.RECORDS,
+    "corrections": Right.RECORDS,
+    "journal": Right.JOURNAL,
+    "links": Right.LINKS,
+    "users": Right.USERS,
+}
 """The permission required to export each list, which is the same as the permission to view it."""
 _FILE: Final = {
-    200: ResponseSpec(bytes, description="The file, as CSV or XLSX", generate_examples=False,
-                      media_type=CSV)
-}  # fmt: skip
+    200: ResponseSpec(bytes, description="The file, as CSV or XLSX", generate_examples=False, media_type=CSV)
+}
 
 
 class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):

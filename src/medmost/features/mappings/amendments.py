@@ -34,10 +34,16 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
     (kind,) = resolve_kinds(app, request.kind)
     what: Literal["code", "place", "format"] = "format" if request.format else "place"
     amendment = Amendment(
-        what="code" if request.means else what, kind=kind, field=request.field, side=Side(request.side),
-        value=request.value, means=request.means, after=request.after, by=request.actor,
+        what="code" if request.means else what,
+        kind=kind,
+        field=request.field,
+        side=Side(request.side),
+        value=request.value,
+        means=request.means,
+        after=request.after,
+        by=request.actor,
         at=app.context.clock.now(),
-    )  # fmt: skip
+    )
     amended(app.context.mappings[kind], [amendment])
 
     def write(tx: Transaction) -> None:
@@ -79,9 +85,10 @@ async def _end_findings(app: App, one: Amendment) -> None:
         return [
             finding.id
             for finding in drift.standing(tx)
-            if finding.what == "code" and (finding.kind, finding.field) == (one.kind, one.field)
+            if finding.what == "code"
+            and (finding.kind, finding.field) == (one.kind, one.field)
             and (finding.system, finding.kind, finding.field) not in unknown
-        ]  # fmt: skip
+        ]
 
     if ids := await app.database.write(settle):
         await end_drift(app, EndDrift(ids, actor=one.approved_by))

@@ -122,8 +122,11 @@ def _code_change(rule: RuleChange, steps: list[str], lang: str) -> str:
     Return an empty string for any other change to the codes.
     """
     if len(steps) == 2 and rule.was is None and isinstance(rule.now, Mapping):
-        shown = [f"{_say(name, lang)} «{_writes(rule.now[side])}»" for side, name in SYSTEM_NAMES.items()
-                 if side in rule.now]  # fmt: skip
+        shown = [
+            f"{_say(name, lang)} «{_writes(rule.now[side])}»"
+            for side, name in SYSTEM_NAMES.items()
+            if side in rule.now
+        ]
         return _("a new code: {values}").format(values=" = ".join(shown)).text(lang)
     if len(steps) < 3 or steps[2] not in SYSTEM_NAMES:
         return ""

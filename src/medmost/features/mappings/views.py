@@ -84,9 +84,12 @@ async def drift_end(ports: Ports, id_: Id) -> Redirect:
 @get("/mappings", include_in_schema=False, opt=STATE)
 async def mappings(request: WebRequest, ports: Ports) -> Response[str]:
     return render_screen(
-        request, "mappings.html", tables=await ports.run(ShowTables(page_language(request))),
-        waiting=await ports.run(DiffMappings()), crosswalks=await ports.run(ListCrosswalks()),
-    )  # fmt: skip
+        request,
+        "mappings.html",
+        tables=await ports.run(ShowTables(page_language(request))),
+        waiting=await ports.run(DiffMappings()),
+        crosswalks=await ports.run(ListCrosswalks()),
+    )
 
 
 @post("/mappings/apply", include_in_schema=False, opt=SETTINGS, status_code=303)

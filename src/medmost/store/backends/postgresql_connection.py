@@ -89,10 +89,16 @@ class Server:
         if "target_session_attrs" not in conninfo_to_dict(self._url):
             given["target_session_attrs"] = "read-write"  # after a failover, any listed host can be a standby
         return psycopg.connect(
-            self._url, autocommit=True, connect_timeout=5, keepalives_idle=20, keepalives_interval=5,
-            keepalives_count=3, tcp_user_timeout=20000, client_encoding="UTF8",
+            self._url,
+            autocommit=True,
+            connect_timeout=5,
+            keepalives_idle=20,
+            keepalives_interval=5,
+            keepalives_count=3,
+            tcp_user_timeout=20000,
+            client_encoding="UTF8",
             **given,  # type: ignore[arg-type]  # libpq connection parameters
-        )  # fmt: skip
+        )
 
     def _connect(self) -> psycopg.Connection:
         connection = self._dial()

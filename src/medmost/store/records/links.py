@@ -373,9 +373,15 @@ def save(tx: Transaction, cipher: Cipher, changed: Sequence[Link]) -> None:
     # Take the links out of the unique index on the policy number first.
     tx.executemany("UPDATE link SET state = 'waiting' WHERE id = ?", [(link.id,) for link in changed])
     in_body = (
-        "account", "policy_number", "consent", "birth_date", "holder", "confirmed", "previous_numbers",
+        "account",
+        "policy_number",
+        "consent",
+        "birth_date",
+        "holder",
+        "confirmed",
+        "previous_numbers",
         "death_dismissed",
-    )  # fmt: skip
+    )
     for link in changed:
         policy = patient_index(cipher, link.policy_number)
         body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in in_body})

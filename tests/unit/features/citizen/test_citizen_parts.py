@@ -16,9 +16,15 @@ from medmost.systems.gosuslugi.login import EsiaAccount, login_error
 from medmost.systems.gosuslugi.policy_holders import iso_date, parse_holders
 
 ACCOUNT = EsiaAccount(oid="1", trusted=True, holders=())
-POLICY_FIELDS = {"policy_number": "7756410834123459", "birth_date": "1985-03-15", "snils": "11223344595",
-         "last_name": "Рыбова",
-         "first_name": "Алёна", "patronymic": None, "sex": "female"}  # fmt: skip
+POLICY_FIELDS = {
+    "policy_number": "7756410834123459",
+    "birth_date": "1985-03-15",
+    "snils": "11223344595",
+    "last_name": "Рыбова",
+    "first_name": "Алёна",
+    "patronymic": None,
+    "sex": "female",
+}
 
 
 def test_session_has_idle_and_absolute_timeouts() -> None:

@@ -91,8 +91,13 @@ def test_consent_states_the_controller_version_and_configured_retention() -> Non
     assert all(text in read.text for text in ("ООО «Мост»", read.version, "10 лет", "90 дней"))
     assert "25 лет" not in read.text
     assert [period(days, "ru") for days in (1, 22, 111, 366, 4018, 7670)] == [
-        "1 день", "22 дня", "111 дней", "1 год", "11 лет", "21 год",
-    ]  # fmt: skip
+        "1 день",
+        "22 дня",
+        "111 дней",
+        "1 год",
+        "11 лет",
+        "21 год",
+    ]
 
 
 async def findings(env: MemoryEnv, terms: Terms) -> dict[str, str]:

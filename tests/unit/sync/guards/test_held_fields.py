@@ -365,10 +365,18 @@ def store_finding(
 ) -> None:
     """Store a finding as if another process, or an earlier run, had recorded it."""
     item = Drifted(
-        id=0, system="emias", kind=kind, field=field, at=field, what="lost", risk=risk, moved_to="",
+        id=0,
+        system="emias",
+        kind=kind,
+        field=field,
+        at=field,
+        what="lost",
+        risk=risk,
+        moved_to="",
         formats="",
-        place=place or mapping_signature(bench.context, "policy", E, field), found_at=bench.clock.at,
-    )  # fmt: skip
+        place=place or mapping_signature(bench.context, "policy", E, field),
+        found_at=bench.clock.at,
+    )
     bench.database.write_sync(lambda tx: drift.find(tx, item))
 
 

@@ -37,9 +37,14 @@ from unit.sync.pairs.test_replanning import (
 
 __all__ = ["state", "work"]  # fixtures
 OTHER_PERSON: dict[str, Any] = {
-    "policy_number": BORIS, "last_name": "Чайкин", "first_name": "Борис", "patronymic": "Ильич",
-    "birth_date": "1990-07-01", "snils": "08765430300", "sex": "male",
-}  # fmt: skip
+    "policy_number": BORIS,
+    "last_name": "Чайкин",
+    "first_name": "Борис",
+    "patronymic": "Ильич",
+    "birth_date": "1990-07-01",
+    "snils": "08765430300",
+    "sex": "male",
+}
 BAD = (Problem("phone", "format", "text"),)
 
 

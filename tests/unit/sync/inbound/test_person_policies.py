@@ -35,9 +35,14 @@ from unit.sync.pairs.test_replanning import ANNA, BORIS, example, here, pair, st
 __all__ = ["state", "work"]  # fixtures
 NEW, THIRD = "7748410896000058", "7756410834199999"
 PERSON: dict[str, Any] = {
-    "last_name": "Воробьёва", "first_name": "Алёна", "patronymic": None, "birth_date": "1985-03-15",
-    "snils": "11223344595", "sex": "female", "status": "active",
-}  # fmt: skip
+    "last_name": "Воробьёва",
+    "first_name": "Алёна",
+    "patronymic": None,
+    "birth_date": "1985-03-15",
+    "snils": "11223344595",
+    "sex": "female",
+    "status": "active",
+}
 SURNAME = {"last_name": "Синицына"}
 OTHER_PERSON = {"snils": "08765430300", "birth_date": "1990-01-01", "first_name": "Ольга", **SURNAME}
 

@@ -23,9 +23,16 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 
 def kind(source: Side | None = None) -> Kind:
     return Kind(
-        name="thing", collection="things", title_ru="", title_en="", fields=(Field(name="text"),),
-        key=("patient", "day"), patient="patient", personal=True, source=source,
-    )  # fmt: skip
+        name="thing",
+        collection="things",
+        title_ru="",
+        title_en="",
+        fields=(Field(name="text"),),
+        key=("patient", "day"),
+        patient="patient",
+        personal=True,
+        source=source,
+    )
 
 
 def side(ref: str, text: str = "a", **more: Any) -> SideState:

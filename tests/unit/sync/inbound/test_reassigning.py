@@ -27,13 +27,21 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 ANNA, BORIS = "7756410834123459", "7752410895000045"
 PATIENT_FIELDS: dict[str, Fields] = {
-    ANNA: {"last_name": "Воробьёва", "first_name": "Алёна", "birth_date": "1985-03-15",
-    "snils": "11223344595"},
-    BORIS: {
-        "last_name": "Чайкин", "first_name": "Борис", "patronymic": "Ильич", "birth_date": "1990-07-01",
-        "snils": "08765430300", "sex": "male",
+    ANNA: {
+        "last_name": "Воробьёва",
+        "first_name": "Алёна",
+        "birth_date": "1985-03-15",
+        "snils": "11223344595",
     },
-}  # fmt: skip
+    BORIS: {
+        "last_name": "Чайкин",
+        "first_name": "Борис",
+        "patronymic": "Ильич",
+        "birth_date": "1990-07-01",
+        "snils": "08765430300",
+        "sex": "male",
+    },
+}
 POLICY_FIELD = {G: "Номер полиса", E: "policyNumber"}
 
 
@@ -254,9 +262,12 @@ async def test_quarantined_correction_can_be_released(tmp_path: Path) -> None:
 async def release_all(env: MemoryEnv, kind: str) -> list[int]:
     """Release every quarantined record of a kind in turn and return the exit codes."""
     app: Any = SimpleNamespace(
-        context=env.context, database=env.database, systems=env.systems, engine=env.engine,
+        context=env.context,
+        database=env.database,
+        systems=env.systems,
+        engine=env.engine,
         wakeup=env.engine.wakeup,
-    )  # fmt: skip
+    )
     query = "SELECT id FROM pair WHERE kind = ? AND state = 'quarantined' ORDER BY id"
     ids = [row[0] for row in await env.database.read(lambda tx: tx.execute(query, (kind,)).fetchall())]
     codes = [(await operate(app, "pairs.release", {"pair": id_}))[0] for id_ in ids]
@@ -511,9 +522,12 @@ async def test_delete_is_not_attributed_to_visit_retained_by_operator(tmp_path: 
         env.emias.reject_writes("visit")
         (conflict,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
         app = SimpleNamespace(
-            context=env.context, database=env.database, systems=env.systems, engine=env.engine,
+            context=env.context,
+            database=env.database,
+            systems=env.systems,
+            engine=env.engine,
             wakeup=env.engine.wakeup,
-        )  # fmt: skip
+        )
         assert (await operate(app, "conflicts.resolve", {"id": conflict.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
         await env.synchronize()
         ended = env.context.map_observation(env.emias.observation("visit", ref))

@@ -19,12 +19,27 @@ POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fie
 
 def put_request(pair: int, kind: str = "policy", patient: bytes | None = None) -> OutboundRequest:
     return OutboundRequest(
-        pair=pair, side=Side.EMIAS, kind=kind, token=pair * 10, lease_until=60.0, op="put", ref=str(pair),
+        pair=pair,
+        side=Side.EMIAS,
+        kind=kind,
+        token=pair * 10,
+        lease_until=60.0,
+        op="put",
+        ref=str(pair),
         doc={},
-        base={}, expected=1, key="", origin=None, natural=None, again=False, only_look=False, repeat=False,
+        base={},
+        expected=1,
+        key="",
+        origin=None,
+        natural=None,
+        again=False,
+        only_look=False,
+        repeat=False,
         ended=False,
-        correlation="", first_at=0.0, patient=patient,
-    )  # fmt: skip
+        correlation="",
+        first_at=0.0,
+        patient=patient,
+    )
 
 
 def fast_slots(number: int) -> SendSlots:

@@ -32,9 +32,13 @@ from support.memory.patients import document, result, results
 
 FIRST, SECOND = "7756410834123459", "7752410895000045"
 ANNA: dict[str, Any] = {
-    "last_name": "Ольхова", "first_name": "Анна", "patronymic": None, "birth_date": "1991-12-10",
-    "snils": "11223344595", "sex": "female",
-}  # fmt: skip
+    "last_name": "Ольхова",
+    "first_name": "Анна",
+    "patronymic": None,
+    "birth_date": "1991-12-10",
+    "snils": "11223344595",
+    "sex": "female",
+}
 ZOYA = ANNA | {"last_name": "Чужова", "first_name": "Зоя", "birth_date": "1944-01-01", "snils": "08765430300"}
 CHILD = ANNA | {"birth_date": "2009-06-01"}
 EIGHTEENTH_BIRTHDAY = datetime(2027, 6, 1, tzinfo=MOSCOW).timestamp()

@@ -26,13 +26,21 @@ G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
 ANNA, BORIS, CLARA = "7756410834123459", "7752410895000045", "7748410896000058"
 PATIENT_FIELDS: dict[str, Fields] = {
-    ANNA: {"last_name": "Воробьёва", "first_name": "Алёна", "birth_date": "1985-03-15",
-    "snils": "11223344595"},
-    BORIS: {
-        "last_name": "Чайкин", "first_name": "Борис", "patronymic": "Ильич", "birth_date": "1990-07-01",
-        "snils": "08765430300", "sex": "male",
+    ANNA: {
+        "last_name": "Воробьёва",
+        "first_name": "Алёна",
+        "birth_date": "1985-03-15",
+        "snils": "11223344595",
     },
-}  # fmt: skip
+    BORIS: {
+        "last_name": "Чайкин",
+        "first_name": "Борис",
+        "patronymic": "Ильич",
+        "birth_date": "1990-07-01",
+        "snils": "08765430300",
+        "sex": "male",
+    },
+}
 
 
 def example(kind: str, **changes: Any) -> Fields:

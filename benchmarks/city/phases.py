@@ -129,9 +129,7 @@ class Phases:
 
     async def _has_checked_new_links(self) -> bool:
         """The service checks each new link once for records to read. That is not idle time either."""
-        return not self._query("SELECT COUNT(*) FROM (SELECT 1 FROM link WHERE unread = 1 LIMIT 1) AS link")[
-            0
-        ]
+        return not any(self._query("SELECT 1 FROM link WHERE unread = 1 LIMIT 1"))
 
     def _used_seconds(self) -> float:
         """Return the CPU time of the service and the database so far."""

@@ -17,7 +17,7 @@ from typing import Any
 
 import orjson
 
-from medmost.domain.errors import MedmostError
+from medmost import failures
 from medmost.files.access import to_file_error
 from medmost.operations.progress import Operate
 from medmost.store.history.journal import CLI_UID
@@ -88,20 +88,17 @@ async def _end(tasks: set[asyncio.Task[Any]]) -> None:
 
 
 async def _respond(request: dict[str, Any], writer: asyncio.StreamWriter, operate: Operate) -> None:
-    def say(line: dict[str, Any]) -> None:
+    def send(line: dict[str, Any]) -> None:
         writer.write(message_line(line))
 
     def progress(what: str, done: int, total: int | None) -> None:
-        say({"progress": [what, done, total]})
+        send({"progress": [what, done, total]})
 
     try:
         code, result = await operate(str(request["do"]), dict(request.get("with", {})), progress)
-        say({"exit": code, "result": result})
-    except MedmostError as error:
-        say({"error": [error.code, error.ru, error.en]})
-    except OSError as error:
-        storage_error = to_file_error(error)
-        if storage_error is None:
-            raise
-        say({"error": [storage_error.code, storage_error.ru, storage_error.en]})
+        send({"exit": code, "result": result})
+    except Exception as error:
+        file_error = to_file_error(error) if isinstance(error, OSError) else None
+        failure = file_error or failures.contained(error, "a command failed", operation=request.get("do"))
+        send({"error": [failure.code, failure.ru, failure.en]})
     await writer.drain()

@@ -42,9 +42,9 @@ from medmost.files.tempdir import delete_abandoned_directories
 from medmost.operations.base import Attention
 from medmost.operations.progress import Operate, Progress
 from medmost.server.control_socket import serve_control
-from medmost.server.http import serve
 from medmost.server.jobs import jobs
 from medmost.server.recovering import serve_through_outages
+from medmost.server.worker_metrics import serve_console
 from medmost.sync.engine.roles import ALL
 from medmost.sync.inbound.webhooks import STATUS
 from medmost.systems.connect import connect_login
@@ -150,10 +150,7 @@ async def serve_app(app: App, stop: asyncio.Event) -> None:
     booking = Booking(app) if app.context.books else None
     async with serve_control(config.folder, control):
         console = make_console(console_ports(app, linking, booking))
-        works = [
-            *jobs(app, control, stop, ALL),
-            serve(console, config.console.host, config.console.port, stop),
-        ]
+        works = [*jobs(app, control, stop, ALL), serve_console(console, app, stop)]
         works += [] if booking is None else [booking.run(stop)]
         log.info("medmost runs", console=config.console.url, mapping=app.mapping_hash[:12])
         try:

@@ -49,13 +49,15 @@ async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
         Fatal: MM-WEB-PORT if the port remains in use.
     """
     host, port = app.config.console.host, app.config.console.port
-    await app.database.write(lambda tx: settings.set_setting(tx, _place(app), app.context.writer))
-    deadline = asyncio.get_running_loop().time() + CONSOLE_WAITS
+    deadline = asyncio.get_running_loop().time()
+    if app.database.shared:  # otherwise, there are no workers
+        await app.database.write(lambda tx: settings.set_setting(tx, _place(app), app.context.writer))
+        deadline = asyncio.get_running_loop().time() + CONSOLE_WAITS
     while not stop.is_set():
         try:
             await serve(console, host, port, stop)
         except Fatal:
-            if asyncio.get_running_loop().time() > deadline:
+            if asyncio.get_running_loop().time() >= deadline:
                 raise
             await paused(stop, YIELDS_SECONDS / 2)
 

@@ -9,7 +9,17 @@ import pytest
 
 from support.databases import FreshDatabase
 from support.e2e.comparing import compare_all
-from support.e2e.processes import COLLECTIONS, SYSTEMS, Systems, command, link_all_citizens, simulator_process
+from support.e2e.processes import (
+    COLLECTIONS,
+    SYSTEMS,
+    Systems,
+    command,
+    link_all_citizens,
+    medmost,
+    simulator_process,
+    wait_until_ready,
+)
+from support.e2e.production import running, worker
 
 pytestmark = pytest.mark.slow
 WITHIN = 180.0
@@ -84,3 +94,17 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
         written = await systems.effects("gosuslugi", before["gosuslugi"])
         assert [(effect["collection"], effect["method"]) for effect in written] == [("results", "PUT")]
         await only_planted_stays_apart(systems)
+
+
+async def test_run_takes_the_console_port_from_a_worker_that_started_first(
+    tmp_path: Path, fresh_postgresql: FreshDatabase
+) -> None:
+    async with simulator_process(tmp_path, people=10, seed=33) as systems:
+        systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
+        first = worker(systems, "first", "deliver")
+        del first._environ["MEDMOST_METRICS__PORT"]
+        async with running(first):
+            await wait_until_ready(f"{systems.console}/metrics", first)
+            async with medmost(systems) as service:
+                assert service.process.running
+                assert first.running

@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from structlog.testing import capture_logs
 
-from medmost.domain.errors import Fatal
+from medmost.domain.errors import Fatal, MedmostError
 from medmost.operations.progress import Progress, no_progress
 from medmost.server import control_socket
 from medmost.server.control_socket import serve_control
@@ -57,6 +58,19 @@ async def test_long_command_ends_with_the_process(tmp_path: Path, monkeypatch: p
     with pytest.raises(Fatal) as exc_info:
         await request_task
     assert exc_info.value.code == "MM-RUN-GONE"
+
+
+@pytest.mark.usefixtures("contained_errors")
+async def test_unexpected_exception_is_logged_and_reported_without_its_message(tmp_path: Path) -> None:
+    async def handler(_: str, __: dict[str, Any], ___: Progress) -> tuple[int, Any]:
+        raise KeyError("Иванова")
+
+    async with serve_control(tmp_path, handler):
+        with capture_logs() as logs, pytest.raises(MedmostError) as exc_info:
+            await send_command(tmp_path, "status", {}, no_progress)
+    assert exc_info.value.code == "MM-INTERNAL"
+    assert [(entry["error"], entry["operation"]) for entry in logs] == [("KeyError", "status")]
+    assert "Иванова" not in f"{logs} {exc_info.value.ru} {exc_info.value.en}"
 
 
 @pytest.mark.parametrize("length", [107, 108, 400])

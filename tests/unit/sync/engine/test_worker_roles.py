@@ -153,6 +153,7 @@ async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch
 
     async with console_env(tmp_path) as env:
         env.app.metrics.written("emias", "visit", "ok")
+        monkeypatch.setattr(env.app.database, "shared", True)
         app = with_ports(env.app, console=port)
         numbers = asyncio.create_task(serve_metrics(app, stop))
         await wait_for_text("medmost_writes_total")

@@ -143,11 +143,14 @@ async def die_in_an_audit(env: CanaryEnv, locations: DataLocations, **environ: s
     async def is_recorded() -> bool:
         return any(file.stat().st_size for file in locations.temporary.glob("medmost-private-*/*.wal"))
 
+    # Without the delay, the audit can start and end between two checks.
+    await env.systems.faults("emias", {"effect": "latency", "method": "GET", "ms": 2000})
     audit = asyncio.create_task(command(env.systems, "audit"))
-    await until(is_recorded, "notes of an audit", 30)
+    await until(is_recorded, "the audit's temporary files")
     process = env.running.process
     await process.kill()
     await audit
+    await env.systems.faults("emias")
     env.systems.environ |= environ
     await process.start(**environ)
     await wait_until_ready(f"{env.running.url}/health/live", process)

@@ -102,7 +102,7 @@ class WriteMonitor:
     async def busy(self, within: float) -> None:
         """Wait until a write is in flight or the timeout expires."""
         deadline = time.monotonic() + within
-        while not await self.check() and time.monotonic() < deadline:
+        while not await self.poll() and time.monotonic() < deadline:
             await asyncio.sleep(0.01)
 
 
@@ -115,7 +115,7 @@ async def kill_once(
         await asyncio.sleep(rng.uniform(0.05, 1.6))
     else:
         await wire.busy(within=8)
-    await wire.check()
+    await wire.poll()
     if not process.running:
         stats.errors.append(f"medmost ended by itself with {process.code}")
         return

@@ -15,6 +15,7 @@ import selectors
 import signal
 import socket
 import sys
+import tempfile
 import threading
 from contextlib import suppress
 from typing import Any, get_args
@@ -147,6 +148,7 @@ def _run(module: str, arguments: list[str], environ: dict[str, str], folder: str
         os.close(descriptor)
     os.environ.clear()
     os.environ.update(environ)
+    tempfile.tempdir = None  # cached by the server, but the program may have another TMPDIR
     sys.stdin = open(0, encoding="utf-8", closefd=False)  # noqa: SIM115  # open until the process exits
     sys.stdout = open(1, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115  # as above
     sys.stderr = open(2, "w", encoding="utf-8", buffering=1, closefd=False)  # noqa: SIM115  # as above

@@ -66,7 +66,7 @@ async def test_polling_workers_are_counted(database: Database, monkeypatch: pyte
     monkeypatch.setattr(database, "shared", True)
     monkeypatch.setattr("medmost.store.leader.RENEW_INTERVAL_SECONDS", 0.01)
     workers, stop = [Leaders(ManualClock(), name, database) for name in ("a", "b", "c")], asyncio.Event()
-    run_leaders = partial(Leaders.keep, stop=stop, delivers=True)
+    run_leaders = partial(Leaders.run_until, stop=stop, delivers=True)
     async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
         for worker in workers:
             tasks.create_task(run_leaders(worker, polls=worker.holder != "c"))

@@ -29,8 +29,8 @@ def problem_of(mark: Any) -> Problem:
     """Return the validation error for the value of a `HELD` member."""
     match mark:
         case ["too_large", int(size)]:
-            found = f"MM-RECORD-SIZE, {megabytes(size)}" if size else "MM-RECORD-SIZE"
-            return Problem("*", "too_large", found, f"≤ {megabytes(MAX_RECORD_BYTES)}")
+            found = f"MM-RECORD-SIZE, {megabytes(size).en}" if size else "MM-RECORD-SIZE"
+            return Problem("*", "too_large", found, f"≤ {megabytes(MAX_RECORD_BYTES).en}")
         case ["too_deep", _]:
             return Problem("*", "too_deep", "MM-RECORD-DEPTH", f"≤ {MAX_DEPTH}")
         case ["malformed", _]:

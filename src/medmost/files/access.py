@@ -24,7 +24,7 @@ class FileTooLarge(OSError):
     """A file that exceeds a size limit. `reason` describes it like any other error of a file."""
 
     def __init__(self, path: Path, max_bytes: int) -> None:
-        super().__init__(errno.EFBIG, f"> {megabytes(max_bytes)}", str(path))
+        super().__init__(errno.EFBIG, f"> {megabytes(max_bytes).en}", str(path))
         self.max_bytes = max_bytes
 
 

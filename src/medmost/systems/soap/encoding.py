@@ -54,7 +54,7 @@ def _decompress(body: bytes) -> bytes:
     except zlib.error:
         raise ValueError("the gzip data is damaged") from None
     if not decompressor.eof:
-        raise ValueError(f"the gzip data is incomplete or expands to more than {megabytes(MAX_XML_BYTES)}")
+        raise ValueError(f"the gzip data is incomplete or expands to more than {megabytes(MAX_XML_BYTES).en}")
     return data
 
 

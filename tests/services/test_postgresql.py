@@ -266,6 +266,21 @@ async def test_concurrent_compaction_preserves_counts(
     assert remaining <= 2
 
 
+async def test_counts_are_not_planned_for_each_query(
+    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+) -> None:
+    def count_plans(tx: Transaction) -> tuple[int, int]:
+        for _ in range(20):
+            state_counts.by_kind(tx, "pair")
+        query = "SELECT generic_plans, custom_plans FROM pg_prepared_statements WHERE statement ^@ ?"
+        ((generic, custom),) = tx.execute(query, ("SELECT kind, state, number FROM tally",)).fetchall()
+        return generic, custom
+
+    generic, custom = await two[0].read(count_plans)
+    assert generic > 0
+    assert custom == 0
+
+
 async def test_command_leaves_compact_and_exact_counts(url: str) -> None:
     database = await PostgresqlDatabase(url).open()
     ids = [await database.write(new_pair) for _ in range(5)]

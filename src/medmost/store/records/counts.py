@@ -19,8 +19,10 @@ CountedTable = Literal["pair", "conflict"]
 def by_kind(tx: Transaction, what: CountedTable) -> dict[str, dict[str, int]]:
     """Return the counts, keyed by kind and then by state."""
     totals: dict[str, dict[str, int]] = {}
-    query = "SELECT kind, state, number FROM tally WHERE what = ? AND number > 0"
-    for kind, state, number in tx.execute(query, (what,)):
+    # With a parameter, a generic plan would have to include the view's count of all deliveries. PostgreSQL
+    # rejects that plan in a large database and plans every execution again.
+    query = f"SELECT kind, state, number FROM tally WHERE what = '{what}' AND number > 0"  # noqa: S608  # one of two constants
+    for kind, state, number in tx.execute(query):
         totals.setdefault(kind, {})[state] = int(number)
     return totals
 

@@ -84,10 +84,7 @@ class CodeRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class Example(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A canonical value and its representation in each system, tested in both directions.
-
-    `reads` lists alternative representations, which are only tested for reading.
-    """
+    """A canonical value and its representation in each system. The values in `reads` are only read."""
 
     value: Any
     gosuslugi: Any = msgspec.UNSET
@@ -145,10 +142,7 @@ class Constant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class Sample(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A fictional record in the format of each system.
-
-    Reading it must produce the fields' examples, and writing the examples must produce it.
-    """
+    """A fictional record in each system's format. It must match the fields' examples in both directions."""
 
     gosuslugi: dict[str, Any]
     emias: dict[str, Any]

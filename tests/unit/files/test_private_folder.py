@@ -14,9 +14,9 @@ from medmost.files.tempdir import DIRECTORY_PREFIX, PrivateDirectory, delete_aba
 
 WORKS = """
 import sys, time
-from medmost.private_folder import PrivateFolder
-folder = PrivateFolder()
-print(folder.name, flush=True)
+from medmost.files.tempdir import PrivateDirectory
+directory = PrivateDirectory()
+print(directory.name, flush=True)
 time.sleep(600)
 """
 
@@ -29,12 +29,13 @@ def test_directory_left_by_a_killed_process_is_deleted(
     with subprocess.Popen([sys.executable, "-c", WORKS], stdout=subprocess.PIPE, env=environ) as process:
         assert process.stdout is not None
         directory = Path(process.stdout.readline().decode().strip())
+        assert directory.parent == tmp_path
         (directory / "state.db").write_text("a copy")
         os.utime(directory, (0, 0))
         new = tmp_path / f"{DIRECTORY_PREFIX}new"  # its creator has not locked it yet
         new.mkdir()
         delete_abandoned_directories()
-        assert directory.exists(), "its process is at work"
+        assert directory.exists(), "its process is still running"
         process.kill()
         process.wait()
         with PrivateDirectory() as private_dir:

@@ -91,9 +91,9 @@ SYNC_TESTS = [
         find_test_file(name)
         for name in (
             "finding_pairs",
-            "absorbing",
+            "ingesting",
             "claiming",
-            "settle",
+            "applying_results",
             "exchange_rules",
             "first_request_at_work",
             "refusal_meanings",
@@ -106,7 +106,7 @@ SYNC_TESTS = [
             "churning",
             "reassigned_pairs",
             "reassigning",
-            "sealing",
+            "quarantine",
             "held_patients",
             "brakes",
             "own_clock",
@@ -117,7 +117,8 @@ SYNC_TESTS = [
     *(find_test_file(name, "e2e") for name in ("moves", "new_policy", "booked_slots", "refused_meanwhile")),
 ]
 STEPWISE_TESTS = [
-    find_test_file(name) for name in ("settle", "claiming", "absorbing", "finding_pairs", "exchange_rules")
+    find_test_file(name)
+    for name in ("applying_results", "claiming", "ingesting", "finding_pairs", "exchange_rules")
 ]
 """Fast tests that synchronize one record step by step, using a real database."""
 DEDICATED_TESTS = {
@@ -137,10 +138,10 @@ DEDICATED_TESTS = {
 """Sync modules whose own tests must cover every branch. No other tests run for them."""
 TESTS_BY_MODULE |= {module: DEDICATED_TESTS.get(module, SYNC_TESTS) for module in SYNC_MODULES}
 OWN_TESTS = {
-    "ingest": "absorbing",
+    "ingest": "ingesting",
     "find_pair": "finding_pairs",
     "claim": "claiming",
-    "results": "settle",
+    "results": "applying_results",
     "slot_waits": "visit_hours",
     "patient_guard": "held_patients",
     "quarantine": "held_patients",

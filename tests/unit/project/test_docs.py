@@ -203,7 +203,7 @@ def test_every_relative_link_resolves() -> None:
 def test_every_screenshot_is_taken_by_a_browser_test() -> None:
     """Check that `make pictures` regenerates every screenshot and that a page uses each of them."""
     tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("test_*.py"))
-    screenshots = set(re.findall(r'await picture\(\w+, "([^"]+)"\)', tests))
+    screenshots = set(re.findall(r'await save_screenshot\(\w+, "([^"]+)"\)', tests))
     referenced = {
         name for page in PAGES for name in re.findall(r"images/([\w-]+)\.png", page.read_text("utf-8"))
     }

@@ -105,9 +105,14 @@ async def remap_next_batch(context: Context, database: Database) -> bool:
 
 def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     stored_version, last_id = mapping_versions.remap_progress(tx, kind, locks=True)
-    version = context.rereading[kind].version
-    if last_id is None or stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
-        return  # another process has already done this work
+    active = context.rereading.get(kind)
+    if (
+        active is None
+        or last_id is None
+        or stored_version.removesuffix(INVALID_ONLY_SUFFIX) != active.version
+    ):
+        return  # another task or process has already done this work
+    version = active.version
     work = UnitOfWork(tx, context, "mapping.reread")
     states = [PairState.INVALID] if stored_version.endswith(INVALID_ONLY_SUFFIX) else pairs.OPEN
     ids = pairs.ids_in_states(tx, [kind], states, BATCH_SIZE, last_id)

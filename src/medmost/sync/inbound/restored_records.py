@@ -102,8 +102,9 @@ def _is_different_record(work: UnitOfWork, row: PairRow, record: MappedObservati
         return False
     if is_for_other_patient(work, row, record):
         return kind.source is None or record.key_index != row.key_index
-    state = row.pair.side(observation.side)
-    return observation.origin != state.origin and record.key_index not in (None, row.key_index)
+    # A record in its first version has never been edited, so it cannot be the pair's record after a move.
+    is_new = observation.version == 1 or observation.origin != row.pair.side(observation.side).origin
+    return is_new and record.key_index not in (None, row.key_index)
 
 
 def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:

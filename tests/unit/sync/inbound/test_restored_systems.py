@@ -232,6 +232,18 @@ async def test_id_of_a_lost_record_can_be_reused_for_the_same_patient(env: Memor
     assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
 
 
+@pytest.mark.parametrize("side", BOTH)
+async def test_new_visit_of_the_same_patient_is_not_taken_for_a_move(env: MemoryEnv, side: Side) -> None:
+    restored = env.systems[side]
+    restore = restored.back_up()
+    lost = restored.put("visit", visit(side, ANNA, 9))
+    await env.synchronize()
+    restore()
+    assert restored.put("visit", visit(side, ANNA, 10)) == lost
+    await env.synchronize()
+    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
+
+
 async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv) -> None:
     ref = env.emias.put("visit", visit(E, ANNA, 9))
     await env.synchronize()

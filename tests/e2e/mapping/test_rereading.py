@@ -113,6 +113,22 @@ async def test_pair_saved_before_its_batch_is_still_replanned(tmp_path: Path) ->
         assert await env.states("policy") == {"conflict": 5}
 
 
+async def test_another_task_can_finish_remapping_before_a_batch_starts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
+        write_batch = env.database.write
+
+        async def finish_first(work):
+            monkeypatch.setattr(env.database, "write", write_batch)
+            await remap.finish(env.context, env.database)
+            return await write_batch(work)
+
+        monkeypatch.setattr(env.database, "write", finish_first)
+        await remap.finish(env.context, env.database)
+        assert await env.states("policy") == {"conflict": 5}
+
+
 async def test_other_kinds_are_sent_during_remapping(tmp_path: Path) -> None:
     async with with_changed_mapping(tmp_path, "", SWAPPED) as (env, _):
         mapping = env.context.mappings["organization"]

@@ -94,7 +94,7 @@ bench-peers: setup-dev ## compare medmost with other programs, each installed in
 city: setup-dev ## migrate, audit and load a generated city on PostgreSQL; ARGS="--pairs 1000000 --workers 2 --json FILE"
 	$(BIN)/python -m benchmarks.city $(ARGS)
 
-performance: setup-dev ## measure and update the tables of the Performance page; ARGS="--only copy unchanged --rounds 3"
+performance: setup-dev ## measure and update the tables of the Performance page; ARGS="--only copy unchanged --rounds 3 --minutes 40"
 	$(BIN)/python -m benchmarks.performance $(ARGS)
 
 chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each broker; ARGS="--broker NAME --seconds S --seed N", --alone, --faults

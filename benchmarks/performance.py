@@ -6,9 +6,11 @@ Each table is written as soon as it has been measured. Run this on an idle machi
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import re
 import sys
+import time
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date
 from pathlib import Path
@@ -146,18 +148,24 @@ TABLES: Mapping[str, Callable[[int], Table]] = {
     "growth": lambda _: growth_table(_rows("growth")),
 }
 """The function that measures each table, by the name in the table's markers."""
+GROUPS = {"peers": ["copy", "unchanged"]}
 REPEATED = ("copy", "migration")
 """The tables whose runs take so long that `--rounds` sets their number."""
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make performance", description=__doc__)
-    parser.add_argument("--only", nargs="+", choices=list(TABLES), help="update only these tables")
+    parser.add_argument("--only", nargs="+", choices=[*TABLES, *GROUPS], help="update only these tables")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="start no table after this time")
     parser.add_argument("--rounds", type=int, default=1, help=f"the runs for {' and '.join(REPEATED)}")
     args = parser.parse_args()
     configure(json=False)  # as in the commands, because an unconfigured logger is slower
     tune_gc()
-    for name in args.only or TABLES:
+    deadline = time.monotonic() + 60 * args.minutes
+    for name in (name for choice in args.only or TABLES for name in GROUPS.get(choice, [choice])):
+        if time.monotonic() > deadline:
+            print(f"skipped {name}: the time limit has passed", file=sys.stderr)
+            continue
         table = TABLES[name](args.rounds)
         write_table(name, table, caption(args.rounds if name in REPEATED else None))
 

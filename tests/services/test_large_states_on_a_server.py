@@ -93,4 +93,6 @@ async def test_cost_per_record_is_independent_of_database_size(
                 rows = RowCounter(connection, app.database)
                 costs.append(await cost_of_passes(app, refs, rows.measure))
     small, large = costs
-    assert all(large[operation] < 1.3 * small[operation] for operation in small), costs
+    # Sending reads 8,000 to 13,000 rows, depending on how the writes fall into batches. A single scan of the
+    # larger database would add 20,000.
+    assert all(large[operation] < 2 * small[operation] for operation in small), costs

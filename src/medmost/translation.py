@@ -13,6 +13,7 @@ a worker stores an error that two operators later view in different languages. `
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from gettext import GNUTranslations, NullTranslations
@@ -79,9 +80,12 @@ class Domain:
         self.name = name
 
     @cached_property
-    def _russian(self) -> GNUTranslations:
+    def _russian(self) -> NullTranslations:
         path = Path(__file__).parent / "locale" / "ru" / "LC_MESSAGES" / f"{self.name}.mo"
-        with path.open("rb") as file:  # in a source checkout, `make setup` compiles it
+        if not path.exists():  # a source checkout that was updated without being installed again
+            warnings.warn(f"{path} is missing, so messages are in English: run `make setup`", stacklevel=1)
+            return _ENGLISH
+        with path.open("rb") as file:
             return GNUTranslations(file)
 
     def translations(self, lang: str) -> NullTranslations:

@@ -29,7 +29,9 @@ class RestoreLog(EffectLog):
     unmatchable: set[str] = field(default_factory=set)
     deleted_copies: set[str] = field(default_factory=set)
     revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
+    lookalikes: set[str] = field(default_factory=set)  # see `_track_reused_id`
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
+    _labels_by_id: dict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
 
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
         self.writes += effect.by == "medmost"
@@ -39,13 +41,18 @@ class RestoreLog(EffectLog):
         doc = effect.after or effect.before or {}
         label, patient = doc[LABEL[collection][side]], patient_of(side, collection, doc)
         where = f"{effect.op} of {collection} {effect.ref} at {side}"
+        self.owners.setdefault(label, patient)
+        if collection == "visits":
+            self._track_reused_id(effect, label)
         if effect.by != "medmost":
-            self.owners.setdefault(label, patient)
             if collection == "visits" and status_of(side, doc) == "cancelled":
                 self.cancelled.add(label)
             return
         self.synced[effect.op if effect.op != "put" else "edit"] += 1
-        if self.owners[label] != patient or (effect.before or doc)[LABEL[collection][side]] != label:
+        previous = effect.before or doc
+        labels = {label, previous[LABEL[collection][side]]}
+        patients = {patient, self.owners[label], patient_of(side, collection, previous)}
+        if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
         if not self._consented(patient, effect.requested_at):
             self.problems.append(f"no-consent: {where} without an active link")
@@ -58,6 +65,17 @@ class RestoreLog(EffectLog):
             pair = effect.origin.split("-")[1]
             if self._labels_by_pair.setdefault(pair, label) != label:
                 self.problems.append(f"idempotency: {where} reuses the pair ID of another record")
+
+    def _track_reused_id(self, effect: Effect, label: str) -> None:
+        """Exempt a visit that a user edited under the ID of the same patient's lost visit.
+
+        Once it has left its first version, nothing distinguishes it from the lost visit after a move.
+        """
+        labels = self._labels_by_id[effect.side, effect.ref]
+        labels.add(label)
+        same_patient = {other for other in labels if self.owners[other] == self.owners[label]}
+        if effect.by != "medmost" and effect.op == "put" and len(same_patient) > 1:
+            self.lookalikes |= same_patient
 
     def system_restored(self, systems: dict[str, SystemModel], side: str) -> None:
         """Stop expecting the records and cancellations that neither system has any more."""
@@ -88,7 +106,7 @@ class RestoreLog(EffectLog):
         for label, patient in self.owners.items():
             collection = "visits" if label in records["visits"] else "results"
             copies = records[collection][label]
-            if label in self.unmatchable:
+            if label in self.unmatchable | self.lookalikes:
                 continue
             # A restore can revive a copy that medmost had replaced. The pair must then be held for review.
             if any(len(copies[side]) > 1 for side in BOTH) and label not in self.revived & held:

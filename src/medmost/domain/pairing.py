@@ -345,6 +345,20 @@ def record_dropped_fields(state: SideState, response_fields: Fields) -> None:
     state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))
 
 
+def is_result_of_update(state: SideState, kind: Kind, version: int, fields: Fields) -> bool:
+    """Return whether a version is exactly the one that the unconfirmed update produced.
+
+    A webhook or a poll can deliver that version before the response does, or instead of it.
+    """
+    sent = state.sent
+    return (
+        sent is not None
+        and sent.op == "put"
+        and version == sent.expected + 1
+        and all(_is_applied(kind.field(name), value, fields.get(name)) for name, value in sent.fields.items())
+    )
+
+
 def was_never_stored(pair: Pair, side: Side, name: str) -> bool:
     """Return whether `side` did not store a written value.
 

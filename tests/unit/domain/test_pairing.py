@@ -480,6 +480,28 @@ def test_write_can_drop_fields_it_did_not_change(now: dict[str, Any] | None, los
     assert state.unkept == lost
 
 
+@pytest.mark.parametrize(
+    ("sent", "version", "value", "expected"),
+    [
+        (put(), 2, "b", True),
+        (put(), 1, "b", False),
+        (put(), 3, "b", False),
+        (put(), 2, "c", False),
+        (msgspec.structs.replace(put(), fields={"f": "b", "g": "z"}), 2, "b", False),
+        (msgspec.structs.replace(put(), op="create"), 2, "b", False),
+        (None, 2, "b", False),
+    ],
+)
+def test_update_produces_the_next_version_with_all_its_values(
+    sent: Sent | None, version: int, value: str, expected: bool
+) -> None:
+    thing = kind()
+    thing = msgspec.structs.replace(
+        thing, fields=(*thing.fields, msgspec.structs.replace(thing.fields[0], name="g"))
+    )
+    assert pairing.is_result_of_update(side("a", sent=sent), thing, version, {"f": value}) is expected
+
+
 @pytest.mark.parametrize("sent", [None, msgspec.structs.replace(put(), op="delete", fields={})])
 def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
     state = side("a", sent=sent)

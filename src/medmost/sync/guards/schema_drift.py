@@ -15,6 +15,7 @@ from typing import NamedTuple
 import msgspec
 
 from medmost.domain.held_records import HELD
+from medmost.domain.pairing import is_result_of_update, record_dropped_fields
 from medmost.domain.record import Doc, Fields, Problem, Side, SideState
 from medmost.domain.restores import compare_times
 from medmost.mapping.drift.classify import (
@@ -153,6 +154,8 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
     lost = [name for name, value in written.items() if value is not None and reading.fields.get(name) is None]
     if not lost or reading.problems:
         return
+    if is_result_of_update(state, work.context.kind(observation.kind), observation.version, reading.fields):
+        record_dropped_fields(state, reading.fields)
     where = observation.side, observation.kind
     profile, held = _profile(work, where), work.context.watch.held.get(where, frozenset())
     moved = {

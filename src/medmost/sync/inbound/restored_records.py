@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from medmost.domain.kinds import Kind
 from medmost.domain.pairing import reset_side
-from medmost.domain.record import Side, SideState
+from medmost.domain.record import Reading, Side, SideState
 from medmost.domain.restores import compare_times, rewind_side
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
@@ -13,7 +14,7 @@ from medmost.store.records import cursors, refs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound.find_pair import is_for_other_patient
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.replan import identifying_fields, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 RESTORED: Final = "MM-BRAKE-VERSIONS"
@@ -45,6 +46,8 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
         return
     if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
         return
+    if state.presence == Presence.GONE and work.late and not _is_current(work, row, record):
+        return  # one faulty response must not revive a deleted record, so the list has to confirm it
     order = compare_times(state.modified_ms, observation.modified_ms)
     different = order > 0 and _is_different_record(work, row, record)
     if not different and not _diverges(work, row, record, order):
@@ -133,9 +136,21 @@ def _reconcile_previous_id(work: UnitOfWork, row: PairRow, record: MappedObserva
         return
     if is_for_other_patient(work, row, record):
         work.bind(kind.name, observation.side, observation.ref, None)
-    elif row.pair.hold is None and not kind.key_released(record.reading.fields):
+    elif row.pair.hold is None and not _is_harmless_leftover(kind, row, record.reading, observation.side):
         row.pair.hold = Hold.SURPLUS
         replan(work, row)
+
+
+def _is_harmless_leftover(kind: Kind, row: PairRow, previous: Reading, side: Side) -> bool:
+    """Return whether a pair's previous record is canceled because the visit was moved or canceled.
+
+    Any other cancellation may have been made by a user who saw the revived record, and must not be ignored.
+    """
+    if not kind.key_released(previous.fields):
+        return False
+    was_moved = kind.moved_from is not None and bool((row.pair.side(side).doc or {}).get(kind.moved_from))
+    fields = identifying_fields(row.pair)
+    return was_moved or fields is None or kind.key_released(fields)
 
 
 def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> None:

@@ -294,7 +294,13 @@ def _handle_read_back(
     kind = work.context.kind(request.kind)
     state = pair.side(side)
     if observed is None:  # the record may still exist (rule: absence-is-no-delete)
-        wait(work, row, delivery, work.now + 60.0, WaitReason.MISSING)
+        if request.op == "put" and request.again and request.ended and request.read_first:
+            # A restore may have lost the record. A repair can create it again only if no write is pending.
+            assert state.sent is not None
+            pairing.record_late_values(state, state.sent.fields)
+            _handle_missing_target(work, row, request, delivery)
+        else:
+            wait(work, row, delivery, work.now + 60.0, WaitReason.MISSING)
         return
     observation = observed.observation
     if request.op == "create":
@@ -349,7 +355,7 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: OutboundRequest, 
 def _handle_missing_target(
     work: UnitOfWork, row: PairRow, request: OutboundRequest, delivery: Delivery
 ) -> None:
-    """Retry an update whose record the system did not find, and then hold it for review. Nothing was sent."""
+    """Retry an update whose record the system did not find, and then hold it for review."""
     row.pair.side(request.side).sent = None
     if wait_with_backoff(work, row, delivery, WaitReason.MISSING, MAX_TEMPORARY_ATTEMPTS):
         return

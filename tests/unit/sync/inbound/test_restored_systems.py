@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from datetime import timedelta
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from medmost.domain.record import BOTH, ListedVersions, Side
@@ -16,7 +17,7 @@ from medmost.store.records import refs
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 from support.memory.patients import (
     ANNA,
     BORIS,
@@ -244,7 +245,8 @@ async def test_new_visit_of_the_same_patient_is_not_taken_for_a_move(env: Memory
     assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
 
 
-async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv) -> None:
+@pytest.mark.parametrize("status", ["booked", "cancelled"])
+async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, status: str) -> None:
     ref = env.emias.put("visit", visit(E, ANNA, 9))
     await env.synchronize()
     restore = env.gosuslugi.back_up()
@@ -262,7 +264,45 @@ async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv) -> 
     await env.synchronize()
     assert [write.op for write in env.gosuslugi.written("visit")] == ["create", "delete", "create"]
     restore()
+    if status == "cancelled":
+        env.gosuslugi.put("visit", visit(G, ANNA, 9, status), env.gosuslugi.refs("visit")[0])
     await audit_and_repair(env)
     await env.synchronize()
     assert visits(env, E) == [(ANNA, 10, "booked")]
     assert await env.states("visit") == {"ambiguous": 1}
+
+
+async def test_lost_record_is_repaired_despite_an_unconfirmed_update(tmp_path: Path) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, systems=both_systems(), clock=clock) as env:
+        await register_patients(env)
+        restore = env.gosuslugi.back_up()
+        ref = env.emias.put("visit", visit(E, ANNA, 9))
+        await env.synchronize()
+        env.emias.put("visit", visit(E, ANNA, 9, room="12"), ref)
+        env.gosuslugi.drop_responses()
+        await env.engine.pollers[E].poll_once("visit")
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        restore()
+        clock.at += env.context.lease + 1
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        await audit_and_repair(env)
+        clock.at += 60
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        assert [fields["room"] for fields in records(env, G, "visit")] == ["12"]
+
+
+async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryEnv) -> None:
+    ref = env.emias.put("result", result(ANNA, "deleted"))
+    await env.synchronize()
+    other = env.emias.observation("result", env.emias.put("result", result(BORIS, "other")))
+    env.emias.remove("result", ref)
+    env.emias.remove("result", other.ref)
+    await env.synchronize()
+    tombstone = env.emias.observation("result", ref)
+    faulty = msgspec.structs.replace(tombstone, doc=other.doc, stamp=tombstone.stamp + timedelta(seconds=5))
+    await env.database.write(
+        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(faulty)], act=WEBHOOK)
+    )
+    await env.engine.deliverers[G].run_until_idle(0.0)
+    assert results(env, G) == []

@@ -270,7 +270,6 @@ def changed(bench: Bench, **document: Any) -> tuple[OutboundRequest, Observation
     [
         (SendResult.OK, {"email": None}, ("email",)),
         (SendResult.OK, {"email": None, "birthDate": "вчера"}, ()),  # an invalid record is inconclusive
-        (SendResult.SEEN, {"email": None}, ()),  # a user may have cleared it since
     ],
 )
 def test_field_dropped_from_write_is_not_an_edit(
@@ -281,10 +280,29 @@ def test_field_dropped_from_write_is_not_an_edit(
     assert bench.row.pair.emias.unkept == dropped_fields
 
 
+@pytest.mark.parametrize(
+    ("version", "document", "dropped_fields"),
+    [
+        (2, {}, ("email",)),
+        (3, {}, ()),  # a user may have cleared it since
+        (2, {"phone": "79102222222"}, ()),  # a user's edit won the race
+        (2, {"birthDate": "вчера"}, ()),
+    ],
+)
+def test_dropped_field_is_recorded_if_the_new_version_arrives_without_a_response(
+    bench: Bench, version: int, document: dict[str, Any], dropped_fields: tuple[str, ...]
+) -> None:
+    request, returned = changed(bench, email=None, **document)
+    apply_result(bench, request, SendResult.SEEN, seen=msgspec.structs.replace(returned, version=version))
+    assert bench.row.pair.emias.unkept == dropped_fields
+
+
 def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
     """A user may have cleared the field since the write (rule: unanswered-until-seen)."""
     request, returned = changed(bench, email=None)
-    apply_result(bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, read_back=True))
+    apply_result(
+        bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, version=3, read_back=True)
+    )
     assert bench.row.pair.emias.unkept == ()
 
 

@@ -19,7 +19,7 @@ from benchmarks.measure import PROGRAMS
 from benchmarks.stand import START_SECONDS
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import no_progress
-from medmost.terminal.control_client import ask
+from medmost.terminal.control_client import send_to_server
 
 
 def today() -> int:
@@ -57,7 +57,9 @@ class Service:
     async def request(self, operation: str, **arguments: Any) -> Any:
         """Execute an operation and return its result, or None if the service is not listening."""
         try:
-            outcome = await asyncio.to_thread(ask, self.city.folder, operation, arguments, no_progress)
+            outcome = await asyncio.to_thread(
+                send_to_server, self.city.folder, operation, arguments, no_progress
+            )
         except MedmostError as error:
             raise RuntimeError(f"{operation} failed: {self.city.log()}") from error
         return None if outcome is None else outcome[1]

@@ -12,7 +12,7 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.operations.base import Answer, Request, decode
+from medmost.operations.base import Request, ResponseT, decode
 from medmost.operations.progress import Progress, no_progress
 from medmost.translation import gettext as _
 
@@ -78,11 +78,13 @@ REQUESTS = {request.operation: request for request in OPERATIONS}
 """The request types, keyed by their operation name on the control socket."""
 
 
-async def run(app: App, request: Request[Answer], progress: Progress = no_progress) -> Answer:
+async def run(app: App, request: Request[ResponseT], progress: Progress = no_progress) -> ResponseT:
     """Run the handler of a request and return its response."""
     handler = OPERATIONS[type(request)]
     reports_progress = "progress" in signature(handler).parameters
-    response: Answer = await (handler(app, request, progress) if reports_progress else handler(app, request))
+    response: ResponseT = await (
+        handler(app, request, progress) if reports_progress else handler(app, request)
+    )
     return response
 
 

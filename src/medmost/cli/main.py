@@ -35,7 +35,7 @@ from medmost.features.status.cli import (
 )
 from medmost.features.status.schemas import ShowShift, ShowStatus, SyncNow
 from medmost.terminal.config import load_command_config
-from medmost.terminal.execute import act, ask, finish
+from medmost.terminal.execute import finish, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, Kind
 from medmost.terminal.output import as_json, out, print_error, print_localized
 from medmost.terminal.progress import show_progress
@@ -229,7 +229,7 @@ def sync(config: Config = None, kind: Kind = None, json: Json = False) -> None:
 
     Exit with 1 if errors occur or data is still out of sync.
     """
-    ask(config, SyncNow(kind=kind), json, print_synced)
+    run_and_print(config, SyncNow(kind=kind), json, print_synced)
 
 
 @app.command()
@@ -238,7 +238,7 @@ def status(config: Config = None, json: Json = False) -> None:
 
     Exit with 1 if a system is unreachable or data is out of sync.
     """
-    ask(config, ShowStatus(), json, print_status)
+    run_and_print(config, ShowStatus(), json, print_status)
 
 
 @app.command()
@@ -251,7 +251,7 @@ def shift(
 
     It lists outages and their duration, safety stops, rejections and user actions.
     """
-    ask(config, ShowShift(hours=hours), json, print_shift)
+    run_and_print(config, ShowShift(hours=hours), json, print_shift)
 
 
 app.command("migrate")(migrate)
@@ -280,7 +280,7 @@ def pause(
     json: Json = False,
 ) -> None:
     """Pause writes; polling continues."""
-    act(config, SetPause(kind=what, paused=True, reason=reason, minutes=minutes), json)
+    run_and_confirm(config, SetPause(kind=what, paused=True, reason=reason, minutes=minutes), json)
 
 
 @app.command()
@@ -292,7 +292,7 @@ def resume(
     json: Json = False,
 ) -> None:
     """Resume writes."""
-    act(config, SetPause(kind=what, paused=False), json)
+    run_and_confirm(config, SetPause(kind=what, paused=False), json)
 
 
 @config_app.command("show")

@@ -13,7 +13,7 @@ import orjson
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import no_progress
 from medmost.terminal.config import load, print_config_warnings
-from medmost.terminal.control_client import ask
+from medmost.terminal.control_client import send_to_server
 
 
 class StatusOptions(msgspec.Struct):
@@ -32,7 +32,7 @@ def quick_status(args: Sequence[str]) -> int | None:
         return None
     try:
         config = load(options.config)
-        outcome = ask(config.folder, "status", {}, no_progress)
+        outcome = send_to_server(config.folder, "status", {}, no_progress)
     except MedmostError:
         return None
     if outcome is None:

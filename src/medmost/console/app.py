@@ -26,7 +26,7 @@ from medmost.console.soap import soap_routes
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.limits import MAX_DEPTH, MAX_REQUEST_BYTES, is_too_deep
 from medmost.features.citizen import views as citizen
-from medmost.operations.base import Answer, Request, WriteOperation
+from medmost.operations.base import Request, ResponseT, WriteOperation
 from medmost.operations.conditions import Conditions
 from medmost.operations.discovery import modules_of
 from medmost.translation import gettext as _
@@ -65,7 +65,7 @@ _ROUTES: Final = [
 def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
     """Return the ports for one request, with every state-changing operation attributed to `user`."""
 
-    async def run(request: Request[Answer]) -> Answer:
+    async def run(request: Request[ResponseT]) -> ResponseT:
         if user is not None and isinstance(request, WriteOperation):
             request.actor, request.alone = user.name, False
         return await ports.run(request)

@@ -11,7 +11,7 @@ from medmost.domain.errors import Fatal
 from medmost.operations.rights import Right
 from medmost.translation import gettext as _
 
-Answer = TypeVar("Answer")
+ResponseT = TypeVar("ResponseT")
 
 
 R = TypeVar("R", bound="Request[Any]")
@@ -42,8 +42,8 @@ def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
     return declare
 
 
-class Request(msgspec.Struct, Generic[Answer], forbid_unknown_fields=True):
-    """A request to run one operation. `Answer` is the type of its response.
+class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
+    """A request to run one operation. `ResponseT` is the type of its response.
 
     The first line of a request's docstring is used as the summary of its route in the API documentation.
     """
@@ -51,12 +51,12 @@ class Request(msgspec.Struct, Generic[Answer], forbid_unknown_fields=True):
     operation: ClassVar[str]
     right: ClassVar[Right]
 
-    def exit_code(self, answer: Answer) -> int:  # noqa: ARG002  # subclasses use the response
+    def exit_code(self, response: ResponseT) -> int:  # noqa: ARG002  # subclasses use the response
         """Return the exit code of the command: 0, or 1 if something needs an operator's attention."""
         return 0
 
 
-class WriteOperation(Request[Answer], kw_only=True):
+class WriteOperation(Request[ResponseT], kw_only=True):
     """A request that changes state. The entry point that receives the request sets both attributes.
 
     Attributes:

@@ -62,7 +62,9 @@ def message_line(message: dict[str, Any]) -> bytes:
     return line + b"\n"
 
 
-def ask(folder: Path, operation: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any] | None:
+def send_to_server(
+    folder: Path, operation: str, args: dict[str, Any], progress: Progress
+) -> tuple[int, Any] | None:
     """Execute an operation in the running process and return its exit code and result.
 
     Return None if no process is listening on the socket.

@@ -38,7 +38,7 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
     import msgspec
 
     from medmost.operations.base import WriteOperation
-    from medmost.terminal.control_client import ask as send_to_server
+    from medmost.terminal.control_client import send_to_server
 
     if isinstance(request, WriteOperation):
         request.actor = actor()
@@ -56,30 +56,30 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
         raise exit_for_error(error) from error
 
 
-def ask(
+def run_and_print(
     folder: Path | None,
     request: Request[Any],
     json: bool,
-    shown: Callable[[Any], None] | None = None,
+    render: Callable[[Any], None] | None = None,
     *,
     at_terminal: Callable[[Any], None] | None = None,
 ) -> None:
     """Execute an operation, print the result with `finish` and exit."""
     limit = getattr(request, "limit", None)
-    finish(perform(folder, request), json, shown, at_terminal=at_terminal, limit=limit)
+    finish(perform(folder, request), json, render, at_terminal=at_terminal, limit=limit)
 
 
-def act(folder: Path | None, request: Request[Any], json: bool) -> None:
+def run_and_confirm(folder: Path | None, request: Request[Any], json: bool) -> None:
     """Execute a state-changing operation, print a confirmation and exit."""
     from medmost.terminal.results import print_confirmation
 
-    ask(folder, request, json, at_terminal=print_confirmation)
+    run_and_print(folder, request, json, at_terminal=print_confirmation)
 
 
 def finish(
     outcome: tuple[int, Any],
     json: bool,
-    shown: Callable[[Any], None] | None = None,
+    render: Callable[[Any], None] | None = None,
     *,
     at_terminal: Callable[[Any], None] | None = None,
     limit: int | None = None,
@@ -89,7 +89,7 @@ def finish(
     Args:
         outcome: The exit code and the result.
         json: Whether to print JSON instead of using a formatter.
-        shown: A formatter for terminals, pipes and files alike.
+        render: A formatter for terminals, pipes and files alike.
         at_terminal: A formatter for a command that prints JSON into a pipe, which scripts rely on.
         limit: The requested number of rows. If the result reaches it, a message on stderr warns that the list
             may be truncated.
@@ -99,8 +99,8 @@ def finish(
         as_json(result)
     elif at_terminal is not None and sys.stdout.isatty():
         at_terminal(result)
-    elif shown is not None:
-        shown(result)
+    elif render is not None:
+        render(result)
     else:
         as_json(result)
     if limit and isinstance(result, list) and len(result) >= limit:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.i18n.names import Titles
-from medmost.operations.base import Answer, Attention, Request
+from medmost.operations.base import Attention, Request, ResponseT
 from medmost.operations.conditions import Conditions
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.proxies import LOOPBACK
@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 
 class OperationRunner(Protocol):
-    async def __call__(self, request: Request[Answer]) -> Answer: ...
+    async def __call__(self, request: Request[ResponseT]) -> ResponseT: ...
 
 
 SoapHandler = Callable[[IncomingCall], Awaitable[SoapResponse]]

@@ -151,5 +151,7 @@ async def test_pair_option_accepts_the_prefix(systems: Systems) -> None:
 @pytest.mark.parametrize(("operation", "step"), [("sync", "policy emias"), ("check", "check")])
 async def test_long_operation_reports_progress(systems: Systems, operation: str, step: str) -> None:
     steps = []
-    await to_thread(control_client.ask, systems.folder, operation, {}, lambda name, *_: steps.append(name))
+    await to_thread(
+        control_client.send_to_server, systems.folder, operation, {}, lambda name, *_: steps.append(name)
+    )
     assert step in steps

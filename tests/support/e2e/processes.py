@@ -381,7 +381,9 @@ async def run_operation(target: Systems, operation: str, /, **args: Any) -> Any:
 
 async def try_operation(target: Systems, operation: str, /, **args: Any) -> tuple[int, Any]:
     """Run an operation like `run_operation`, and return its exit code and result."""
-    result = await asyncio.to_thread(control_client.ask, target.folder, operation, args, lambda *_: None)
+    result = await asyncio.to_thread(
+        control_client.send_to_server, target.folder, operation, args, lambda *_: None
+    )
     assert result is not None, f"no response to {operation}: is medmost running?"
     return result
 

@@ -19,7 +19,7 @@ from medmost.terminal import control_client
 async def send_command(
     directory: Path, operation: str, args: dict[str, Any], progress: Progress
 ) -> tuple[int, Any] | None:
-    return await asyncio.to_thread(control_client.ask, directory, operation, args, progress)
+    return await asyncio.to_thread(control_client.send_to_server, directory, operation, args, progress)
 
 
 async def test_running_command_completes_during_shutdown(tmp_path: Path) -> None:

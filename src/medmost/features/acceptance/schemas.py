@@ -52,8 +52,8 @@ class AcceptSystems(WriteOperation[Acceptance]):
 
     read_only: bool = False
 
-    def exit_code(self, answer: Acceptance) -> int:
-        return 0 if answer.passed else 1
+    def exit_code(self, response: Acceptance) -> int:
+        return 0 if response.passed else 1
 
 
 class Step(Struct, frozen=True):
@@ -92,5 +92,5 @@ class TrySystem(WriteOperation[TriedSystem]):
     write: bool = False
     yes: bool = False
 
-    def exit_code(self, answer: TriedSystem) -> int:
-        return int(any(step.broken for step in answer.steps))
+    def exit_code(self, response: TriedSystem) -> int:
+        return int(any(step.broken for step in response.steps))

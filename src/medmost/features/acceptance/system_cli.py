@@ -10,7 +10,7 @@ from rich.text import Text
 
 from medmost.domain.record import Side
 from medmost.features.acceptance.schemas import TrySystem
-from medmost.terminal.execute import ask, finish
+from medmost.terminal.execute import finish, run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out, print_localized
 from medmost.translation import Message
@@ -69,7 +69,7 @@ def try_(
     if system not in tuple(Side):
         raise typer.BadParameter(localized(_("specify gosuslugi or emias")))
     request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
-    ask(config, request, json, _tried)
+    run_and_print(config, request, json, _tried)
 
 
 def _checked(result: dict[str, Any]) -> None:

@@ -11,7 +11,7 @@ from rich.text import Text
 
 from medmost.features.brakes.schemas import ListBrakes, ReleaseBrakes, ShowBrake
 from medmost.i18n.brakes import REASONS
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
@@ -31,7 +31,7 @@ def list_(config: Config = None, json: Json = False) -> None:
 
     Exit with 1 if there are any.
     """
-    ask(config, ListBrakes(), json, print_brakes)
+    run_and_print(config, ListBrakes(), json, print_brakes)
 
 
 @app.command("show")
@@ -42,7 +42,7 @@ def show_held(
     json: Json = False,
 ) -> None:
     """List the changes that a safety stop holds."""
-    ask(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes)
+    run_and_print(config, ShowBrake(id=id_, after=after, limit=PAGE, values=True), json, print_held_changes)
 
 
 @app.command("release")
@@ -58,7 +58,7 @@ def release(
     if reason is None and not json and sys.stdin.isatty() and sys.stdout.isatty():
         reason = typer.prompt(localized(_("Reason for resuming")), default="")
     request = ReleaseBrakes(ids=ids, reason=reason or "", only=only or [], kind=kind)
-    act(config, request, json)
+    run_and_confirm(config, request, json)
 
 
 def print_brakes(rows: list[dict[str, Any]]) -> None:

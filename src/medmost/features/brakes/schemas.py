@@ -25,8 +25,8 @@ class Brake(Struct):
 class ListBrakes(Request[list[Brake]]):
     """List active safety stops"""
 
-    def exit_code(self, answer: list[Brake]) -> int:
-        return 1 if answer else 0
+    def exit_code(self, response: list[Brake]) -> int:
+        return 1 if response else 0
 
 
 class HeldField(Struct, kw_only=True):

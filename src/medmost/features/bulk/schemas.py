@@ -66,8 +66,8 @@ class BulkPreview(Bulk, kw_only=True):
 class ListBulks(Request[list[Bulk]]):
     """List proposals, newest first"""
 
-    def exit_code(self, answer: list[Bulk]) -> int:
-        return 1 if any(bulk.state == "proposed" for bulk in answer) else 0
+    def exit_code(self, response: list[Bulk]) -> int:
+        return 1 if any(bulk.state == "proposed" for bulk in response) else 0
 
 
 @operation("bulk.show", Right.RECORDS)
@@ -112,8 +112,8 @@ class ApproveBulk(WriteOperation[Bulk]):
     id: int
     undo: bool = False
 
-    def exit_code(self, answer: Bulk) -> int:
-        return int(bool(answer.result and answer.result.skipped))
+    def exit_code(self, response: Bulk) -> int:
+        return int(bool(response.result and response.result.skipped))
 
 
 @operation("bulk.undo", Right.WORK)
@@ -126,8 +126,8 @@ class UndoBulk(WriteOperation[Bulk]):
 
     id: int
 
-    def exit_code(self, answer: Bulk) -> int:
-        return int(bool(answer.result and answer.result.skipped))
+    def exit_code(self, response: Bulk) -> int:
+        return int(bool(response.result and response.result.skipped))
 
 
 @operation("bulk.withdraw", Right.WORK)

@@ -49,5 +49,5 @@ class CheckedSystems(Struct):
 class CheckSystems(Request[CheckedSystems]):
     """Check both systems now, like `medmost check`"""
 
-    def exit_code(self, answer: CheckedSystems) -> int:
-        return 0 if answer.healthy else 1
+    def exit_code(self, response: CheckedSystems) -> int:
+        return 0 if response.healthy else 1

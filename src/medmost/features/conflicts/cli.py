@@ -17,7 +17,7 @@ from medmost.features.conflicts.schemas import (
     ShowConflict,
 )
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, EDIT_LABELS, PRESENCE_LABELS, RESOLUTION_LABELS
-from medmost.terminal.execute import act, ask, perform
+from medmost.terminal.execute import perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import lang, localized, out, print_error, print_localized
@@ -118,7 +118,7 @@ def conflicts_list(
         request = ListConflicts(
             state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=limit
         )
-        ask(config, request, json)
+        run_and_print(config, request, json)
     page_request = ListConflictPage(
         state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=limit
     )
@@ -138,7 +138,7 @@ def conflicts_show(
     json: Json = False,
 ) -> None:
     """Show each system's value in a conflict, with the time and author of the change."""
-    ask(config, ShowConflict(id=id_, values=values), json, at_terminal=print_conflict)
+    run_and_print(config, ShowConflict(id=id_, values=values), json, at_terminal=print_conflict)
 
 
 @conflicts_app.command("resolve")
@@ -163,10 +163,10 @@ def conflicts_resolve(
         print_error(Fatal("MM-CLI-RESOLVE", _("specify either --take gosuslugi|emias or --set FIELD=VALUE")))
         raise typer.Exit(2)
     if alike and take is not None:
-        ask(config, ResolveAlike(id=id_, take=take), json, at_terminal=print_bulk_result)
+        run_and_print(config, ResolveAlike(id=id_, take=take), json, at_terminal=print_bulk_result)
     field, __, value = (set_ or "").partition("=")
     request = ResolveConflict(id=id_, take=take, field=field, value=value or None)
-    act(config, request, json)
+    run_and_confirm(config, request, json)
 
 
 @conflicts_app.command("restore")
@@ -177,4 +177,4 @@ def conflicts_restore(
     json: Json = False,
 ) -> None:
     """Restore an overwritten value in both systems."""
-    act(config, RestoreValue(id=id_, take=take), json)
+    run_and_confirm(config, RestoreValue(id=id_, take=take), json)

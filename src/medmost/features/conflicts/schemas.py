@@ -136,8 +136,8 @@ class ListConflictPage(Request[ConflictPage]):
     assigned_to: Short | None = None
     order: Literal["oldest", "newest", "field"] = "oldest"
 
-    def exit_code(self, answer: ConflictPage) -> int:
-        return 1 if answer.rows else 0
+    def exit_code(self, response: ConflictPage) -> int:
+        return 1 if response.rows else 0
 
 
 class Conflict(ConflictLine, kw_only=True):

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from medmost.features.dead_letters.schemas import DropDead, ListDead, RetryDead
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, kind_label, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import localized, out, print_localized
@@ -48,7 +48,7 @@ def dead_list(
     Exit with 0 even if there are some.
     """
     request = ListDead(kind=kind, clinic=clinic, older=older)
-    ask(config, request, json, at_terminal=print_dead_letters)
+    run_and_print(config, request, json, at_terminal=print_dead_letters)
 
 
 @dead_app.command("retry")
@@ -58,7 +58,7 @@ def dead_retry(
     json: Json = False,
 ) -> None:
     """Retry failed deliveries."""
-    act(config, RetryDead(ids=ids), json)
+    run_and_confirm(config, RetryDead(ids=ids), json)
 
 
 @dead_app.command("drop")
@@ -71,4 +71,4 @@ def dead_drop(
 
     The target record stays unchanged until either record changes.
     """
-    act(config, DropDead(ids=ids), json)
+    run_and_confirm(config, DropDead(ids=ids), json)

@@ -12,7 +12,7 @@ from medmost.domain.limits import MAX_SIGNATURE_BYTES
 from medmost.features.documents.schemas import CheckDocuments, ListDocuments, ShowDocument, SignDocument
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
-from medmost.terminal.execute import act, ask, finish, perform
+from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -46,7 +46,7 @@ def list_(
     if patient:
         records = perform(config, FindPairs(patient))[1]
         request.patient = records[0]["pair"] if records else 0
-    ask(config, request, json, show)
+    run_and_print(config, request, json, show)
 
 
 @app.command("check")
@@ -60,7 +60,7 @@ def check(
 
     Nothing is stored or sent. Exit with 1 if any are missing.
     """
-    ask(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
+    run_and_print(config, CheckDocuments(kind=kind, limit=limit), json, show_missing_data)
 
 
 @app.command("show")
@@ -106,7 +106,7 @@ def sign(
     json: Json = False,
 ) -> None:
     """Upload the doctor's signature. The organization's signature is added automatically."""
-    act(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)), json)
+    run_and_confirm(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)), json)
 
 
 def show(response: dict[str, Any]) -> None:

@@ -78,8 +78,8 @@ class ListDocuments(Request[DocumentList]):
     since: float | None = None
     before: float | None = None
 
-    def exit_code(self, answer: DocumentList) -> int:
-        return int(self.state == "unsigned" and bool(answer.rows))
+    def exit_code(self, response: DocumentList) -> int:
+        return int(self.state == "unsigned" and bool(response.rows))
 
 
 class FieldLack(Struct, kw_only=True):
@@ -109,8 +109,8 @@ class ShowDocument(Request[DocumentFile]):
     key: str = ""
     signer: str | None = None  # if set, a document of any other doctor (SNILS) is reported as missing
 
-    def exit_code(self, answer: DocumentFile) -> int:
-        return int(bool(answer.lacks))
+    def exit_code(self, response: DocumentFile) -> int:
+        return int(bool(response.lacks))
 
 
 class LackCount(Struct, kw_only=True):
@@ -141,8 +141,8 @@ class CheckDocuments(Request[DocumentCheck]):
     kind: str | None = None
     limit: int = 1000
 
-    def exit_code(self, answer: DocumentCheck) -> int:
-        return int(bool(answer.lacking))
+    def exit_code(self, response: DocumentCheck) -> int:
+        return int(bool(response.lacking))
 
 
 class Signed(Struct):

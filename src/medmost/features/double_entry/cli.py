@@ -17,7 +17,7 @@ from medmost.features.double_entry.schemas import (
 )
 from medmost.i18n.choices import VERDICT_LABELS
 from medmost.i18n.labels import Choices, Label
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -56,7 +56,7 @@ def entries_list(
     Exit with 1 if there are any. With --verdict, exit with 0.
     """
     request = ListEntries(kind=kind, verdict=verdict, organization=organization, after=after, limit=limit)
-    ask(config, request, json, _print_entries)
+    run_and_print(config, request, json, _print_entries)
 
 
 @app.command("show")
@@ -67,7 +67,7 @@ def entries_show(
     values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
 ) -> None:
     """Show one comparison: what medmost would have written and what staff entered."""
-    ask(config, ShowEntry(id=id_, values=values), json, at_terminal=_print_entry)
+    run_and_print(config, ShowEntry(id=id_, values=values), json, at_terminal=_print_entry)
 
 
 @app.command("judge")
@@ -83,7 +83,7 @@ def entries_judge(
     """Record the source of an error: medmost, data entry in Gosuslugi or EMIAS, or none if both values are
     acceptable.
     """
-    act(config, JudgeEntries(ids=ids, verdict=verdict, reason=reason), json)
+    run_and_confirm(config, JudgeEntries(ids=ids, verdict=verdict, reason=reason), json)
 
 
 @app.command("corrections")
@@ -100,7 +100,7 @@ def entries_corrections(
     """
     target = str(file.resolve()) if file else None
     request = ListCorrections(kind=kind, organization=organization, file=target, lang=lang())
-    ask(config, request, json, _print_corrections)
+    run_and_print(config, request, json, _print_corrections)
 
 
 @app.command("needed")
@@ -113,7 +113,7 @@ def entries_needed(
 
     In JSON, "twice" means that it does, and "once" that medmost synchronizes its records.
     """
-    ask(config, ShowNeeded(policy_number=number), json, at_terminal=_print_needed)
+    run_and_print(config, ShowNeeded(policy_number=number), json, at_terminal=_print_needed)
 
 
 @app.command("numbers")
@@ -128,7 +128,7 @@ def entries_numbers(
     json: Json = False,
 ) -> None:
     """Print the number of comparisons, medmost errors and staff errors."""
-    ask(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _print_statistics)
+    run_and_print(config, CountEntries(kind=kind, by=by.split(","), days=days), json, _print_statistics)
 
 
 def _verdict_label(name: str) -> str:

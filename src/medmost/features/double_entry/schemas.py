@@ -53,8 +53,8 @@ class ListEntries(Request[EntryPage]):
     after: int | None = None
     limit: int = 50
 
-    def exit_code(self, answer: EntryPage) -> int:
-        return 1 if answer.rows and not self.verdict else 0
+    def exit_code(self, response: EntryPage) -> int:
+        return 1 if response.rows and not self.verdict else 0
 
 
 class Entry(EntryLine, kw_only=True):
@@ -134,8 +134,8 @@ class ListCorrections(Request[Corrections]):
     after: int | None = None
     limit: int | None = None
 
-    def exit_code(self, answer: Corrections) -> int:
-        return 1 if answer.rows else 0
+    def exit_code(self, response: Corrections) -> int:
+        return 1 if response.rows else 0
 
 
 @operation("entries.needed", Right.RECORDS)

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from medmost.features.erasure.schemas import ErasePerson
-from medmost.terminal.execute import ask
+from medmost.terminal.execute import run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
 from medmost.translation import gettext as _
@@ -26,7 +26,7 @@ def erase(
     The command writes an erasure certificate with an extract from the audit log.
     """
     request = ErasePerson(policy=policy, file=str(act.resolve()), reason=reason)
-    ask(config, request, json, show)
+    run_and_print(config, request, json, show)
 
 
 def show(erased: dict[str, Any]) -> None:

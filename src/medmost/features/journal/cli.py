@@ -12,7 +12,7 @@ import typer
 from medmost.domain.errors import Fatal
 from medmost.features.exports.schemas import Export
 from medmost.features.journal.schemas import ShowJournalKey, VerifyJournal, WriteJournal
-from medmost.terminal.execute import actor, ask, exit_for_error, finish, perform
+from medmost.terminal.execute import actor, exit_for_error, finish, perform, run_and_print
 from medmost.terminal.formatting import at
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, out, print_localized
@@ -54,7 +54,7 @@ def verify(
     inserted.
     """
     if not files:
-        ask(config, VerifyJournal(), json, at_terminal=show_faults)
+        run_and_print(config, VerifyJournal(), json, at_terminal=show_faults)
         return
     import msgspec
 
@@ -112,7 +112,7 @@ def export(
             raise exit_for_error(
                 Fatal("MM-CLI-EXPORT", _("--to exports the entire journal and cannot be filtered"))
             )
-        ask(config, WriteJournal(file=str(to.resolve()), month=month), json, show_file)
+        run_and_print(config, WriteJournal(file=str(to.resolve()), month=month), json, show_file)
     code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
     for row in result["rows"]:
         entry = dict(zip(result["columns"], row, strict=True))

@@ -68,5 +68,5 @@ class ShowJournalKey(Request[str]):
 class VerifyJournal(Request[Verified]):
     """Verify the integrity of the journal."""
 
-    def exit_code(self, answer: Verified) -> int:
-        return 1 if answer.broken else 0
+    def exit_code(self, response: Verified) -> int:
+        return 1 if response.broken else 0

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from medmost.features.keys.schemas import MakePeopleKeys, RotateKey
-from medmost.terminal.execute import ask
+from medmost.terminal.execute import run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
 from medmost.translation import gettext as _
@@ -29,13 +29,13 @@ def rotate(
     json: Json = False,
 ) -> None:
     """Rotate the key without stopping medmost. If interrupted, run it again to continue."""
-    ask(config, RotateKey(to=to), json, print_rotation)
+    run_and_print(config, RotateKey(to=to), json, print_rotation)
 
 
 @app.command("people")
 def people(config: Config = None, json: Json = False) -> None:
     """Create the patient key file for a PostgreSQL database. Stop all other processes first."""
-    ask(config, MakePeopleKeys(), json, print_patient_key_file)
+    run_and_print(config, MakePeopleKeys(), json, print_patient_key_file)
 
 
 def print_patient_key_file(result: dict[str, Any]) -> None:

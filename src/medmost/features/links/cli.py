@@ -23,7 +23,7 @@ from medmost.features.links.schemas import (
     ListLinks,
     RevokeLink,
 )
-from medmost.terminal.execute import act, ask, exit_for_error, finish, perform
+from medmost.terminal.execute import exit_for_error, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import table, translate
 from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -116,7 +116,7 @@ def list_(
     if patient:
         consents = perform(config, FindLinks(patient))[1]
         query.patient = consents[0]["id"] if consents else 0
-    ask(config, query, json, print_links)
+    run_and_print(config, query, json, print_links)
 
 
 @app.command("follow")
@@ -129,7 +129,7 @@ def follow(
     ] = False,
 ) -> None:
     """Confirm that a new policy belongs to the linked citizen, and extend the link to it."""
-    act(config, FollowLink(pair=pair, same=not another), json)
+    run_and_confirm(config, FollowLink(pair=pair, same=not another), json)
 
 
 @app.command("confirm")
@@ -139,7 +139,7 @@ def confirm(
     json: Json = False,
 ) -> None:
     """Resume a suspended link after checking it."""
-    act(config, ConfirmLink(id=id_), json)
+    run_and_confirm(config, ConfirmLink(id=id_), json)
 
 
 @app.command("revoke")
@@ -149,7 +149,7 @@ def revoke(
     json: Json = False,
 ) -> None:
     """Withdraw a consent: stop synchronizing medical records and erase their stored contents."""
-    act(config, RevokeLink(id=id_), json)
+    run_and_confirm(config, RevokeLink(id=id_), json)
 
 
 def _link(

@@ -106,8 +106,8 @@ class ImportLinks(WriteOperation[Linked]):
     dry_run: bool = False
     wait: bool = False
 
-    def exit_code(self, answer: Linked) -> int:
-        return 1 if answer.refused else 0
+    def exit_code(self, response: Linked) -> int:
+        return 1 if response.refused else 0
 
 
 class Followed(Struct):

@@ -14,7 +14,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.mappings.schemas import ApplyMappings, DiffMappings, EndDrift, ShowCrosswalk, ShowDrift
 from medmost.files.access import inherit_owner, make_directory
 from medmost.terminal.config import config_folder
-from medmost.terminal.execute import act, ask, finish, perform
+from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument
 from medmost.terminal.output import as_json, lang, localized, out, print_error, print_localized
 from medmost.translation import gettext as _
@@ -218,7 +218,7 @@ def diff(
     from medmost.features.mappings.diff_cli import show_difference
 
     other = None if folder is None else str(folder.resolve())
-    ask(config, DiffMappings(other=other), json, show_difference)
+    run_and_print(config, DiffMappings(other=other), json, show_difference)
 
 
 @app.command("apply")
@@ -228,7 +228,7 @@ def apply(
     json: Json = False,
 ) -> None:
     """Approve the changed mapping of one or all data types, and send the held changes."""
-    act(config, ApplyMappings(kind=kind), json)
+    run_and_confirm(config, ApplyMappings(kind=kind), json)
 
 
 @app.command("crosswalk")
@@ -287,7 +287,7 @@ def drift(
     from medmost.features.mappings.diff_cli import show_drift
 
     if end:
-        act(config, EndDrift(ids=end), json)
+        run_and_confirm(config, EndDrift(ids=end), json)
     code, result = perform(config, ShowDrift())
     if patch is not None:
         result["written"] = _write_patches(patch, result["patches"])

@@ -40,8 +40,8 @@ class TryMapping(Request[Tried]):
     document: dict[str, Any]
     text: str = ""
 
-    def exit_code(self, answer: Tried) -> int:
-        return 0 if answer.fits else 1
+    def exit_code(self, response: Tried) -> int:
+        return 0 if response.fits else 1
 
 
 class ChangedRecord(Struct):
@@ -88,8 +88,8 @@ class DiffMappings(Request[list[KindDifference]]):
 
     other: str | None = None
 
-    def exit_code(self, answer: list[KindDifference]) -> int:
-        return 1 if answer else 0
+    def exit_code(self, response: list[KindDifference]) -> int:
+        return 1 if response else 0
 
 
 class Applied(Struct):
@@ -148,8 +148,8 @@ class ShowCrosswalk(Request[Crosswalk]):
 
     name: str
 
-    def exit_code(self, answer: Crosswalk) -> int:
-        return 1 if answer.unknown else 0
+    def exit_code(self, response: Crosswalk) -> int:
+        return 1 if response.unknown else 0
 
 
 class CodeTable(Struct):
@@ -165,8 +165,8 @@ class CodeTable(Struct):
 class ListCrosswalks(Request[list[CodeTable]]):
     """List crosswalks and their missing codes"""
 
-    def exit_code(self, answer: list[CodeTable]) -> int:
-        return 1 if any(table.unknown for table in answer) else 0
+    def exit_code(self, response: list[CodeTable]) -> int:
+        return 1 if any(table.unknown for table in response) else 0
 
 
 class DriftFinding(Struct, kw_only=True):
@@ -197,8 +197,8 @@ class Drifted(Struct):
 class ShowDrift(Request[Drifted]):
     """List detected format changes"""
 
-    def exit_code(self, answer: Drifted) -> int:
-        return 1 if any(finding.risk == "breaking" for finding in answer.findings) else 0
+    def exit_code(self, response: Drifted) -> int:
+        return 1 if any(finding.risk == "breaking" for finding in response.findings) else 0
 
 
 @operation("mapping.drift.end", Right.SETTINGS)

@@ -9,7 +9,7 @@ from rich.text import Text
 
 from medmost.features.notifications.schemas import AcknowledgeTroubles, ListTroubles, SendTestNotices
 from medmost.i18n.choices import EVENT_LABELS
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -24,7 +24,7 @@ def send_test(config: Config = None, json: Json = False) -> None:
 
     Exit with 1 if a delivery fails or there are no recipients.
     """
-    ask(config, SendTestNotices(), json, print_test_results)
+    run_and_print(config, SendTestNotices(), json, print_test_results)
 
 
 @app.command("list")
@@ -33,13 +33,13 @@ def list_(config: Config = None, json: Json = False) -> None:
 
     Exit with 1 if any is unacknowledged.
     """
-    ask(config, ListTroubles(), json, print_incidents)
+    run_and_print(config, ListTroubles(), json, print_incidents)
 
 
 @app.command("ack")
 def ack(config: Config = None, json: Json = False) -> None:
     """Acknowledge open incidents, which stops escalation to the next recipient."""
-    act(config, AcknowledgeTroubles(), json)
+    run_and_confirm(config, AcknowledgeTroubles(), json)
 
 
 def print_test_results(rows: list[dict[str, Any]]) -> None:

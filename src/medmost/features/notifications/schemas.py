@@ -31,8 +31,8 @@ class Trouble(Struct):
 class ListTroubles(Request[list[Trouble]]):
     """List open incidents"""
 
-    def exit_code(self, answer: list[Trouble]) -> int:
-        return 0 if all(incident.acknowledged for incident in answer) else 1
+    def exit_code(self, response: list[Trouble]) -> int:
+        return 0 if all(incident.acknowledged for incident in response) else 1
 
 
 class Acknowledged(Struct):
@@ -56,8 +56,8 @@ class Taken(Struct):
 class SendTestNotices(Request[list[Taken]]):
     """Send a test notification to every address"""
 
-    def exit_code(self, answer: list[Taken]) -> int:
-        return 0 if answer and all(address.taken for address in answer) else 1
+    def exit_code(self, response: list[Taken]) -> int:
+        return 0 if response and all(address.taken for address in response) else 1
 
 
 class Contact(Struct, kw_only=True):

@@ -13,7 +13,7 @@ from medmost.domain.record import SYSTEM_NAMES
 from medmost.features.pairs.choices import SENT_BY_LABELS
 from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
 from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, kind_label, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -140,7 +140,7 @@ def pairs_show(
 ) -> None:
     """Show a record in both systems, the planned action and the history."""
     request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
-    ask(config, request, json, at_terminal=print_pair)
+    run_and_print(config, request, json, at_terminal=print_pair)
 
 
 @pairs_app.command("list")
@@ -159,7 +159,7 @@ def pairs_list(
     Exit with 1 if there are any.
     """
     request = ListPairs(kind=kind, state=state, limit=limit, clinic=clinic)
-    ask(config, request, json, at_terminal=print_review_list)
+    run_and_print(config, request, json, at_terminal=print_review_list)
 
 
 @pairs_app.command("release")
@@ -179,4 +179,4 @@ def pairs_release(
     """
     if pair is None and (kind is None or key is None):
         raise typer.BadParameter(localized(_("specify KIND and KEY, or --pair")))
-    act(config, ReleasePair(kind=kind, key=key, pair=pair), json)
+    run_and_confirm(config, ReleasePair(kind=kind, key=key, pair=pair), json)

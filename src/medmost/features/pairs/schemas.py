@@ -129,8 +129,8 @@ class ListPairs(Request[list[Line]]):
     assigned_to: Short | None = None
     values: bool = False
 
-    def exit_code(self, answer: list[Line]) -> int:
-        return 1 if answer else 0
+    def exit_code(self, response: list[Line]) -> int:
+        return 1 if response else 0
 
 
 class Clinic(Struct):
@@ -311,5 +311,5 @@ class ReleasePair(WriteOperation[Released]):
     kind: str | None = None
     key: str | None = None
 
-    def exit_code(self, answer: Released) -> int:
-        return 1 if any(entry.state in MANUAL_REVIEW_STATES for entry in answer.released) else 0
+    def exit_code(self, response: Released) -> int:
+        return 1 if any(entry.state in MANUAL_REVIEW_STATES for entry in response.released) else 0

@@ -8,7 +8,7 @@ import typer
 
 from medmost.features.runs.choices import RUN_STATE_LABELS, TOTAL_LABELS
 from medmost.features.runs.schemas import ListRuns, ShowRun, SignRun
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, format_counts, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -28,7 +28,7 @@ def list_(
     json: Json = False,
 ) -> None:
     """List recent runs, newest first."""
-    ask(config, ListRuns(what=what, limit=limit), json, print_runs)
+    run_and_print(config, ListRuns(what=what, limit=limit), json, print_runs)
 
 
 @app.command("show")
@@ -39,7 +39,7 @@ def show(
     json: Json = False,
 ) -> None:
     """Show one run and its report."""
-    ask(config, ShowRun(what=what, id=id_), json, at_terminal=print_run)
+    run_and_print(config, ShowRun(what=what, id=id_), json, at_terminal=print_run)
 
 
 @app.command("sign")
@@ -51,7 +51,7 @@ def sign(
     by: Annotated[str, typer.Option("--by", help="signer's name and job title")] = "",
 ) -> None:
     """Sign off a run's result. The audit log stores the signature and the report's digest."""
-    act(config, SignRun(what=what, id=id_, by=by), json)
+    run_and_confirm(config, SignRun(what=what, id=id_, by=by), json)
 
 
 def print_runs(rows: list[dict[str, Any]]) -> None:

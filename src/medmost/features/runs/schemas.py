@@ -80,9 +80,9 @@ class AuditNow(WriteOperation[Audited]):
     run: int | None = None
     scope: Scope = "full"
 
-    def exit_code(self, answer: Audited) -> int:
-        repaired = answer.repaired if answer.findings else None
-        return int(bool(repaired.left) if repaired else not answer.healthy)
+    def exit_code(self, response: Audited) -> int:
+        repaired = response.repaired if response.findings else None
+        return int(bool(repaired.left) if repaired else not response.healthy)
 
 
 class Period(Struct, kw_only=True):
@@ -227,10 +227,10 @@ class Migrate(WriteOperation[Migrated | PlannedMigration]):
     lang: Lang = "ru"
     run: int | None = None
 
-    def exit_code(self, answer: Migrated | PlannedMigration) -> int:
-        if answer.errors or isinstance(answer, PlannedMigration):
-            return int(bool(answer.errors))
-        return int(not is_level(answer.status) or bool(answer.compared and not answer.compared.healthy))
+    def exit_code(self, response: Migrated | PlannedMigration) -> int:
+        if response.errors or isinstance(response, PlannedMigration):
+            return int(bool(response.errors))
+        return int(not is_level(response.status) or bool(response.compared and not response.compared.healthy))
 
 
 class Progress(Struct, kw_only=True):

@@ -8,7 +8,7 @@ import typer
 from rich.text import Text
 
 from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
-from medmost.terminal.execute import ask
+from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
 from medmost.terminal.options import Config, Json, KindArgument
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -24,7 +24,7 @@ gate_app = typer.Typer()
 @app.command("show")
 def stage_show(config: Config = None, json: Json = False) -> None:
     """Show each data type's stage and the proposals awaiting approval."""
-    ask(config, ShowStages(), json, at_terminal=print_stages)
+    run_and_print(config, ShowStages(), json, at_terminal=print_stages)
 
 
 @app.command("set")
@@ -35,13 +35,13 @@ def stage_set(
     json: Json = False,
 ) -> None:
     """Change the stage. A change that allows more writes needs another user's approval."""
-    ask(config, SetStage(kind=kind, stage=stage), json, at_terminal=print_stage_change)
+    run_and_print(config, SetStage(kind=kind, stage=stage), json, at_terminal=print_stage_change)
 
 
 @app.command("approve")
 def stage_approve(kind: KindArgument, config: Config = None, json: Json = False) -> None:
     """Approve a stage change that another user proposed."""
-    ask(config, ApproveStage(kind=kind), json, at_terminal=print_stage_change)
+    run_and_print(config, ApproveStage(kind=kind), json, at_terminal=print_stage_change)
 
 
 @gate_app.command("show")
@@ -54,7 +54,7 @@ def gate_show(
 
     Exit with 1 if any is not met.
     """
-    ask(config, ShowGates(kind=kind), json, print_gates)
+    run_and_print(config, ShowGates(kind=kind), json, print_gates)
 
 
 def print_stage_change(result: dict[str, str]) -> None:

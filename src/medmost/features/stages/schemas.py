@@ -129,8 +129,8 @@ class ShowGates(Request[list[Gate]]):
 
     kind: str | None = None
 
-    def exit_code(self, answer: list[Gate]) -> int:
-        return 0 if all(gate.open for gate in answer if gate.trial) else 1
+    def exit_code(self, response: list[Gate]) -> int:
+        return 0 if all(gate.open for gate in response if gate.trial) else 1
 
 
 @operation("pause", Right.WORK)

@@ -116,8 +116,8 @@ def is_level(status: Status) -> bool:
 class ShowStatus(Request[Status]):
     """Get the synchronization status"""
 
-    def exit_code(self, answer: Status) -> int:
-        return 0 if answer.healthy and is_level(answer) else 1
+    def exit_code(self, response: Status) -> int:
+        return 0 if response.healthy and is_level(response) else 1
 
 
 class Synced(Struct, kw_only=True):
@@ -137,8 +137,8 @@ class SyncNow(Request[Synced]):
 
     kind: str | None = None
 
-    def exit_code(self, answer: Synced) -> int:
-        return 0 if is_level(answer.status) and not answer.errors else 1
+    def exit_code(self, response: Synced) -> int:
+        return 0 if is_level(response.status) and not response.errors else 1
 
 
 @operation("counts", Right.STATE)

@@ -10,7 +10,7 @@ import typer
 from medmost.auth.roles import Role
 from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
 from medmost.i18n.choices import ROLE_LABELS
-from medmost.terminal.execute import act, ask
+from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -43,19 +43,19 @@ def add(
     """
     role = role or _prompt_role(name)
     request = AddUser(name=name, role=role, password=_read_password(), organization=organization, snils=snils)
-    act(config, request, json)
+    run_and_confirm(config, request, json)
 
 
 @app.command("passwd")
 def passwd(name: NameArgument, config: Config = None, json: Json = False) -> None:
     """Change a user's password and end their sessions."""
-    act(config, SetPassword(name=name, password=_read_password()), json)
+    run_and_confirm(config, SetPassword(name=name, password=_read_password()), json)
 
 
 @app.command("forget-code")
 def forget_code(name: NameArgument, config: Config = None, json: Json = False) -> None:
     """Reset the second factor of a user who has lost their phone, and end their sessions."""
-    act(config, ForgetCode(name=name), json)
+    run_and_confirm(config, ForgetCode(name=name), json)
 
 
 @app.command("role")
@@ -67,7 +67,7 @@ def role_(
     snils: SnilsOption = "",
 ) -> None:
     """Change a user's role, effective from their next request."""
-    act(config, SetRole(name=name, role=role, snils=snils), json)
+    run_and_confirm(config, SetRole(name=name, role=role, snils=snils), json)
 
 
 @app.command("disable")
@@ -78,13 +78,13 @@ def disable(
     enable: Annotated[bool, typer.Option("--enable", help="enable the account again")] = False,
 ) -> None:
     """Disable an account."""
-    act(config, DisableUser(name=name, enable=enable), json)
+    run_and_confirm(config, DisableUser(name=name, enable=enable), json)
 
 
 @app.command("list")
 def list_(config: Config = None, json: Json = False) -> None:
     """List users and their roles."""
-    ask(config, ListUsers(), json, print_users)
+    run_and_print(config, ListUsers(), json, print_users)
 
 
 def _prompt_role(name: str) -> str:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from medmost.features.documents.dictionaries.schemas import DictionaryRows, ListDictionaries, LoadDictionaries
-from medmost.terminal.execute import ask, finish, perform
+from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out
@@ -56,7 +56,7 @@ def list_(config: Config = None, json: Json = False) -> None:
 
     Exit with 1 if a document template needs one that is missing.
     """
-    ask(config, ListDictionaries(), json, show)
+    run_and_print(config, ListDictionaries(), json, show)
 
 
 def _batches(dictionaries: list[Dictionary]) -> Iterator[list[DictionaryRows]]:

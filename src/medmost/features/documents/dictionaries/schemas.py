@@ -42,8 +42,8 @@ class LoadDictionaries(WriteOperation[list[DictionaryLoad]]):
     dictionaries: list[DictionaryRows]
     older: bool = False
 
-    def exit_code(self, answer: list[DictionaryLoad]) -> int:
-        return int(any(result.outcome == "older" for result in answer))
+    def exit_code(self, response: list[DictionaryLoad]) -> int:
+        return int(any(result.outcome == "older" for result in response))
 
 
 class DictionaryLine(Struct, kw_only=True):
@@ -67,5 +67,5 @@ class DictionaryLine(Struct, kw_only=True):
 class ListDictionaries(Request[list[DictionaryLine]]):
     """List the loaded dictionaries and the missing codes that templates need"""
 
-    def exit_code(self, answer: list[DictionaryLine]) -> int:
-        return int(any(line.used_by and (line.version is None or line.lacks) for line in answer))
+    def exit_code(self, response: list[DictionaryLine]) -> int:
+        return int(any(line.used_by and (line.version is None or line.lacks) for line in response))

@@ -11,7 +11,7 @@ import typer
 from medmost.features.runs.audit.schemas import Scope
 from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
 from medmost.features.status.cli import print_synced
-from medmost.terminal.execute import ask
+from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -44,7 +44,7 @@ def migrate(
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
     target = str(report.resolve()) if report else None
     request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
-    ask(config, request, json, print_plan if dry_run else print_migration)
+    run_and_print(config, request, json, print_plan if dry_run else print_migration)
 
 
 def audit(
@@ -74,9 +74,9 @@ def audit(
     """
     target = str(report.resolve()) if report else None
     if period is not None:
-        ask(config, ShowPeriod(days=period, report=target, lang=lang()), json, print_period)
+        run_and_print(config, ShowPeriod(days=period, report=target, lang=lang()), json, print_period)
     request = AuditNow(kind=kind, repair=repair, report=target, lang=lang(), scope=scope)
-    ask(config, request, json, print_audit)
+    run_and_print(config, request, json, print_audit)
 
 
 def print_migration(result: dict[str, Any]) -> None:

@@ -38,7 +38,7 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:
         context = Context(load_mappings(), Cipher(os.urandom(32)))
         # Every file-based database has a patient key file.
-        context.cipher.people = PatientKeyFile.create(Path(folder) / "people")
+        context.cipher.patient_key_file = PatientKeyFile.create(Path(folder) / "people")
         rows = [await _measure_new(context, Path(folder), size)] if wanted("absorb.fresh") else []
         if wanted("absorb.changed") or wanted("absorb.unchanged"):
             rows += await _measure_existing(context, Path(folder), size)

@@ -105,7 +105,7 @@ class BarePage:
         updated, cipher, now = list(row), self._context.cipher, time.time()
         id_, patient = row[COLUMN_INDEX["id"]], row[COLUMN_INDEX["patient_index"]]
         g, e = (
-            unpack_side(expand(self._connection, cipher, cipher.open(f"pair.{side}", id_, patient, body)))
+            unpack_side(expand(self._connection, cipher, cipher.decrypt(f"pair.{side}", id_, patient, body)))
             for side, body in zip(
                 "ge", (row[COLUMN_INDEX["g_body"]], row[COLUMN_INDEX["e_body"]]), strict=True
             )
@@ -124,7 +124,7 @@ class BarePage:
             "behind": "G" if pending else "",
             "row_version": int(now * 1e6),
             "g_body": None,
-            "e_body": cipher.seal("pair.e", id_, patient, self._dictionary.compress(pack_side(e))),
+            "e_body": cipher.encrypt("pair.e", id_, patient, self._dictionary.compress(pack_side(e))),
             "e_version": self._round,
             "e_seen_at": now,
         }

@@ -104,7 +104,7 @@ class _State:
     @classmethod
     async def open(cls, folder: Path) -> _State:
         context = Context(load_mappings(), Cipher(KEY))
-        context.cipher.people = PatientKeyFile.read(folder / "people")
+        context.cipher.patient_key_file = PatientKeyFile.read(folder / "people")
         return cls(context, await SqliteDatabase(folder / "state.db").open())
 
     async def fill(self, records: list[Fields], copies: int) -> None:

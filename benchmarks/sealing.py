@@ -27,15 +27,17 @@ def sealing(size: Size, wanted: Wanted) -> Iterator[Row]:
         bodies.append(msgspec.msgpack.encode(state))
     cipher, patient, aes = Cipher(os.urandom(32)), os.urandom(16), AESGCM(os.urandom(32))
     nonce, associated_data = os.urandom(12), b"pair.e|1|" + patient
-    encrypted = [cipher.seal("pair.e", number, patient, body) for number, body in enumerate(bodies)]
+    encrypted = [cipher.encrypt("pair.e", number, patient, body) for number, body in enumerate(bodies)]
     aes_encrypted = [aes.encrypt(nonce, body, associated_data) for body in bodies]
     variants = {
         "cipher.seal": (
-            lambda: [cipher.seal("pair.e", number, patient, body) for number, body in enumerate(bodies)],
+            lambda: [cipher.encrypt("pair.e", number, patient, body) for number, body in enumerate(bodies)],
             lambda: [aes.encrypt(nonce, body, associated_data) for body in bodies],
         ),
         "cipher.open": (
-            lambda: [cipher.open("pair.e", number, patient, blob) for number, blob in enumerate(encrypted)],
+            lambda: [
+                cipher.decrypt("pair.e", number, patient, blob) for number, blob in enumerate(encrypted)
+            ],
             lambda: [aes.decrypt(nonce, blob, associated_data) for blob in aes_encrypted],
         ),
     }

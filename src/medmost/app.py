@@ -101,8 +101,8 @@ class App:
 
 def cipher_of(config: Config) -> Cipher:
     """Return a cipher with the configured master key, and with the patient keys if their file exists."""
-    cipher = Cipher(config.state.key) if config.state.key else Cipher.behind(key_service(config))
-    cipher.people = PatientKeyFile.read(config.folder / config.state.people)
+    cipher = Cipher(config.state.key) if config.state.key else Cipher.with_master_key(key_service(config))
+    cipher.patient_key_file = PatientKeyFile.read(config.folder / config.state.people)
     return cipher
 
 

@@ -117,7 +117,9 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
     monkeypatch.setattr(reindex, "BATCH_SIZE", 20)
     cipher, database = large.backend.context.cipher, large.backend.database
     author = rotation.RotationAuthor("officer", "main", time.time())
-    await database.write(lambda tx: rotation.start_rotation(tx, cipher, ["policy"], [cipher.outside], author))
+    await database.write(
+        lambda tx: rotation.start_rotation(tx, cipher, ["policy"], [cipher.master_key], author)
+    )
     assert 0 < await database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 0.1
     assert large.scans() == {}
 

@@ -173,7 +173,7 @@ async def test_postgresql_stores_full_bodies_for_previous_release(state: Databas
 
     def read_baseline(tx: Transaction) -> Any:
         (body,) = tx.execute("SELECT e_body FROM pair").fetchone()
-        return msgspec.msgpack.decode(CIPHER.open("pair.e", 1, None, body))["settled"]
+        return msgspec.msgpack.decode(CIPHER.decrypt("pair.e", 1, None, body))["settled"]
 
     on_server = isinstance(state, PostgresqlDatabase)
     assert await state.read(read_baseline) == ({"f": "a"} if on_server else None)

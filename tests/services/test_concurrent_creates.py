@@ -178,7 +178,7 @@ async def test_old_release_can_share_the_database_until_it_is_excluded(url: str,
 
     def bodies(tx: Transaction) -> list[bytes]:
         rows = tx.execute("SELECT id, e_body FROM pair ORDER BY id")
-        return [worker.context.cipher.open("pair.e", id_, None, body) for id_, body in rows]
+        return [worker.context.cipher.decrypt("pair.e", id_, None, body) for id_, body in rows]
 
     with psycopg.connect(url, autocommit=True) as old:
         old.execute("COMMENT ON TABLE alembic_version IS '0016'")
@@ -192,7 +192,7 @@ async def test_old_release_can_share_the_database_until_it_is_excluded(url: str,
             cipher, author = worker.context.cipher, rotation.RotationAuthor("officer", "main", 1.0)
             with pytest.raises(Fatal, match="earlier release"):
                 await database.write(
-                    lambda tx: rotation.start_rotation(tx, cipher, [], [cipher.outside], author)
+                    lambda tx: rotation.start_rotation(tx, cipher, [], [cipher.master_key], author)
                 )
             old.execute("SELECT pg_advisory_unlock_all()")
             await database.use_compact_format()

@@ -652,7 +652,7 @@ async def test_other_process_follows_a_key_rotation(
         database.keys = key_ring.CipherKeys(cipher)
     await two[0].write(partial(write, cipher=ciphers[0], id_=1))
     by = RotationAuthor("officer", "main", 1.0)
-    master_keys = [ciphers[0].outside, new]
+    master_keys = [ciphers[0].master_key, new]
     await two[0].write(lambda tx: rotation.start_rotation(tx, ciphers[0], ["policy"], master_keys, by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=2))
     await both_find(3)
@@ -660,7 +660,7 @@ async def test_other_process_follows_a_key_rotation(
     await both_find(3)
     kid = ciphers[0].kid
     assert await rotation.reencrypt_all(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
-    ciphers[0].outside = new
+    ciphers[0].master_key = new
     assert await two[0].write(lambda tx: rotation.end(tx, ciphers[0], kid, [new], by))
     await two[1].write(partial(write, cipher=ciphers[1], id_=3))
     await both_find(4)

@@ -483,14 +483,14 @@ class Process:
 
 def create_patient_keys(directory: Path) -> None:
     """Create an empty patient key file and reset the cipher, which all runs share."""
-    CIPHER.people, CIPHER.erased = PatientKeyFile.create(directory / "medmost.people"), frozenset()
-    CIPHER.take(CIPHER.keys, 0)
+    CIPHER.patient_key_file, CIPHER.erased = PatientKeyFile.create(directory / "medmost.people"), frozenset()
+    CIPHER.use_keys(CIPHER.keys, 0)
 
 
 def decrypted_contents(path: Path) -> bytes:
     """Return all data in a copy of the database that the remaining keys can decrypt."""
-    assert CIPHER.people is not None
-    return decrypted_bodies(path, CIPHER.people.path, MASTER)
+    assert CIPHER.patient_key_file is not None
+    return decrypted_bodies(path, CIPHER.patient_key_file.path, MASTER)
 
 
 @cache
@@ -656,7 +656,7 @@ def _misbound_bodies(tx: sqlite3.Connection) -> list[str]:
             ("e", id_, patient),
         ):
             try:
-                CIPHER.open(f"{pairs.TABLE}.{column}", row, patient_index, body)
+                CIPHER.decrypt(f"{pairs.TABLE}.{column}", row, patient_index, body)
             except Fatal:
                 continue
             problems.append(f"the body of pair {id_} can be decrypted as column {column} of row {row}")

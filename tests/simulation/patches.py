@@ -568,7 +568,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "identity",
         "a body can be decrypted in any row",
         "crypto/cipher.py",
-        '    return f"{table}|{row}|".encode() + (keys.steady(patient) if patient else b"") + b"|" + kid\n',
+        '    return f"{table}|{row}|".encode() + (keys.stable_index(patient) if patient else b"") + b"|" + kid\n',
         "    return kid\n",
     ),
     Mistake(

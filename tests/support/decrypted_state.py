@@ -33,7 +33,7 @@ def decrypted_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
         closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as connection,
     ):
         # Use a copy, because opening a database destroys the keys of the patients that it lists as erased.
-        cipher.people = PatientKeyFile.read(Path(shutil.copy(key_file, folder)))
+        cipher.patient_key_file = PatientKeyFile.read(Path(shutil.copy(key_file, folder)))
         if settings.setting(connection, key_ring.KID) == key_ring.IN_RING:
             key_ring.refresh_keys(connection, cipher)
         for table in reencrypt.TABLES:
@@ -44,7 +44,7 @@ def decrypted_bodies(path: Path, key_file: Path, master: bytes) -> bytes:
                 row = table.row(cipher, values[: len(table.named_by)])
                 for label, body in zip(table.bodies.values(), values[len(table.named_by) :], strict=True):
                     try:
-                        plaintext = b"" if body is None else cipher.open(label, row, patient, body)
+                        plaintext = b"" if body is None else cipher.decrypt(label, row, patient, body)
                         bodies.append(
                             compression.expand(connection, cipher, plaintext)
                             if table.table == "pair"
@@ -100,7 +100,7 @@ def _erase_one(
     Return None if there is no such person, or if `master` is not the key of this database.
     """
     cipher = Cipher(master)
-    cipher.people = PatientKeyFile.read(keys)
+    cipher.patient_key_file = PatientKeyFile.read(keys)
     with closing(sqlite3.connect(path, isolation_level=None)) as connection:
         try:
             settings.check_key(connection, cipher)

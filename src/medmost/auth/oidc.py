@@ -108,7 +108,7 @@ class Provider:
         if again:
             query |= {"prompt": "login", "max_age": "0"}
         authorization_url = str(metadata["authorization_endpoint"])
-        encrypted = self._cipher.seal("openid", "attempt", None, msgspec.json.encode(attempt))
+        encrypted = self._cipher.encrypt("openid", "attempt", None, msgspec.json.encode(attempt))
         cookie = base64.urlsafe_b64encode(encrypted).decode()
         return cookie, f"{authorization_url}{'&' if '?' in authorization_url else '?'}{urlencode(query)}"
 
@@ -121,7 +121,7 @@ class Provider:
         try:
             encrypted = base64.urlsafe_b64decode(cookie.encode())
             attempt = msgspec.json.decode(
-                self._cipher.open("openid", "attempt", None, encrypted), type=LoginAttempt
+                self._cipher.decrypt("openid", "attempt", None, encrypted), type=LoginAttempt
             )
         except (ValueError, MedmostError):
             attempt = None

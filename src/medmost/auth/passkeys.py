@@ -108,7 +108,7 @@ class Passkeys:
         )
 
     def _create_challenge(self) -> bytes:
-        return self._cipher.seal("passkey", "", None, struct.pack(">d", self._now()))
+        return self._cipher.encrypt("passkey", "", None, struct.pack(">d", self._now()))
 
     def _parse_challenge(self, response: str) -> tuple[dict[str, Any], float]:
         """Return the fido2 state for the challenge in `response`, and the time the challenge was created.
@@ -119,7 +119,7 @@ class Passkeys:
         client_data = json.loads(_base64url_decode(json.loads(response)["response"]["clientDataJSON"]))
         try:
             (issued_at,) = struct.unpack(
-                ">d", self._cipher.open("passkey", "", None, _base64url_decode(client_data["challenge"]))
+                ">d", self._cipher.decrypt("passkey", "", None, _base64url_decode(client_data["challenge"]))
             )
         except (MedmostError, struct.error) as error:
             raise ValueError("unknown challenge") from error

@@ -246,7 +246,7 @@ class Auth:
             digest=digest,
             fresh=fresh,
             organization=account.organization,
-            snils=self._cipher.open("account", account.name, None, account.snils).decode()
+            snils=self._cipher.decrypt("account", account.name, None, account.snils).decode()
             if account.snils
             else "",
             by_provider=account.subject is not None,
@@ -276,11 +276,11 @@ class Auth:
     def _decrypt_factor(self, account: accounts.Account | None) -> SecondFactor | None:
         if account is None or account.second_factor is None:
             return None
-        plaintext = self._cipher.open("account", account.name, None, account.second_factor)
+        plaintext = self._cipher.decrypt("account", account.name, None, account.second_factor)
         return msgspec.json.decode(plaintext, type=SecondFactor)
 
     def _encrypt_factor(self, name: str, factor: SecondFactor) -> bytes:
-        return self._cipher.seal("account", name, None, msgspec.json.encode(factor))
+        return self._cipher.encrypt("account", name, None, msgspec.json.encode(factor))
 
     async def enable_totp(self, user: SignedInUser, secret: str, code: str) -> list[str]:
         """Enable one-time codes from `secret` for the account and end its other sessions.

@@ -86,7 +86,7 @@ class _Keys:
         self.layer = _IndexLayer(keys.layer)
         self._previous_layer = None if keys.previous_layer is None else _IndexLayer(keys.previous_layer)
         self.blind = lru_cache(CACHE_SIZE)(self._blind)
-        self.steady = lru_cache(CACHE_SIZE)(self._stable_index)
+        self.stable_index = lru_cache(CACHE_SIZE)(self._stable_index)
         self._indexers: dict[str, HMAC] = {}
         self.current_patient_key = lru_cache(CACHE_SIZE)(self._current_patient_key)
         self.patient = lru_cache(CACHE_SIZE)(self._patient_key)
@@ -120,7 +120,7 @@ class _Keys:
         self, patient_keys: PatientKeys, patient: bytes, kid: bytes, generation: int
     ) -> AESGCM | None:
         """Return the cipher for one generation of a patient's key, or None if that key was destroyed."""
-        key = patient_keys.key(self.steady(patient), generation)
+        key = patient_keys.key(self.stable_index(patient), generation)
         return None if key is None else AESGCM(blake2s(self.secrets[kid] + key).digest())
 
 
@@ -136,10 +136,10 @@ class Cipher:
         `nonce` returns the requested number of random bytes. It may be deterministic only in a simulation
         that persists nothing.
         """
-        self.outside: MasterKey = LocalKey(master)
-        self.people: PatientKeyFile | None = None  # None if this database has no per-patient keys
+        self.master_key: MasterKey = LocalKey(master)
+        self.patient_key_file: PatientKeyFile | None = None  # None if this database has no per-patient keys
         self.erased: frozenset[str] = frozenset()  # erasure markers
-        self.last_unsealed: tuple[bytes, DataKeys] | None = None  # saves calls to the key service
+        self.last_decrypted: tuple[bytes, DataKeys] | None = None  # saves calls to the key service
         self.nonce = nonce
         self._keys = _Keys(DataKeys(master), 0)
 
@@ -162,13 +162,13 @@ class Cipher:
         return cls(master)
 
     @classmethod
-    def behind(cls, outside: MasterKey) -> Cipher:
-        """Create a cipher with random data keys for a new database, protected by the master key `outside`.
+    def with_master_key(cls, master_key: MasterKey) -> Cipher:
+        """Create a cipher with random data keys for a new database, protected by `master_key`.
 
         For an existing database, `key_ring.follow` replaces them with the stored keys.
         """
         cipher = cls(os.urandom(32))
-        cipher.outside = outside
+        cipher.master_key = master_key
         return cipher
 
     # ---------------------------------------------------------------- keys
@@ -190,31 +190,35 @@ class Cipher:
         """During a rotation, the highest previous index that has been converted (`features.keys.reindex`)."""
         return self._keys.converted_until
 
-    def take(self, keys: DataKeys, version: int, converted_until: bytes = b"") -> None:
+    def use_keys(self, keys: DataKeys, version: int, converted_until: bytes = b"") -> None:
         """Switch to these data keys."""
         self._keys = _Keys(keys, version, converted_until)
 
     def with_keys(self, keys: DataKeys) -> Cipher:
         """Return a copy of this cipher that uses `keys`."""
         other = Cipher(keys.root, self.nonce)
-        other.outside, other.people, other.erased = self.outside, self.people, self.erased
-        other.take(keys, self.version)
+        other.master_key, other.patient_key_file, other.erased = (
+            self.master_key,
+            self.patient_key_file,
+            self.erased,
+        )
+        other.use_keys(keys, self.version)
         return other
 
     # ---------------------------------------------------------------- bodies
-    def seal(self, table: str, row: object, patient: bytes | None, body: bytes) -> bytes:
+    def encrypt(self, table: str, row: object, patient: bytes | None, body: bytes) -> bytes:
         """Encrypt a body, and bind it to its table, row and patient."""
         keys, nonce = self._keys, self.nonce(12)
-        if patient is None or self.people is None:
+        if patient is None or self.patient_key_file is None:
             aad = _associated_data(
                 keys, keys.kid, table, row, None if table in LEGACY_UNBOUND_TABLES else patient
             )
             return FORMAT_DATA_KEY + keys.kid + nonce + keys.body.encrypt(nonce, body, aad)
-        generation, key = keys.current_patient_key(self.people.keys, patient)
+        generation, key = keys.current_patient_key(self.patient_key_file.keys, patient)
         aad = _associated_data(keys, keys.kid, table, row, patient)
         return FORMAT_PATIENT_KEY + keys.kid + generation + nonce + key.encrypt(nonce, body, aad)
 
-    def open(self, table: str, row: object, patient: bytes | None, blob: bytes) -> bytes:
+    def decrypt(self, table: str, row: object, patient: bytes | None, blob: bytes) -> bytes:
         """Decrypt a blob.
 
         Raises:
@@ -248,55 +252,61 @@ class Cipher:
         Raises:
             Fatal: There is no patient key file, or the patient's key was destroyed.
         """
-        if self.people is None:
+        if self.patient_key_file is None:
             raise patient_keys_error(_("state.people does not specify a file"))
-        generation, current = keys.current_patient_key(self.people.keys, patient)
+        generation, current = keys.current_patient_key(self.patient_key_file.keys, patient)
         if blob[1:6] == keys.kid + generation:
             return current
-        key = keys.patient(self.people.keys, patient, blob[1:5], blob[5]) if len(blob) > 5 else None
+        key = keys.patient(self.patient_key_file.keys, patient, blob[1:5], blob[5]) if len(blob) > 5 else None
         if key is None:
             raise Fatal("MM-STATE-ERASED", _("the record belongs to a patient who was erased"))
         return key
 
     def is_current(self, blob: bytes, patient: bytes | None = None) -> bool:
         """Return whether a blob is encrypted with the current keys, including the patient's key if any."""
-        expected_format = FORMAT_DATA_KEY if patient is None or self.people is None else FORMAT_PATIENT_KEY
+        expected_format = (
+            FORMAT_DATA_KEY if patient is None or self.patient_key_file is None else FORMAT_PATIENT_KEY
+        )
         return blob[:1] == expected_format and blob[1:5] == self._keys.kid
 
     def is_erased(self, blob: bytes, patient: bytes) -> bool:
         """Return whether a blob belongs to an erased patient, even if it predates per-patient keys."""
-        if self.people is None:
+        if self.patient_key_file is None:
             return False
         generation = blob[5] if blob[:1] == FORMAT_PATIENT_KEY else 0
-        return self.people.keys.key(self._keys.steady(patient), generation) is None
+        return self.patient_key_file.keys.key(self._keys.stable_index(patient), generation) is None
 
     @property
     def has_erasures(self) -> bool:
         """Whether any patient has been erased."""
-        return bool(self.erased) or (self.people is not None and not self.people.keys.is_intact)
+        return bool(self.erased) or (
+            self.patient_key_file is not None and not self.patient_key_file.keys.is_intact
+        )
 
     def erasure_marker(self, index: bytes) -> str:
         """Return the erasure marker of an identifier, which consists of 48 bits of its blind index."""
-        return key_path_of(self.steady(index), 0)
+        return key_path_of(self.stable_index(index), 0)
 
     def was_erased(self, index: bytes) -> bool:
         """Return whether the owner of an identifier was erased, even in a backup from before the erasure."""
         if not self.has_erasures:
             return False
         marker = self.erasure_marker(index)
-        return marker in self.erased or (self.people is not None and self.people.keys.lacks(marker))
+        return marker in self.erased or (
+            self.patient_key_file is not None and self.patient_key_file.keys.is_destroyed(marker)
+        )
 
     # ---------------------------------------------------------------- indexes
     def blind(self, purpose: str, value: str) -> bytes:
         """Return the blind index of a value. Without the key, it reveals only whether values are equal."""
         return self._keys.blind(purpose, value)
 
-    def steady(self, index: bytes) -> bytes:
+    def stable_index(self, index: bytes) -> bytes:
         """Return the inner layer of a blind index, which does not change when keys are rotated.
 
         The result is used in memory only and must not be stored.
         """
-        return self._keys.steady(index)
+        return self._keys.stable_index(index)
 
     def converted(self, index: bytes) -> bytes:
         """Return a blind index with the current outer layer, whether or not it still has the previous one."""
@@ -342,7 +352,7 @@ class Cipher:
 
 
 def _associated_data(keys: _Keys, kid: bytes, table: str, row: object, patient: bytes | None) -> bytes:
-    return f"{table}|{row}|".encode() + (keys.steady(patient) if patient else b"") + b"|" + kid
+    return f"{table}|{row}|".encode() + (keys.stable_index(patient) if patient else b"") + b"|" + kid
 
 
 def _origin_id(secret: HMAC, pair: int, incarnation: int) -> str:

@@ -26,9 +26,9 @@ class MasterKey(Protocol):
     @property
     def name(self) -> str: ...
 
-    def seal(self, plaintext: bytes) -> bytes: ...
+    def encrypt(self, plaintext: bytes) -> bytes: ...
 
-    def open(self, ciphertext: bytes) -> bytes:
+    def decrypt(self, ciphertext: bytes) -> bytes:
         """Return the decrypted data.
 
         Raises:
@@ -43,11 +43,11 @@ class LocalKey:
         self.name = derive(secret, "outside name")[:8].hex()
         self._aead = AESGCM(derive(secret, "outside"))
 
-    def seal(self, plaintext: bytes) -> bytes:
+    def encrypt(self, plaintext: bytes) -> bytes:
         nonce = os.urandom(12)
         return nonce + self._aead.encrypt(nonce, plaintext, self.name.encode())
 
-    def open(self, ciphertext: bytes) -> bytes:
+    def decrypt(self, ciphertext: bytes) -> bytes:
         try:
             return self._aead.decrypt(ciphertext[:12], ciphertext[12:], self.name.encode())
         except InvalidTag as error:
@@ -64,7 +64,7 @@ class ServiceKey(ABC):
         self.name = derive(identity.encode(), "outside name")[:8].hex()
         self._cache: dict[bytes, bytes] = {}
 
-    def seal(self, plaintext: bytes) -> bytes:
+    def encrypt(self, plaintext: bytes) -> bytes:
         """Encrypt data in the key service.
 
         Raises:
@@ -72,7 +72,7 @@ class ServiceKey(ABC):
         """
         return self._add_to_cache(self._encrypt_remotely(plaintext), plaintext)[0]
 
-    def open(self, ciphertext: bytes) -> bytes:
+    def decrypt(self, ciphertext: bytes) -> bytes:
         """Decrypt data, using the cache if possible.
 
         Raises:
@@ -103,7 +103,7 @@ class KeyUnavailable(Transient):
     """The key service is unreachable, or it denies access to the key until an operator intervenes."""
 
 
-def away(message: Message) -> KeyUnavailable:
+def unavailable_error(message: Message) -> KeyUnavailable:
     return KeyUnavailable(
         "MM-KEY-AWAY", _("the key service is not responding: {reason}").format(reason=message)
     )

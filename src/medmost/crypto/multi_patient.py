@@ -35,10 +35,14 @@ def encrypt(cipher: Cipher, patients: Iterable[bytes], values: dict[str, Any]) -
     of the enclosing body.
     """
     text = orjson.dumps(values)
-    indexes = sorted({cipher.steady(patient) for patient in patients}) if cipher.people is not None else []
-    if cipher.people is None or not indexes:
+    indexes = (
+        sorted({cipher.stable_index(patient) for patient in patients})
+        if cipher.patient_key_file is not None
+        else []
+    )
+    if cipher.patient_key_file is None or not indexes:
         return SharedText([], text.decode())
-    patient_keys = cipher.people.keys
+    patient_keys = cipher.patient_key_file.keys
     key_paths = [key_path_of(index, patient_keys.current_generation(index)) for index in indexes]
     key, nonce = patient_keys.common_key(tuple(key_paths)), cipher.nonce(12)
     assert key is not None  # the current generation of each key exists
@@ -49,7 +53,11 @@ def decrypt(cipher: Cipher, shared: SharedText) -> dict[str, Any]:
     """Return the decrypted values, or an empty dict if one of the patients was erased."""
     if not shared.ways:
         return dict(orjson.loads(shared.text))
-    key = cipher.people.keys.common_key(tuple(shared.ways)) if cipher.people is not None else None
+    key = (
+        cipher.patient_key_file.keys.common_key(tuple(shared.ways))
+        if cipher.patient_key_file is not None
+        else None
+    )
     if key is None:
         return {}
     body = b64decode(shared.text)

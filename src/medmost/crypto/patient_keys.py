@@ -60,7 +60,7 @@ class PatientKeys(msgspec.Struct, frozen=True, eq=False):
         node = _cached_node(self, path[:CACHED_DEPTH])
         return self._secret_at(path) if node is None else _derive(node, path[CACHED_DEPTH:])
 
-    def lacks(self, path: str) -> bool:
+    def is_destroyed(self, path: str) -> bool:
         """Return whether the key at `path` was destroyed."""
         return not any(path[:depth] in self.branches for depth in range(len(path) + 1))
 

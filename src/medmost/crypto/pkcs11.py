@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import load_der_public_key
 from pkcs11 import GCMParams, Mechanism, ObjectClass
 from pkcs11.util.ec import encode_ec_public_key, encode_ecdsa_signature
 
-from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, service_denied
+from medmost.crypto.master_key import KeyUnavailable, ServiceKey, service_denied, unavailable_error
 from medmost.crypto.signing_key import PublicKey
 from medmost.translation import gettext as _
 from medmost.translation import verbatim
@@ -89,7 +89,7 @@ class TokenKey(ServiceKey):
                 _rejected_pins.add((address.token, pin))
                 raise _wrong_pin(address) from error
             except _UNAVAILABLE_ERRORS as error:
-                raise away(_("there is no token {token}").format(token=address.token)) from error
+                raise unavailable_error(_("there is no token {token}").format(token=address.token)) from error
             except pkcs11.NoSuchKey as error:
                 raise service_denied(
                     _("there is no key {key} on {token}").format(key=address.key, token=address.token)

@@ -10,11 +10,11 @@ from typing import Any, Final, NamedTuple
 import requests
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from medmost.crypto.master_key import KeyUnavailable, ServiceKey, away, service_denied
+from medmost.crypto.master_key import KeyUnavailable, ServiceKey, service_denied, unavailable_error
 from medmost.crypto.signing_key import PublicKey, read_public
 from medmost.translation import gettext as _
 
-SECONDS: Final = 10.0
+TIMEOUT_SECONDS: Final = 10.0
 SEALED: Final = "Vault is sealed"
 
 
@@ -47,13 +47,13 @@ class VaultKey(ServiceKey):
 
     def _encrypt_remotely(self, plaintext: bytes) -> bytes:
         encoded = base64.b64encode(plaintext).decode()
-        return str(self.ask("encrypt", {"plaintext": encoded}, "ciphertext")).encode()
+        return str(self.request_transit("encrypt", {"plaintext": encoded}, "ciphertext")).encode()
 
     def _decrypt_remotely(self, ciphertext: bytes) -> bytes:
         body = {"ciphertext": ciphertext.decode(errors="replace")}
-        return base64.b64decode(self.ask("decrypt", body, "plaintext"))
+        return base64.b64decode(self.request_transit("decrypt", body, "plaintext"))
 
-    def ask(self, action: str, body: dict[str, str] | None, member: str) -> Any:
+    def request_transit(self, action: str, body: dict[str, str] | None, member: str) -> Any:
         """Send a transit request and return the `member` of the response data.
 
         The request is a POST, or a GET if `body` is None.
@@ -74,7 +74,7 @@ class VaultKey(ServiceKey):
                     f"{address.url}/v1/{address.mount}/{action}/{address.key}",
                     json=body,
                     headers=headers,
-                    timeout=SECONDS,
+                    timeout=TIMEOUT_SECONDS,
                     verify=address.ca or True,
                     allow_redirects=False,
                 )
@@ -83,13 +83,15 @@ class VaultKey(ServiceKey):
                 return payload["data"][member]
             message = " ".join("; ".join(payload["errors"]).split())
         except requests.Timeout as error:
-            raise away(_("Vault did not respond within {seconds:.0f} s").format(seconds=SECONDS)) from error
+            raise unavailable_error(
+                _("Vault did not respond within {seconds:.0f} s").format(seconds=TIMEOUT_SECONDS)
+            ) from error
         except requests.exceptions.SSLError as error:
-            raise away(_("Vault's certificate is not trusted, check ca")) from error
+            raise unavailable_error(_("Vault's certificate is not trusted, check ca")) from error
         except requests.ConnectionError as error:
-            raise away(_("Vault cannot be reached")) from error
+            raise unavailable_error(_("Vault cannot be reached")) from error
         except (requests.RequestException, LookupError, TypeError, ValueError) as error:
-            raise away(_("the server at this address is not Vault")) from error
+            raise unavailable_error(_("the server at this address is not Vault")) from error
         self._raise_if_unavailable(response.status_code, message)
         raise ValueError(message)
 
@@ -97,7 +99,7 @@ class VaultKey(ServiceKey):
         """Raise `KeyUnavailable` for an error response, unless Vault only rejected the input."""
         key_path = f"{self.address.mount}/{self.address.key}"
         if message == SEALED:
-            raise away(_("Vault is sealed, unseal it"))
+            raise unavailable_error(_("Vault is sealed, unseal it"))
         if status == HTTPStatus.FORBIDDEN:
             raise service_denied(
                 _("Vault rejected the token, or the token has no access to {key_path}").format(
@@ -107,7 +109,7 @@ class VaultKey(ServiceKey):
         if status == HTTPStatus.NOT_FOUND or "key not found" in message:
             raise service_denied(_("there is no key {key_path} in Vault").format(key_path=key_path))
         if status != HTTPStatus.BAD_REQUEST:
-            raise away(_("Vault responded with status {status}").format(status=status))
+            raise unavailable_error(_("Vault responded with status {status}").format(status=status))
 
 
 class VaultSigningKey:
@@ -117,7 +119,7 @@ class VaultSigningKey:
         self._vault = vault
 
     def public(self) -> PublicKey:
-        versions = self._vault.ask("keys", None, "keys")
+        versions = self._vault.request_transit("keys", None, "keys")
         newest = versions[max(versions, key=int)]
         try:
             text = newest["public_key"]
@@ -129,7 +131,9 @@ class VaultSigningKey:
 
     def sign(self, body: bytes) -> bytes:
         try:
-            signature = self._vault.ask("sign", {"input": base64.b64encode(body).decode()}, "signature")
+            signature = self._vault.request_transit(
+                "sign", {"input": base64.b64encode(body).decode()}, "signature"
+            )
         except ValueError as error:
             raise self._wrong_key_type() from error
         return base64.b64decode(signature.rpartition(":")[2])

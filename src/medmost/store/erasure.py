@@ -86,10 +86,11 @@ def erase(
     bulk_proposals.delete_free_text(tx, cipher, patients)
     delete_rows(tx, patients)
     key_paths = []
-    if cipher.people is not None:
-        stable_indexes = [cipher.steady(patient) for patient in patients]
+    if cipher.patient_key_file is not None:
+        stable_indexes = [cipher.stable_index(patient) for patient in patients]
         key_paths = [
-            key_path_of(index, cipher.people.keys.current_generation(index)) for index in stable_indexes
+            key_path_of(index, cipher.patient_key_file.keys.current_generation(index))
+            for index in stable_indexes
         ]
     tx.execute(
         "INSERT INTO erasure (id, at, erased_by, ways) VALUES (?,?,?,?)", (name, at, by, " ".join(key_paths))
@@ -163,7 +164,7 @@ def delete_erased(tx: Transaction, cipher: Cipher) -> int:
 
     Return the number of such patients.
     """
-    if cipher.people is None or cipher.people.keys.is_intact:
+    if cipher.patient_key_file is None or cipher.patient_key_file.keys.is_intact:
         return 0
     query = (
         "SELECT patient_index, COALESCE(substr(g_body, 1, 6), substr(e_body, 1, 6)) FROM pair "
@@ -196,19 +197,19 @@ def verify_patient_keys(tx: Transaction, cipher: Cipher, path: Path, *, make: bo
         Fatal MM-KEY-PEOPLE: The file is missing or belongs to another database.
     """
     expected_name = settings.setting(tx, PATIENT_KEYS_SETTING)
-    if cipher.people is None and expected_name is not None:
+    if cipher.patient_key_file is None and expected_name is not None:
         raise patient_keys_error(_("there is no file {path}").format(path=path))
-    if cipher.people is None:
+    if cipher.patient_key_file is None:
         if not make:
             return
         try:
-            cipher.people = PatientKeyFile.create(path)
+            cipher.patient_key_file = PatientKeyFile.create(path)
         except OSError:
             log.warning("cannot create the patient key file; patients cannot be erased from backups")
             return
     if expected_name is None:
-        settings.set_setting(tx, PATIENT_KEYS_SETTING, cipher.people.keys.name)
+        settings.set_setting(tx, PATIENT_KEYS_SETTING, cipher.patient_key_file.keys.name)
         if fresh:
             settings.set_setting(tx, PATIENT_KEYS_SINCE, "0.0")
-    elif expected_name != cipher.people.keys.name:
+    elif expected_name != cipher.patient_key_file.keys.name:
         raise patient_keys_error(_("{path} belongs to another database").format(path=path))

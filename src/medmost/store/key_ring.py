@@ -46,10 +46,10 @@ def increment_version(tx: Transaction) -> None:
     )
 
 
-def write(tx: Transaction, keys: DataKeys, outside: Sequence[MasterKey], now: float) -> None:
+def write(tx: Transaction, keys: DataKeys, master_keys: Sequence[MasterKey], now: float) -> None:
     """Replace the stored data keys.
 
-    Each master key in `outside` can decrypt them. The last master key is the one that remains after a
+    Each of `master_keys` can decrypt them. The last master key is the one that remains after a
     rotation.
     """
     lock_exclusive(tx)
@@ -58,17 +58,17 @@ def write(tx: Transaction, keys: DataKeys, outside: Sequence[MasterKey], now: fl
     tx.executemany(
         "INSERT INTO key_ring (outside, place, kid, body, made_at) VALUES (?,?,?,?,?)",
         [
-            (master_key.name, position, keys.kid, master_key.seal(_pack(keys)), now)
-            for position, master_key in enumerate(outside)
+            (master_key.name, position, keys.kid, master_key.encrypt(_pack(keys)), now)
+            for position, master_key in enumerate(master_keys)
         ],
     )
     tx.execute("UPDATE setting SET value = ? WHERE name = ?", (IN_RING, KID))
 
 
 def rewrap_restored_keys(
-    tx: Transaction, cipher: Cipher, outside: MasterKey, since: DataKeys | None, now: float
+    tx: Transaction, cipher: Cipher, master_key: MasterKey, since: DataKeys | None, now: float
 ) -> None:
-    """Re-encrypt the data keys of a restored backup with the master key `outside`.
+    """Re-encrypt the data keys of a restored backup with `master_key`.
 
     The backup may have been opened with a different master key. `since` holds the keys of the database that
     the backup replaces. Origin IDs created with those keys still exist in both systems, so they must remain
@@ -76,7 +76,7 @@ def rewrap_restored_keys(
     """
     keys = cipher.keys
     if since is None or since.kid == keys.kid:
-        if cipher.outside.name == outside.name:
+        if cipher.master_key.name == master_key.name:
             return
         since = None
     if since is not None:
@@ -90,7 +90,7 @@ def rewrap_restored_keys(
             if secret not in known_secrets
         ]
         keys = msgspec.structs.replace(keys, former=(*keys.former, *additional))
-    write(tx, keys, [outside], now)
+    write(tx, keys, [master_key], now)
 
 
 def master_key_names(tx: Transaction) -> list[str]:
@@ -108,29 +108,29 @@ def refresh_keys(tx: Transaction, cipher: Cipher) -> None:
     if version <= cipher.version:
         return
     cipher.erased = frozenset(marker for (marker,) in tx.execute("SELECT mark FROM erased_mark"))
-    if cipher.people is not None:
-        cipher.people.destroy(
+    if cipher.patient_key_file is not None:
+        cipher.patient_key_file.destroy(
             key_path
             for (key_paths,) in tx.execute("SELECT ways FROM erasure")
             for key_path in key_paths.split()
         )
     if tx.execute("SELECT 1 FROM key_ring LIMIT 1").fetchone() is None:
-        cipher.take(cipher.keys, version)  # this also evicts destroyed keys from the caches
+        cipher.use_keys(cipher.keys, version)  # this also evicts destroyed keys from the caches
         return
-    row = tx.execute("SELECT body FROM key_ring WHERE outside = ?", (cipher.outside.name,)).fetchone()
+    row = tx.execute("SELECT body FROM key_ring WHERE outside = ?", (cipher.master_key.name,)).fetchone()
     boundary = tx.execute("SELECT value FROM setting WHERE name = ?", (CONVERTED_UNTIL,)).fetchone()
     converted_until = bytes.fromhex(boundary[0]) if boundary else b""
     if row is not None:
-        unsealed = cipher.last_unsealed
-        if unsealed is None or unsealed[0] != row[0]:
-            unsealed = cipher.last_unsealed = row[0], _decrypt_keys(cipher.outside, row[0])
-        cipher.take(unsealed[1], version, converted_until)
+        cached = cipher.last_decrypted
+        if cached is None or cached[0] != row[0]:
+            cached = cipher.last_decrypted = row[0], _decrypt_keys(cipher.master_key, row[0])
+        cipher.use_keys(cached[1], version, converted_until)
         return
     # Another process has rotated the master key and removed the previous one. The data keys that this process
     # has already loaded remain valid if their ID is unchanged.
     if tx.execute("SELECT kid FROM key_ring").fetchone()[0] != cipher.kid:
         raise wrong_key_error()
-    cipher.take(cipher.keys, version, converted_until)
+    cipher.use_keys(cipher.keys, version, converted_until)
 
 
 class CipherKeys:
@@ -150,13 +150,13 @@ class CipherKeys:
 def finish_rotation(tx: Transaction, cipher: Cipher) -> None:
     """Remove the previous master keys if the newest one is in use and all data has been re-encrypted."""
     names = master_key_names(tx)
-    if len(names) > 1 and names[-1] == cipher.outside.name and not cipher.keys.leaving:
-        tx.execute("DELETE FROM key_ring WHERE outside != ?", (cipher.outside.name,))
+    if len(names) > 1 and names[-1] == cipher.master_key.name and not cipher.keys.leaving:
+        tx.execute("DELETE FROM key_ring WHERE outside != ?", (cipher.master_key.name,))
 
 
 def _decrypt_keys(master_key: MasterKey, body: bytes) -> DataKeys:
     try:
-        return _unpack(master_key.open(body))
+        return _unpack(master_key.decrypt(body))
     except ValueError as error:  # this includes msgspec's decoding errors
         if isinstance(master_key, ServiceKey):  # a key that is recreated in the service has the same name
             raise wrong_key_error() from error

@@ -53,8 +53,8 @@ def check_key(tx: Transaction, cipher: Cipher) -> bool:
         lock_exclusive(tx)
         set_setting(tx, key_ring.KID, cipher.kid.hex())
         # Data keys cannot be derived from a master key that never leaves its key service.
-        if isinstance(cipher.outside, ServiceKey):
-            key_ring.write(tx, cipher.keys, [cipher.outside], time.time())
+        if isinstance(cipher.master_key, ServiceKey):
+            key_ring.write(tx, cipher.keys, [cipher.master_key], time.time())
         return True
     if stored_kid == key_ring.IN_RING:
         key_ring.refresh_keys(tx, cipher)
@@ -65,7 +65,7 @@ def check_key(tx: Transaction, cipher: Cipher) -> bool:
 
 def credential(tx: Transaction, cipher: Cipher, name: str) -> bytes | None:
     row = tx.execute("SELECT body FROM credential WHERE name = ?", (name,)).fetchone()
-    return cipher.open("credential", name, None, row[0]) if row else None
+    return cipher.decrypt("credential", name, None, row[0]) if row else None
 
 
 def set_credential(tx: Transaction, cipher: Cipher, name: str, body: bytes | None) -> None:
@@ -73,4 +73,4 @@ def set_credential(tx: Transaction, cipher: Cipher, name: str, body: bytes | Non
     if body is None:
         tx.execute("DELETE FROM credential WHERE name = ?", (name,))
         return
-    put(tx, "credential", "name", name=name, body=cipher.seal("credential", name, None, body))
+    put(tx, "credential", "name", name=name, body=cipher.encrypt("credential", name, None, body))

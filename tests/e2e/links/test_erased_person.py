@@ -166,7 +166,7 @@ async def plant(text: str, locations: DataLocations, urls: Mapping[str, str], pr
         key_ring.refresh_keys(copy, cipher)
         query = "SELECT id, patient_index FROM pair WHERE patient_index IS NOT NULL LIMIT 1"
         pair, patient = copy.execute(query).fetchone()
-        body = cipher.seal("pair.g", pair, patient, text.encode())  # encrypted without the patient's key
+        body = cipher.encrypt("pair.g", pair, patient, text.encode())  # encrypted without the patient's key
         copy.execute("UPDATE pair SET g_body = ? WHERE id = ?", (body, pair))
     (locations.temporary / "answer.json").write_text(json.dumps({"Фамилия": text}))
     with duckdb.connect(str(locations.settings / "audit-notes.db")) as base:

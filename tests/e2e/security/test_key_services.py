@@ -230,31 +230,31 @@ async def test_vault_access_errors_are_explained(vault: dict[str, Any], tmp_path
     def key(name: str = "medmost", token: str = "") -> Any:
         return resolve_master_key(tmp_path, {}, vault_reference(tmp_path, vault, name, token))
 
-    ciphertext = key().seal(b"keys")
-    assert key().open(ciphertext) == b"keys"
+    ciphertext = key().encrypt(b"keys")
+    assert key().decrypt(ciphertext) == b"keys"
     call(vault, "POST", "transit/keys/another", {})
     with pytest.raises(ValueError, match="authentication"):
-        key("another", vault["token"]).open(ciphertext)
+        key("another", vault["token"]).decrypt(ciphertext)
     for name, token, message in (
         ("medmost", "hvs.ended", "rejected the token"),
         ("none", "", "no access to transit/none"),
         ("none", vault["token"], "no key transit/none"),
     ):
         with pytest.raises(KeyUnavailable, match=message) as raised:
-            key(name, token).open(ciphertext)
+            key(name, token).decrypt(ciphertext)
         assert raised.value.code == "MM-KEY-DENIED"
     renewed = key(token="hvs.ended")
     write_secret(tmp_path, "vault-token", vault["use"])  # replace the token, as Vault Agent does
-    assert renewed.open(ciphertext) == b"keys"
+    assert renewed.decrypt(ciphertext) == b"keys"
     (tmp_path / "secrets" / "vault-token").unlink()
     with pytest.raises(KeyUnavailable, match=r"file .* does not exist"):
-        renewed.seal(b"")
+        renewed.encrypt(b"")
 
 
 async def test_vault_connection_errors_are_explained(
     vault: dict[str, Any], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(vault_key, "SECONDS", 0.5)
+    monkeypatch.setattr(vault_key, "TIMEOUT_SECONDS", 0.5)
     write_secret(tmp_path, "vault-token", "any")
 
     def error_message(address: str) -> str:
@@ -262,7 +262,7 @@ async def test_vault_connection_errors_are_explained(
             tmp_path, {}, f"vault:{address}/transit/medmost?token=file:secrets/vault-token"
         )
         with pytest.raises(KeyUnavailable) as raised:
-            key.seal(b"")
+            key.encrypt(b"")
         assert raised.value.code == "MM-KEY-AWAY"
         return raised.value.en
 
@@ -276,22 +276,22 @@ async def test_vault_connection_errors_are_explained(
 
 async def test_pkcs11_errors_are_explained(tokens: dict[str, str], tmp_path: Path) -> None:
     key = resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path))
-    ciphertext = key.seal(b"keys")
-    assert resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path)).open(ciphertext) == b"keys"
+    ciphertext = key.encrypt(b"keys")
+    assert resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path)).decrypt(ciphertext) == b"keys"
     with pytest.raises(ValueError, match="Error"):
-        key.open(ciphertext[:-1] + bytes([ciphertext[-1] ^ 1]))
+        key.decrypt(ciphertext[:-1] + bytes([ciphertext[-1] ^ 1]))
     for labels, message in (
         ("token=lost;object=state", "no token lost"),
         ("token=medmost;object=lost", "no key lost"),
     ):
         with pytest.raises(KeyUnavailable, match=message):
-            resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, labels=labels)).seal(b"")
+            resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, labels=labels)).encrypt(b"")
     for _ in range(20):  # a token that counts failed PIN attempts would be locked long before this
         with pytest.raises(KeyUnavailable, match="rejected the PIN") as raised:
-            resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, pin="9999")).seal(b"")
+            resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, pin="9999")).encrypt(b"")
         assert "9999" not in str(raised.value)
     write_secret(tmp_path, "pin", "1234")
-    assert key.seal(b"mended")
+    assert key.encrypt(b"mended")
 
 
 @pytest.mark.parametrize(

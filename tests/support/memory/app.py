@@ -182,7 +182,7 @@ async def memory_env(
     kind_mappings = load_mappings(overlay) if overlay is not None else dict(mappings())
     kind_mappings = with_channels(kind_mappings, channels or {})
     context = Context(kind_mappings, Cipher(master), **context_options)
-    context.cipher.people = PatientKeyFile.read(folder / "medmost.people") if patient_keys else None
+    context.cipher.patient_key_file = PatientKeyFile.read(folder / "medmost.people") if patient_keys else None
     path = folder / "state.db"
     if database is None:
         if not path.exists():

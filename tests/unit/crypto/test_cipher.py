@@ -22,47 +22,50 @@ def error_code(call: object, *args: object) -> str:
 
 
 def test_body_survives_an_encryption_round_trip() -> None:
-    blob = CIPHER.seal("pair.g", 7, b"patient", BODY)
-    assert CIPHER.open("pair.g", 7, b"patient", blob) == BODY
+    blob = CIPHER.encrypt("pair.g", 7, b"patient", BODY)
+    assert CIPHER.decrypt("pair.g", 7, b"patient", blob) == BODY
     assert BODY not in blob
 
 
 def test_every_flipped_byte_is_rejected() -> None:
-    blob = CIPHER.seal("pair.g", 7, b"patient", BODY)
+    blob = CIPHER.encrypt("pair.g", 7, b"patient", BODY)
     for offset in range(len(blob)):
         for flip in (0x01, 0x80):
             corrupted = bytearray(blob)
             corrupted[offset] ^= flip
             expected = "MM-KEY-OTHER" if offset < 5 else "MM-STATE-DAMAGED"
-            assert error_code(CIPHER.open, "pair.g", 7, b"patient", bytes(corrupted)) == expected
+            assert error_code(CIPHER.decrypt, "pair.g", 7, b"patient", bytes(corrupted)) == expected
 
 
 def test_every_truncation_is_rejected() -> None:
-    blob = CIPHER.seal("pair.g", 7, b"patient", BODY)
+    blob = CIPHER.encrypt("pair.g", 7, b"patient", BODY)
     for length in range(len(blob)):
-        assert error_code(CIPHER.open, "pair.g", 7, b"patient", blob[:length]) in (
+        assert error_code(CIPHER.decrypt, "pair.g", 7, b"patient", blob[:length]) in (
             "MM-KEY-OTHER",
             "MM-STATE-DAMAGED",
         )
 
 
 def test_body_decrypts_only_in_its_original_context() -> None:
-    blob = CIPHER.seal("pair.g", 7, b"patient", BODY)
+    blob = CIPHER.encrypt("pair.g", 7, b"patient", BODY)
     for context in (
         ("pair.e", 7, b"patient"),
         ("pair.g", 8, b"patient"),
         ("pair.g", 7, b"another"),
         ("pair.g", 7, None),
     ):
-        assert error_code(CIPHER.open, *context, blob) == "MM-STATE-DAMAGED"
+        assert error_code(CIPHER.decrypt, *context, blob) == "MM-STATE-DAMAGED"
 
 
 def test_another_key_cannot_decrypt() -> None:
-    assert error_code(OTHER.open, "pair.g", 7, None, CIPHER.seal("pair.g", 7, None, BODY)) == "MM-KEY-OTHER"
+    assert (
+        error_code(OTHER.decrypt, "pair.g", 7, None, CIPHER.encrypt("pair.g", 7, None, BODY))
+        == "MM-KEY-OTHER"
+    )
 
 
 def test_equal_bodies_have_different_ciphertexts() -> None:
-    assert CIPHER.seal("pair.g", 7, None, BODY) != CIPHER.seal("pair.g", 7, None, BODY)
+    assert CIPHER.encrypt("pair.g", 7, None, BODY) != CIPHER.encrypt("pair.g", 7, None, BODY)
 
 
 def test_blind_indexes_depend_on_purpose_and_key() -> None:

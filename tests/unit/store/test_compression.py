@@ -63,7 +63,7 @@ async def test_rows_stay_readable_after_a_sample_changes(tmp_path: Path) -> None
         rows = await env.database.read(
             lambda tx: tx.execute("SELECT name, body FROM body_dictionary").fetchall()
         )
-        stored = [env.context.cipher.open(compression.TABLE, name, None, body) for name, body in rows]
+        stored = [env.context.cipher.decrypt(compression.TABLE, name, None, body) for name, body in rows]
         expected = [
             *dictionaries_of(env.context.mappings["policy"]),
             *dictionaries_of(mapping),

@@ -158,7 +158,7 @@ async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int
         select = await env.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
         env.context.behind.take(id_ for (id_,) in select)  # empty the cache, as after a restart
         steps, opened = Steps(env), list[int]()
-        open_body = Cipher.open
+        open_body = Cipher.decrypt
 
         def count(cipher: Cipher, table: str, row: int, patient: bytes | None, body: bytes) -> bytes:
             opened.append(row)

@@ -146,7 +146,7 @@ def document_uid(context: Context, pair: int, version: int, file: bytes) -> str:
     """
     digest = hashlib.sha256(file).hexdigest()
     cipher = context.cipher
-    name = cipher.steady(cipher.blind("document", f"{pair}.{version}.{digest}"))
+    name = cipher.stable_index(cipher.blind("document", f"{pair}.{version}.{digest}"))
     return str(UUID(bytes=name, version=4))
 
 

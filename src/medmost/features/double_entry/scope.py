@@ -17,7 +17,7 @@ def needed(tx: Transaction, context: Context, policy_number: str) -> dict[str, A
 
     The policy number is not stored.
     """
-    bucket = bucket_of(context.cipher.steady(patient_index(context.cipher, policy_number)))
+    bucket = bucket_of(context.cipher.stable_index(patient_index(context.cipher, policy_number)))
     stages = kind_stages.stages(tx)
     return {
         kind: "once" if stages[kind].stage.writes(bucket) else "twice"

@@ -49,7 +49,7 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     number, actor = parse.policy_number(request.policy), request.actor
     act = await app.database.read(lambda tx: _act(tx, app, number or request.policy, actor))
     act.reason = request.reason
-    key_file = app.context.cipher.people
+    key_file = app.context.cipher.patient_key_file
     if key_file is not None:
         await asyncio.to_thread(key_file.check_writable)
     file = Path(request.file) if request.file else _certificate_path(app, act.id)

@@ -171,4 +171,4 @@ def _policy_digest(context: Context, row: PairRow) -> str:
 
 def digest_of(cipher: Cipher, text: str) -> str:
     """Return a keyed digest that stays the same after a key rotation."""
-    return cipher.steady(cipher.blind("policy check", text)).hex()
+    return cipher.stable_index(cipher.blind("policy check", text)).hex()

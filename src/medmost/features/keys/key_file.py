@@ -42,7 +42,7 @@ class KeyFile:
             raise _write_error(self.next, error) from error
         return secret
 
-    def former(self) -> list[bytes]:
+    def previous_keys(self) -> list[bytes]:
         """Return the previous keys that are still stored in the directory, newest first."""
         files = sorted(self.path.parent.glob(f"{self.path.name}.before-*"), reverse=True)
         return [secret for file in files if (secret := _read_key(file)) is not None]

@@ -55,7 +55,7 @@ TABLES: Final = (
         "id",
         {"body": "link"},
         ("policy_index",),
-        lambda cipher, values: cipher.steady(values[0]).hex(),
+        lambda cipher, values: cipher.stable_index(values[0]).hex(),
         patient="policy_index",
     ),
     EncryptedTable("bulk", "id", {"body": "bulk"}, ("act",)),
@@ -111,7 +111,7 @@ def _reencrypt_row(
     row_id = spec.row(cipher, values[: len(spec.named_by)])
 
     def reencrypt(label: str, body: bytes) -> bytes:
-        return cipher.seal(label, row_id, patient, cipher.open(label, row_id, patient, body))
+        return cipher.encrypt(label, row_id, patient, cipher.decrypt(label, row_id, patient, body))
 
     labels = zip(spec.bodies.values(), bodies, outdated, strict=True)
     new_bodies = [reencrypt(label, body) if is_outdated else body for label, body, is_outdated in labels]

@@ -120,9 +120,9 @@ def end(
     if cipher.kid != kid or (cipher.keys.previous_layer and cipher.converted_until != reindex.END):
         return False
     key_ring.write(tx, msgspec.structs.replace(cipher.keys, leaving={}, previous_layer=None), outside, by.at)
-    if cipher.people is not None:
+    if cipher.patient_key_file is not None:
         bulk_proposals.migrate_free_text(tx, cipher)
-    if cipher.people is not None and erasure.since(tx) is None:
+    if cipher.patient_key_file is not None and erasure.since(tx) is None:
         settings.set_setting(tx, erasure.PATIENT_KEYS_SINCE, str(by.at))
     _write_journal_entry(tx, "key.rotated", by)
     return True

@@ -34,12 +34,12 @@ async def make_people_keys(app: App, _: MakePeopleKeys) -> dict[str, str | None]
     path = app.config.folder / app.config.state.people
     cipher = app.context.cipher
     await app.database.write(lambda tx: erasure.verify_patient_keys(tx, cipher, path, make=True, fresh=False))
-    return {"file": str(path) if cipher.people is not None else None}
+    return {"file": str(path) if cipher.patient_key_file is not None else None}
 
 
 async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> RotatedKey:
     cipher, database = app.context.cipher, app.database
-    current = cipher.outside
+    current = cipher.master_key
     file = None if to or isinstance(current, ServiceKey) else _key_file(app)
     key_names = await database.read(key_ring.master_key_names)
     # True if a previous rotation was interrupted after the master key was replaced.
@@ -54,7 +54,7 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
         await database.write(lambda tx: _install_keys(tx, app, master_keys, _journal_author(app, actor)))
         if file is not None:
             backup_path = file.replace()
-            cipher.outside = new
+            cipher.master_key = new
     kid = await database.read(lambda _: cipher.kid)
 
     def rests() -> bool:
@@ -66,7 +66,7 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
     reencrypted = await rotation.reencrypt_all(
         database, cipher, lambda done, total: progress("bodies", done, total), rests=rests
     )
-    final_keys = [new] if cipher.outside is new else [current, new]
+    final_keys = [new] if cipher.master_key is new else [current, new]
     ended = await database.write(
         lambda tx: rotation.end(tx, cipher, kid, final_keys, _journal_author(app, actor))
     )
@@ -74,7 +74,7 @@ async def _rotate(app: App, to: str | None, actor: str, progress: Progress) -> R
         ended,
         reencrypted,
         str(backup_path) if backup_path else None,
-        to if cipher.outside is not new else None,
+        to if cipher.master_key is not new else None,
     )
 
 
@@ -84,7 +84,7 @@ async def _next_key(app: App, to: str | None, file: KeyFile | None) -> MasterKey
     Raises:
         KeyUnavailable: If the service cannot encrypt with the key. Nothing has been modified at that point.
     """
-    current = app.context.cipher.outside
+    current = app.context.cipher.master_key
     if to:
         new = resolve_master_key(app.config.folder, os.environ, to)
     elif file is not None:
@@ -92,7 +92,7 @@ async def _next_key(app: App, to: str | None, file: KeyFile | None) -> MasterKey
     else:
         new = current
     if isinstance(new, ServiceKey):
-        await asyncio.to_thread(new.seal, b"")
+        await asyncio.to_thread(new.encrypt, b"")
         return current if new.name == current.name else new
     if new.name == current.name:
         raise Fatal("MM-KEY-SAME", _("this is the current key: specify a different one"))

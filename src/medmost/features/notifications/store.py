@@ -16,7 +16,7 @@ def save(tx: Transaction, cipher: Cipher, name: str, payload: bytes, by: str, at
     existing = tx.execute("SELECT number FROM contact WHERE name = ?", (name,)).fetchone()
     max_id = tx.execute("SELECT MAX(number) FROM contact").fetchone()[0]
     contact_id = existing[0] if existing else (FIRST_CONTACT_ID if max_id is None else max_id + 1)
-    body = cipher.seal("contact", name, None, payload)
+    body = cipher.encrypt("contact", name, None, payload)
     put(tx, "contact", "name", name=name, number=contact_id, created_at=at, created_by=by, body=body)
     return int(contact_id)
 
@@ -29,4 +29,4 @@ def remove(tx: Transaction, name: str) -> bool:
 def listed(tx: Transaction, cipher: Cipher) -> dict[int, bytes]:
     """Return the decrypted data of each contact by ID, in order of creation."""
     rows = tx.execute("SELECT number, name, body FROM contact ORDER BY number").fetchall()
-    return {contact_id: cipher.open("contact", name, None, body) for contact_id, name, body in rows}
+    return {contact_id: cipher.decrypt("contact", name, None, body) for contact_id, name, body in rows}

@@ -75,7 +75,7 @@ def restore_state(config: Config, backup: Path) -> Restored:
                 present = cipher_of(config)
                 cipher = _opened(connection, [present, *map(Cipher, _previous_keys(config))])
                 key_ring.rewrap_restored_keys(
-                    connection, cipher, present.outside, _keys_of(config, state), time.time()
+                    connection, cipher, present.master_key, _keys_of(config, state), time.time()
                 )
                 connection.executemany("INSERT OR IGNORE INTO erased_mark (mark) VALUES (?)", erased)
                 if erased:
@@ -146,7 +146,7 @@ def _opened(connection: sqlite3.Connection, ciphers: Sequence[Cipher]) -> Cipher
 def _previous_keys(config: Config) -> list[bytes]:
     """Return the previous keys that `medmost key rotate` saved next to the key file, newest first."""
     scheme, __, name = config.references.get("state.key", "").partition(":")
-    return KeyFile(config.folder / name).former() if scheme == "file" else []
+    return KeyFile(config.folder / name).previous_keys() if scheme == "file" else []
 
 
 def _keys_of(config: Config, state: Path) -> DataKeys | None:

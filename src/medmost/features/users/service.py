@@ -142,7 +142,7 @@ def _encrypted_snils(app: App, name: str, role: Role, text: str) -> bytes | None
         return None
     if not (snils := parse.snils(text)):
         raise Fatal("MM-USER-SNILS", _("a doctor needs a valid SNILS of 11 digits"))
-    return app.context.cipher.seal("account", name, None, snils.encode())
+    return app.context.cipher.encrypt("account", name, None, snils.encode())
 
 
 def _require_local_account(tx: Transaction, name: str) -> None:

@@ -78,7 +78,7 @@ def add(
         account_index=cipher.blind("account", author),
         body=b"",
     )
-    body = cipher.seal(TABLE, id_, patient, msgspec.json.encode(contents))
+    body = cipher.encrypt(TABLE, id_, patient, msgspec.json.encode(contents))
     tx.execute("UPDATE citizen_report SET body = ? WHERE id = ?", (body, id_))
     return id_
 
@@ -87,7 +87,7 @@ def decide(
     tx: Transaction, cipher: Cipher, report: Report, state: ReportState, reply: str, by: str, at: float
 ) -> None:
     contents = msgspec.structs.replace(report.contents, reply=reply)
-    body = cipher.seal(TABLE, report.id, report.patient, msgspec.json.encode(contents))
+    body = cipher.encrypt(TABLE, report.id, report.patient, msgspec.json.encode(contents))
     tx.execute(
         "UPDATE citizen_report SET state = ?, decided_at = ?, decided_by = ?, body = ? WHERE id = ?",
         (state.value, at, by, body, report.id),
@@ -127,7 +127,7 @@ def _read(tx: Transaction, cipher: Cipher, clause: str, *values: object) -> list
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Report:
     id_, pair, kind, topic, state, created_at, decided_at, decided_by, patient, body = row
-    contents = msgspec.json.decode(cipher.open(TABLE, id_, patient, body), type=Contents)
+    contents = msgspec.json.decode(cipher.decrypt(TABLE, id_, patient, body), type=Contents)
     return Report(
         id_,
         pair,

@@ -106,7 +106,7 @@ def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocu
 
 def save(tx: Transaction, cipher: Cipher, document: StoredDocument) -> None:
     """Update a document's state, contents and source record version."""
-    body = cipher.seal(TABLE, document.id, document.patient, zlib.compress(_pack(document.contents)))
+    body = cipher.encrypt(TABLE, document.id, document.patient, zlib.compress(_pack(document.contents)))
     tx.execute(
         "UPDATE document SET made_from = ?, state = ?, changed_at = ?, body = ? WHERE id = ?",
         (document.made_from, document.state, document.changed_at, body, document.id),
@@ -250,7 +250,7 @@ def _read(tx: Transaction, cipher: Cipher, clause: str, values: Sequence[Any]) -
 def _decrypt_row(row: Sequence[Any], cipher: Cipher) -> StoredDocument:
     columns = dict(zip(_COLUMNS.split(", "), row, strict=True))
     patient, body = columns.pop("patient_index"), columns.pop("body")
-    contents = _unpack(zlib.decompress(cipher.open(TABLE, columns["id"], patient, body)))
+    contents = _unpack(zlib.decompress(cipher.decrypt(TABLE, columns["id"], patient, body)))
     return StoredDocument(
         **columns | {"state": DocumentState(columns["state"])}, patient=patient, contents=contents
     )

@@ -138,7 +138,7 @@ def _affected_patients(tx: Transaction, proposal: Bulk) -> Iterable[bytes]:
 
 def _encrypt_body(cipher: Cipher, proposal: Bulk) -> bytes:
     how = {name: value for name, value in proposal.how.items() if name not in FREE_TEXT_KEYS}
-    return cipher.seal(
+    return cipher.encrypt(
         "bulk",
         proposal.act,
         None,
@@ -147,7 +147,7 @@ def _encrypt_body(cipher: Cipher, proposal: Bulk) -> bytes:
 
 
 def _from_row(cipher: Cipher, row: tuple[Any, ...]) -> Bulk:
-    items, how, sums, result, *rest = orjson.loads(cipher.open("bulk", row[1], None, row[8]))
+    items, how, sums, result, *rest = orjson.loads(cipher.decrypt("bulk", row[1], None, row[8]))
     words = SharedText(*rest[0]) if rest and rest[0] else None
     if words is not None:
         how |= multi_patient.decrypt(cipher, words)

@@ -119,7 +119,7 @@ def save(tx: Transaction, comparison: Comparison, was: Comparison | None = None)
 
 def store_values(tx: Transaction, cipher: Cipher, comparison: Comparison, values: Values | None) -> None:
     """Encrypt and store the differing values, bound to the row and the patient. None deletes them."""
-    body = values and cipher.seal(
+    body = values and cipher.encrypt(
         "comparison", comparison.id, comparison.patient_index, msgspec.msgpack.encode(values)
     )
     tx.execute("UPDATE comparison SET body = ? WHERE id = ?", (body, comparison.id))
@@ -131,7 +131,7 @@ def values_of(tx: Transaction, cipher: Cipher, comparison: Comparison) -> Values
     if row is None or row[0] is None:
         return Values()
     return msgspec.msgpack.decode(
-        cipher.open("comparison", comparison.id, comparison.patient_index, row[0]), type=Values
+        cipher.decrypt("comparison", comparison.id, comparison.patient_index, row[0]), type=Values
     )
 
 

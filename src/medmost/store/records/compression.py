@@ -51,7 +51,7 @@ def store(tx: Transaction, cipher: Cipher, dictionaries: Iterable[Dictionary]) -
     bodies = sorted({(dictionary.id.hex(), dictionary.body) for dictionary in dictionaries})
     tx.executemany(
         "INSERT INTO body_dictionary (name, body) VALUES (?,?) ON CONFLICT DO NOTHING",
-        [(name, cipher.seal(TABLE, name, None, body)) for name, body in bodies],
+        [(name, cipher.encrypt(TABLE, name, None, body)) for name, body in bodies],
     )
 
 
@@ -71,5 +71,5 @@ def expand(tx: Transaction, cipher: Cipher, body: bytes) -> bytes:
                 "MM-STATE-DAMAGED",
                 _("compression dictionary {id} in the state database is missing").format(id=id_.hex()),
             )
-        _loaded[id_] = cipher.open(TABLE, id_.hex(), None, row[0])
+        _loaded[id_] = cipher.decrypt(TABLE, id_.hex(), None, row[0])
     return zlib.decompressobj(-WINDOW_BITS, zdict=_loaded[id_]).decompress(body[1 + ID_BYTES :])

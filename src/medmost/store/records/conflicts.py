@@ -74,7 +74,7 @@ def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[DetectedConflict
         if conflict.state == "open":
             void(tx, [(conflict.pair, conflict.field)], at)
         plaintext = orjson.dumps([conflict.gosuslugi, conflict.emias])
-        body = cipher.seal("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext)
+        body = cipher.encrypt("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext)
         decided_at = at if conflict.state != "open" else None
         insert(
             tx,
@@ -125,7 +125,7 @@ def resolve(
         (
             at,
             by,
-            cipher.seal("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext),
+            cipher.encrypt("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext),
             conflict.id,
             conflict.state,
         ),
@@ -138,7 +138,7 @@ def reopen(tx: Transaction, cipher: Cipher, conflict: Conflict) -> None:
     tx.execute(
         "UPDATE conflict SET state = 'open', decided_at = NULL, decided_by = NULL, body = ? WHERE id = ?",
         (
-            cipher.seal("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext),
+            cipher.encrypt("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext),
             conflict.id,
         ),
     )
@@ -152,7 +152,7 @@ _COLUMNS = (
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Conflict:
     id_, pair, kind, field, state, body, g_version, e_version, opened_at, by, at, patient = row
-    g, e, *verdict = orjson.loads(cipher.open("conflict", f"{pair}.{field}", patient, body))
+    g, e, *verdict = orjson.loads(cipher.decrypt("conflict", f"{pair}.{field}", patient, body))
     return Conflict(
         id=id_,
         pair=pair,

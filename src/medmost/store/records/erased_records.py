@@ -31,7 +31,7 @@ class RecordId(NamedTuple):
 
 def _owner_and_key(cipher: Cipher, index: bytes) -> tuple[bytes, AESSIV]:
     """Return the row owner and the key. Encryption is deterministic, so a record is stored only once."""
-    secret = cipher.steady(index)
+    secret = cipher.stable_index(index)
     return derive(secret, "erased records owner")[:16], AESSIV(derive(secret, "erased records key"))
 
 

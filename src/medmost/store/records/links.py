@@ -215,7 +215,7 @@ def end_waiting(
 
 
 def _encrypt_body(cipher: Cipher, policy: bytes, body: dict[str, Any]) -> bytes:
-    return cipher.seal("link", cipher.steady(policy).hex(), policy, msgspec.json.encode(body))
+    return cipher.encrypt("link", cipher.stable_index(policy).hex(), policy, msgspec.json.encode(body))
 
 
 def any_active(tx: Transaction) -> bool:
@@ -340,7 +340,7 @@ def _read(
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Link:
     id_, state, policy, body, consent_hash, created_at, revoked_at, policy_pair, suspension, for_minor = row
-    payload = orjson.loads(cipher.open("link", cipher.steady(policy).hex(), policy, body))
+    payload = orjson.loads(cipher.decrypt("link", cipher.stable_index(policy).hex(), policy, body))
     return Link(
         id=id_,
         state=state,

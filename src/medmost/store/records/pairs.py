@@ -144,7 +144,7 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
     owner = patient if isinstance(patient, bytes) else None
 
     def decrypt(column: str, blob: bytes) -> bytes:
-        return compression.expand(tx, cipher, cipher.open(f"{TABLE}.{column}", id_, owner, blob))
+        return compression.expand(tx, cipher, cipher.decrypt(f"{TABLE}.{column}", id_, owner, blob))
 
     stored = Stored(
         owner,
@@ -487,7 +487,7 @@ def _encrypt_row(row: PairRow, cipher: Cipher, dictionaries: Dictionaries, whole
         if body == previous_body or (is_new and not body):
             return None
         body = body or _PACKED_BLANK
-        return cipher.seal(
+        return cipher.encrypt(
             f"{TABLE}.{column}", pair.id, patient, dictionary.compress(body) if dictionary else body
         )
 

@@ -132,7 +132,9 @@ class UnitOfWork(WorkingSet):
     def index_patient(self, row: PairRow, patient: bytes | None) -> None:
         """Set the pair's patient index and its rollout bucket."""
         row.patient_index = patient
-        row.bucket = bucket_of(self.context.cipher.steady(patient) if patient else str(row.pair.id).encode())
+        row.bucket = bucket_of(
+            self.context.cipher.stable_index(patient) if patient else str(row.pair.id).encode()
+        )
 
     def note(self, name: str, text: str) -> None:
         """Add text to the journal entry. Multiple values for the same name are joined with commas."""

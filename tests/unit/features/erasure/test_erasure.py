@@ -108,12 +108,12 @@ async def change_keys(env: MemoryEnv) -> float:
     """Rotate all data keys and return the time of the rotation."""
     cipher, author = env.context.cipher, RotationAuthor("officer", "main", env.context.clock.now())
     await env.database.write(
-        lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], author)
+        lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.master_key], author)
     )
     kid = await env.database.read(lambda _: cipher.kid)
     await rotation.convert_all_indexes(env.database, cipher, lambda _: None, rests=lambda: False)
     await rotation.reencrypt_all(env.database, cipher, lambda *_: None, rests=lambda: False)
-    assert await env.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.outside], author))
+    assert await env.database.write(lambda tx: rotation.end(tx, cipher, kid, [cipher.master_key], author))
     return author.at
 
 
@@ -386,9 +386,9 @@ async def test_leak_check_finds_a_body_encrypted_without_the_patient_key(
             cipher, text = env.context.cipher, f"полис {ANNA}"
             query = "SELECT id, patient_index FROM pair WHERE kind = 'result' AND patient_index != ?"
             pair, patient = tx.execute(query, (links.patient_index(cipher, ANNA),)).fetchone()
-            patient_keys, cipher.people = cipher.people, None
-            body = cipher.seal("pair.g", pair, patient, text.encode())
-            cipher.people = patient_keys
+            patient_keys, cipher.patient_key_file = cipher.patient_key_file, None
+            body = cipher.encrypt("pair.g", pair, patient, text.encode())
+            cipher.patient_key_file = patient_keys
             tx.execute("UPDATE pair SET g_body = ? WHERE id = ?", (body, pair))
 
         await env.database.write(plant)

@@ -395,11 +395,11 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
             env.context.cipher,
             rotation.RotationAuthor("officer", "main", env.context.clock.now()),
         )
-        doctor = cipher.steady(cipher.blind("doctor", "11223344595"))
+        doctor = cipher.stable_index(cipher.blind("doctor", "11223344595"))
         for _ in range(2):  # the first rotation adds the outer layer, and the second replaces it
             before, batches = await env.database.read(lambda tx: snapshot(tx, cipher)), 0
             await env.database.write(
-                lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.outside], author)
+                lambda tx: rotation.start_rotation(tx, cipher, mappings(), [cipher.master_key], author)
             )
             kid = await env.database.read(lambda _: cipher.kid)
             assert not await env.database.write(
@@ -410,10 +410,12 @@ async def test_indexes_are_converted_in_batches_and_stay_usable(
                 assert await env.database.read(lambda tx: snapshot(tx, cipher)) == before
             assert batches > 10
             await rotation.reencrypt_all(env.database, cipher, lambda *_: None, rests=lambda: False)
-            end_rotation = partial(rotation.end, cipher=cipher, kid=kid, outside=[cipher.outside], by=author)
+            end_rotation = partial(
+                rotation.end, cipher=cipher, kid=kid, outside=[cipher.master_key], by=author
+            )
             assert await env.database.write(end_rotation)
             assert await env.database.read(lambda tx: snapshot(tx, cipher)) == before
-        assert cipher.steady(cipher.blind("doctor", "11223344595")) == doctor
+        assert cipher.stable_index(cipher.blind("doctor", "11223344595")) == doctor
 
 
 async def test_rotation_yields_to_other_work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,7 +26,7 @@ from medmost.auth.roles import RIGHTS, Right
 from medmost.cli.command_names import ALIASES, SECTIONS
 from medmost.cli.help import HELP, translate_commands
 from medmost.cli.main import app
-from medmost.config.settings import Config, Person
+from medmost.config.settings import Config, Recipient
 from medmost.console.app import make_console
 from medmost.domain.limits import LIMITS
 from medmost.files.validation import unwrap_type
@@ -184,8 +184,8 @@ def _settings(struct: Any, prefix: str) -> Iterator[tuple[str, Any]]:
         name, inner = f"{prefix}{field.encode_name}", unwrap_type(field.type)
         if name in DERIVED_SETTINGS:
             continue
-        if get_origin(inner) is tuple and get_args(inner)[0] is Person:
-            yield from _settings(Person, f"{name}.")
+        if get_origin(inner) is tuple and get_args(inner)[0] is Recipient:
+            yield from _settings(Recipient, f"{name}.")
         elif isinstance(inner, type) and issubclass(inner, msgspec.Struct):
             yield from _settings(inner, f"{name}.")
         else:

@@ -145,7 +145,7 @@ DOMAINS: dict[str, Callable[[], Iterable[Entry]]] = {
     "pages": page_messages,
     "citizen": citizen_messages,
     "help": help_messages,
-    "notices": lambda: python_messages({"NoticeText": ("message",)}),
+    "notices": lambda: python_messages({"NotificationText": ("message",)}),
 }
 """The function that extracts the messages of each catalog."""
 

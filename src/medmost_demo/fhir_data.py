@@ -20,7 +20,7 @@ from medmost.features.links.schemas import ImportLinks
 from medmost.features.pairs import suspended
 from medmost.features.runs.schemas import Migrate, Migrated
 from medmost.i18n.choices import HOLD_LABELS
-from medmost.i18n.field_errors import unfit_reason
+from medmost.i18n.field_errors import invalid_reason
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -139,7 +139,7 @@ def _reason(row: PairRow) -> str:
     pair = row.pair
     if pair.emias.problems:
         reasons = (
-            f"{_INDEX.sub('', problem.field)}: {unfit_reason(problem.reason, problem.allowed, lang())}"
+            f"{_INDEX.sub('', problem.field)}: {invalid_reason(problem.reason, problem.allowed, lang())}"
             for problem in pair.emias.problems
         )
         return "; ".join(dict.fromkeys(reasons))

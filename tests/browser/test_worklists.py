@@ -18,7 +18,7 @@ from browser.watched import (
     english_accessibility_problems,
     has_no_overflow,
 )
-from medmost.config.settings import Notices
+from medmost.config.settings import NotificationSettings
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 from support.documents.unsigned import CLINICS, three_documents
@@ -49,7 +49,7 @@ class Console:
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
 async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
     expect.set_options(timeout=TIMEOUT_MS)
-    notification_settings = Notices(mail=f"json://127.0.0.1:{free_port()}/{{to}}")
+    notification_settings = NotificationSettings(mail=f"json://127.0.0.1:{free_port()}/{{to}}")
     async with (
         console_env(tmp_path_factory.mktemp("room"), notices=notification_settings) as server,
         chromium() as browser,

@@ -134,7 +134,7 @@ class QueueHarness:
             yield
         finally:
             stop.set()
-            wakeup.ring(TOPIC, "deliver.emias", "relay.emias")
+            wakeup.notify(TOPIC, "deliver.emias", "relay.emias")
             await asyncio.gather(*tasks)
 
     def advance_clock(self, seconds: float) -> None:

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from medmost.app import App
-from medmost.config.settings import Journal
+from medmost.config.settings import JournalSettings
 from medmost.crypto.signing_key import read_public
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
@@ -57,7 +57,7 @@ async def app(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[A
     (tmp_path / "journal.pem").write_bytes(key)
     (tmp_path / "journal.pem").chmod(0o600)
     config = msgspec.structs.replace(
-        CONFIG, journal=Journal(key=key.decode()), references={"journal.key": "file:journal.pem"}
+        CONFIG, journal=JournalSettings(key=key.decode()), references={"journal.key": "file:journal.pem"}
     )
     async with memory_env(
         tmp_path, database=database, clock=clock, keep=RetentionPeriods(journal=30)

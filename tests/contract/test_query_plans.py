@@ -49,7 +49,7 @@ async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
     async with memory_env(tmp_path, patient_keys=True, database=database) as here:
         await populate_patients(here)
         leader = here.engine.leaders.leader_for("schedule")
-        assert await leader.leads()
+        assert await leader.is_leader()
         await housekeeping.run_housekeeping(here.context, here.database, leader)  # finishes one-time upgrades
         await here.database.write(partial(query_plans.grow, now=time.time()))
         statements = query_plans.record(here.database)

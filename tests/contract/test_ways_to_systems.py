@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from medmost.auth.oidc import Provider
-from medmost.config.settings import OpenId
+from medmost.config.settings import OpenIdSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
@@ -225,15 +225,17 @@ async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
 async def test_openid_unknown_issuer_is_reported_and_can_be_trusted(authority: Authority) -> None:
     async with server(authority.serving()) as port:
         for ca, message in (("", "does not trust the issuer"), (str(authority.file), "is unavailable")):
-            settings = OpenId(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
+            settings = OpenIdSettings(issuer=f"https://127.0.0.1:{port}", client_id="medmost", ca=ca)
             with pytest.raises(MedmostError, match=message):  # with the CA, it connects but returns {}
-                await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
+                await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").start_login(
+                    "/"
+                )
 
 
 async def test_the_openid_provider_is_reached_through_a_proxy(authority: Authority) -> None:
     received: list[str] = []
     async with server(authority.serving()) as port, proxy("clinic:secret", received) as proxy_port:
-        settings = OpenId(
+        settings = OpenIdSettings(
             issuer=f"https://127.0.0.1:{port}",
             client_id="medmost",
             ca=str(authority.file),
@@ -241,5 +243,5 @@ async def test_the_openid_provider_is_reached_through_a_proxy(authority: Authori
             proxy_password="secret",
         )
         with pytest.raises(MedmostError, match="is unavailable"):  # it connects but returns {}
-            await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").begin("/")
+            await Provider(settings, Cipher(bytes(32)), lambda: 1.0, "http://127.0.0.1:1").start_login("/")
     assert f"127.0.0.1:{port}" in received

@@ -393,7 +393,7 @@ class Process:
         async def run() -> None:
             if await self.database.read(brakes.standing):
                 await self.database.write(release_brakes)
-                self.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+                self.wakeup.notify("deliver.gosuslugi", "deliver.emias")
             if "new policy" in self.simulation.faults.rates:
                 await self._confirm_policy_holders()
             held = [
@@ -435,7 +435,7 @@ class Process:
 
         async def run() -> None:
             await self.database.write(set_paused)
-            self.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+            self.wakeup.notify("deliver.gosuslugi", "deliver.emias")
 
         self.start_task(run())
 

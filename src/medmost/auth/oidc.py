@@ -20,7 +20,7 @@ from joserfc import jwt
 from joserfc.errors import JoseError
 from joserfc.jwk import KeySet
 
-from medmost.config.settings import OpenId
+from medmost.config.settings import OpenIdSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.systems.http.aiohttp_transport import connection_options
@@ -31,7 +31,7 @@ from medmost.translation import gettext as _
 log = structlog.get_logger("medmost.console")
 ALGORITHMS: Final = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
 """Accepted algorithms. All are asymmetric, because any holder of a shared secret could forge a token."""
-PATIENCE: Final = 10.0
+TIMEOUT_SECONDS: Final = 10.0
 METADATA_TTL_SECONDS: Final = 3600.0  # seconds to cache the provider's metadata
 ATTEMPT_TTL_SECONDS: Final = 600.0  # maximum duration of a sign-in, in seconds
 LEEWAY_SECONDS: Final = 60
@@ -71,7 +71,9 @@ class ProviderUser(msgspec.Struct, frozen=True, kw_only=True):
 class Provider:
     """A client for the configured OpenID provider. `console_url` is the console's public URL."""
 
-    def __init__(self, settings: OpenId, cipher: Cipher, now: Callable[[], float], console_url: str) -> None:
+    def __init__(
+        self, settings: OpenIdSettings, cipher: Cipher, now: Callable[[], float], console_url: str
+    ) -> None:
         self._settings, self._cipher, self._now = settings, cipher, now
         self._redirect_uri = f"{console_url}/sign-in/openid/return"
         self._metadata: dict[str, Any] = {}
@@ -79,11 +81,11 @@ class Provider:
         self._metadata_expires_at = 0.0
         self._logged_failure = ""
 
-    def renew_secret(self, settings: OpenId) -> None:
+    def renew_secret(self, settings: OpenIdSettings) -> None:
         """Use the client secret from `settings` for subsequent requests."""
         self._settings = settings
 
-    async def begin(self, back: str, *, again: bool = False) -> tuple[str, str]:
+    async def start_login(self, back: str, *, again: bool = False) -> tuple[str, str]:
         """Start a sign-in and return the cookie to set and the URL to redirect the browser to.
 
         Raises:
@@ -194,7 +196,7 @@ class Provider:
                 return claims
             except (JoseError, ValueError) as error:
                 log.warning("ID token validation failed", why=type(error).__name__)
-        raise _refused(
+        raise _rejection(
             "MM-OPENID-TOKEN",
             _("the provider's response could not be validated: sign in again or contact an administrator"),
         )
@@ -225,7 +227,7 @@ class Provider:
         form: dict[str, str] | None = None,
         headers: dict[str, str] | None = None,
     ) -> dict[str, Any]:
-        timeout = aiohttp.ClientTimeout(total=PATIENCE)
+        timeout = aiohttp.ClientTimeout(total=TIMEOUT_SECONDS)
         settings = self._settings
         route = connection_options(settings.proxy, settings.proxy_password, settings.ca)
         try:
@@ -315,12 +317,12 @@ def parse_signing_keys(keys: Any) -> KeySet:
     return KeySet(readable)
 
 
-def _refused(code: str, message: Message) -> Refused:
+def _rejection(code: str, message: Message) -> Refused:
     return Refused(code, message)
 
 
 def _expired() -> Refused:
-    return _refused(
+    return _rejection(
         "MM-OPENID-SESSION", _("the sign-in was started in another window or has expired: start again")
     )
 

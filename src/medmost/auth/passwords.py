@@ -13,7 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.translation import gettext as _
 
 MIN_LENGTH: Final = 10
-MOST: Final = 200  # longer passwords only waste CPU time
+MAX_LENGTH: Final = 200  # longer passwords only waste CPU time
 COMMON_WORDS: Final = (
     "medmost",
     "gosuslugi",
@@ -48,11 +48,11 @@ async def check_strength(password: str, *user_inputs: str) -> str:
     Raises:
         Fatal MM-USER-PASSWORD: The password is too short, too long or easy to guess.
     """
-    if not MIN_LENGTH <= len(password) <= MOST:
+    if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
         raise Fatal(
             "MM-USER-PASSWORD",
             _("a password must have {min_length} to {most} characters").format(
-                min_length=MIN_LENGTH, most=MOST
+                min_length=MIN_LENGTH, most=MAX_LENGTH
             ),
         )
     if await asyncio.to_thread(_is_guessable, password, user_inputs):
@@ -88,9 +88,9 @@ async def verify_password(password: str, stored_hash: str | None) -> bool:
 
     def compare() -> bool:
         try:
-            Argon2id.verify_phc_encoded(password[:MOST].encode(), stored_hash or _DUMMY_HASH)
+            Argon2id.verify_phc_encoded(password[:MAX_LENGTH].encode(), stored_hash or _DUMMY_HASH)
         except InvalidKey:
             return False
-        return bool(stored_hash) and len(password) <= MOST
+        return bool(stored_hash) and len(password) <= MAX_LENGTH
 
     return await asyncio.to_thread(compare)

@@ -98,12 +98,12 @@ class Auth:
                 password, account.password if account and is_active else None
             )
         if account is None or not password_matches or not await self._consume_second_factor(account, code):
-            self._throttle.wrong(name, address)
+            self._throttle.record_failure(name, address)
             log.warning("sign-in rejected", known=is_active)
             if account is not None:
                 await self._database.write(lambda tx: self._write_journal(tx, "sign-in.refused", name))
             return None
-        self._throttle.right(name, address)
+        self._throttle.record_success(name, address)
         return await self._create_session(name, self._now())
 
     async def sign_in_with_provider(self, provider_user: ProviderUser) -> str:
@@ -149,7 +149,7 @@ class Auth:
                 password, account.password if account else None
             )
         if account is None or not password_matches or not await self._consume_second_factor(account, code):
-            self._throttle.wrong(user.name, address)
+            self._throttle.record_failure(user.name, address)
             return False
         await self._database.write(lambda tx: accounts.mark_reauthenticated(tx, user.digest, self._now()))
         return True
@@ -190,7 +190,7 @@ class Auth:
                 self._write_journal(tx, "user.role", "openid", user=account.name, role=provider_user.role)
             return account.name
         candidates = (
-            accounts.Account(
+            accounts.UserAccount(
                 name=name,
                 role=provider_user.role,
                 password="",
@@ -207,7 +207,7 @@ class Auth:
     async def _create_session(self, name: str, now: float, **details: str) -> str:
         """Create a session, delete expired sessions and return the new token."""
         token = secrets.token_urlsafe(32)
-        session = accounts.Session(
+        session = accounts.UserSession(
             digest=_digest(token),
             name=name,
             csrf=secrets.token_urlsafe(24),
@@ -224,7 +224,7 @@ class Auth:
         await self._database.write(store_session)
         return token
 
-    async def who(self, token: str, *, person: bool = True) -> SignedInUser | None:
+    async def authenticate(self, token: str, *, person: bool = True) -> SignedInUser | None:
         """Return the user of a session, or None if the session does not exist or has expired.
 
         Pass `person=False` for automatic requests from a page. They do not reset the idle timeout.
@@ -254,7 +254,7 @@ class Auth:
             needs_code=account.subject is None and account.role in self._second_factor_roles,
         )
 
-    async def _consume_second_factor(self, account: accounts.Account, code: str) -> bool:
+    async def _consume_second_factor(self, account: accounts.UserAccount, code: str) -> bool:
         """Validate a second factor and mark it as used.
 
         `code` is a one-time code, a recovery code or a passkey's JSON response. Return True if it is valid or
@@ -273,7 +273,7 @@ class Auth:
         encrypted = self._encrypt_factor(account.name, factor)
         return await self._database.write(lambda tx: accounts.use_second_factor(tx, account, encrypted))
 
-    def _decrypt_factor(self, account: accounts.Account | None) -> SecondFactor | None:
+    def _decrypt_factor(self, account: accounts.UserAccount | None) -> SecondFactor | None:
         if account is None or account.second_factor is None:
             return None
         plaintext = self._cipher.decrypt("account", account.name, None, account.second_factor)

@@ -8,7 +8,7 @@ from medmost.store.rows import insert, insert_once, select_rows
 from medmost.store.transaction import Transaction
 
 
-class Account(msgspec.Struct, frozen=True, kw_only=True):
+class UserAccount(msgspec.Struct, frozen=True, kw_only=True):
     """A console account.
 
     Attributes:
@@ -30,7 +30,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     snils: bytes | None = None  # of a doctor; encrypted
 
 
-class Session(msgspec.Struct, frozen=True, kw_only=True):
+class UserSession(msgspec.Struct, frozen=True, kw_only=True):
     """A signed-in browser session. Times are Unix timestamps.
 
     Attributes:
@@ -46,22 +46,22 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     proved_at: float | None = None
 
 
-def add(tx: Transaction, account: Account) -> bool:
+def add(tx: Transaction, account: UserAccount) -> bool:
     """Insert an account. Return False if the name already exists."""
     return insert_once(tx, "account", **msgspec.structs.asdict(account))
 
 
-def by_name(tx: Transaction, name: str) -> Account | None:
-    return next(iter(select_rows(tx, Account, "account", "WHERE name = ?", (name,))), None)
+def by_name(tx: Transaction, name: str) -> UserAccount | None:
+    return next(iter(select_rows(tx, UserAccount, "account", "WHERE name = ?", (name,))), None)
 
 
-def by_subject(tx: Transaction, subject: str) -> Account | None:
+def by_subject(tx: Transaction, subject: str) -> UserAccount | None:
     """Return the account with this OpenID subject, regardless of its current name."""
-    return next(iter(select_rows(tx, Account, "account", "WHERE subject = ?", (subject,))), None)
+    return next(iter(select_rows(tx, UserAccount, "account", "WHERE subject = ?", (subject,))), None)
 
 
-def listed(tx: Transaction) -> list[Account]:
-    return select_rows(tx, Account, "account", "ORDER BY name")
+def list_accounts(tx: Transaction) -> list[UserAccount]:
+    return select_rows(tx, UserAccount, "account", "ORDER BY name")
 
 
 def set_password(tx: Transaction, name: str, password: str) -> bool:
@@ -83,7 +83,7 @@ def set_second_factor(tx: Transaction, name: str, factor: bytes | None) -> bool:
     return tx.execute("UPDATE account SET second_factor = ? WHERE name = ?", (factor, name)).rowcount == 1
 
 
-def use_second_factor(tx: Transaction, account: Account, updated_factor: bytes) -> bool:
+def use_second_factor(tx: Transaction, account: UserAccount, updated_factor: bytes) -> bool:
     """Store the updated second factor after a code was used.
 
     This is a compare-and-swap. Return False if the factor has changed since `account` was read, for example
@@ -100,13 +100,13 @@ def disable(tx: Transaction, name: str, at: float | None) -> bool:
     return updated
 
 
-def create_session(tx: Transaction, session: Session) -> None:
+def create_session(tx: Transaction, session: UserSession) -> None:
     insert(tx, "console_session", **msgspec.structs.asdict(session))
 
 
-def session(tx: Transaction, digest: bytes) -> tuple[Session, Account] | None:
+def session(tx: Transaction, digest: bytes) -> tuple[UserSession, UserAccount] | None:
     """Return a session and its account, or None if either is missing or the account is disabled."""
-    stored = next(iter(select_rows(tx, Session, "console_session", "WHERE digest = ?", (digest,))), None)
+    stored = next(iter(select_rows(tx, UserSession, "console_session", "WHERE digest = ?", (digest,))), None)
     if stored is None:
         return None
     account = by_name(tx, stored.name)
@@ -130,8 +130,8 @@ def end_sessions(tx: Transaction, name: str, but: bytes = b"") -> None:
     tx.execute("DELETE FROM console_session WHERE name = ? AND digest <> ?", (name, but))
 
 
-def delete_expired_sessions(tx: Transaction, created_before: float, seen_before: float) -> None:
+def delete_expired_sessions(tx: Transaction, created_before: float, idle_before: float) -> None:
     """Delete expired sessions."""
     tx.execute(
-        "DELETE FROM console_session WHERE created_at < ? OR seen_at < ?", (created_before, seen_before)
+        "DELETE FROM console_session WHERE created_at < ? OR seen_at < ?", (created_before, idle_before)
     )

@@ -19,8 +19,8 @@ MAX_FAILURES_PER_NAME: Final = 20
 """Number of failed attempts for one name from all addresses after which unfamiliar addresses are queued."""
 QUEUE_INTERVAL_SECONDS: Final = 2.0
 """Seconds between queued attempts. Allows at most 1,800 guesses per hour from any number of addresses."""
-PATIENCE: Final = 10.0
-MOST: Final = 10_000  # number of tracked entries above which expired ones are evicted
+MAX_WAIT_SECONDS: Final = 10.0
+MAX_ENTRIES: Final = 10_000  # number of tracked entries above which expired ones are evicted
 ANY_ADDRESS: Final = ""
 
 
@@ -53,14 +53,14 @@ class AttemptThrottle:
             return
         now = self._now()
         slot = max(now, self._next_slot.get(name, now))
-        if slot - now > PATIENCE:
+        if slot - now > MAX_WAIT_SECONDS:
             raise _locked()
         self._next_slot[name] = slot + QUEUE_INTERVAL_SECONDS
         await self._sleep(slot - now)
 
-    def wrong(self, name: str, address: str) -> None:
+    def record_failure(self, name: str, address: str) -> None:
         """Record a failed attempt."""
-        if len(self._failures) > MOST:
+        if len(self._failures) > MAX_ENTRIES:
             self._failures = {
                 key: times
                 for key, times in self._failures.items()
@@ -69,7 +69,7 @@ class AttemptThrottle:
         for source in (address, ANY_ADDRESS):
             self._failures.setdefault((name, source), []).append(self._now())
 
-    def right(self, name: str, address: str) -> None:
+    def record_success(self, name: str, address: str) -> None:
         """Record a successful attempt, which clears the address's failures and exempts it from queuing."""
         self._failures.pop((name, address), None)
         self._trusted.add((name, address))

@@ -49,14 +49,14 @@ def scan(root: Any, args: Sequence[str]) -> CommandLine:
         if word == "--":
             line.words += [word, *remaining]
         elif name in GLOBAL_OPTIONS or (option is not None and not option.is_flag):
-            given = value if equals else next(remaining, None)
-            if given is None:  # Typer reports the missing value
+            option_value = value if equals else next(remaining, None)
+            if option_value is None:  # Typer reports the missing value
                 line.words.append(word)
             elif option is None or name in GLOBAL_OPTIONS:
-                line.global_options[name] = given
+                line.global_options[name] = option_value
             else:
-                line.words += [word] if equals else [word, given]
-                if not option.multiple and values.setdefault(name, given) != given:
+                line.words += [word] if equals else [word, option_value]
+                if not option.multiple and values.setdefault(name, option_value) != option_value:
                     line.repeated_option = name
         elif (command := aliases_in(path).get(word, word)) in getattr(line.command, "commands", {}):
             line.command = line.command.commands[command]

@@ -7,6 +7,6 @@ loaded once into an immutable `Config`, which is then passed to the code that ne
 from medmost.config.defaults import write_defaults
 from medmost.config.loader import load_config
 from medmost.config.redaction import describe
-from medmost.config.settings import Config, Contacts, Person
+from medmost.config.settings import Config, ContactSettings, Recipient
 
-__all__ = ["Config", "Contacts", "Person", "describe", "load_config", "write_defaults"]
+__all__ = ["Config", "ContactSettings", "Recipient", "describe", "load_config", "write_defaults"]

@@ -85,14 +85,14 @@ class Source:
             message = _("the file must be encoded in UTF-8")
             errors.add("MM-CFG-SYNTAX", verbatim(path.name), message)
         except OSError as error:
-            message = reason(path, error, ours=True)
+            message = reason(path, error, internal=True)
             if not path.parent.is_dir() or isinstance(error, FileNotFoundError):
                 message = _(
                     "{reason}; `medmost init` creates a new directory and `medmost access` fills it in"
                 ).format(reason=message)
             errors.add("MM-CFG-FILE", verbatim(path.name), message)
 
-    def place(self, key: Key) -> Message:
+    def locate(self, key: Key) -> Message:
         """Return the location of a key in both languages, such as ``medmost.toml:5: poll.max``.
 
         If the key is not in the file, use the line of its nearest parent.

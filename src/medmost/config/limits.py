@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from medmost.config.settings import Brakes, Config
+from medmost.config.settings import BrakeSettings, Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.domain.values.maintenance_windows import Window, parse
@@ -27,14 +27,14 @@ MAX_RECORDS: Final = 1_000_000
 WINDOW_EXAMPLES: Final = "«daily 02:00-04:00», «sun 01:00-05:00», «2026-12-18 22:00-06:00»"
 
 
-class Poll(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PollLimits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The minimum and maximum number of seconds between two polls of a kind."""
 
     min: float
     max: float
 
 
-class End(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SystemRateLimits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The limits of one system.
 
     Attributes:
@@ -47,10 +47,10 @@ class End(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 LIMIT_GROUPS: Final[dict[str, type[msgspec.Struct]]] = {
-    "poll": Poll,
-    "brakes": Brakes,
-    "gosuslugi": End,
-    "emias": End,
+    "poll": PollLimits,
+    "brakes": BrakeSettings,
+    "gosuslugi": SystemRateLimits,
+    "emias": SystemRateLimits,
 }
 """The groups of limits that are overridden together, each with the struct that defines its values."""
 
@@ -73,16 +73,16 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
         raise _invalid_limit(
             _("{detail}expected: {names}").format(detail=english_only(f"{error}; "), names=names)
         ) from error
-    if isinstance(limits, Poll):
+    if isinstance(limits, PollLimits):
         _check_poll(limits)
-    elif isinstance(limits, Brakes):
+    elif isinstance(limits, BrakeSettings):
         _check_brakes(limits)
-    elif isinstance(limits, End):
+    elif isinstance(limits, SystemRateLimits):
         _check_system(limits, getattr(config.systems, group).per_minute)
     return limits
 
 
-def _check_poll(poll: Poll) -> None:
+def _check_poll(poll: PollLimits) -> None:
     if not MIN_POLL_SECONDS <= poll.min <= poll.max <= MAX_POLL_SECONDS:
         minimum, maximum = MIN_POLL_SECONDS // 60, MAX_POLL_SECONDS // 60
         raise _invalid_limit(
@@ -92,7 +92,7 @@ def _check_poll(poll: Poll) -> None:
         )
 
 
-def _check_brakes(brakes: Brakes) -> None:
+def _check_brakes(brakes: BrakeSettings) -> None:
     for name in brakes.__struct_fields__:
         maximum = 100 if name.endswith("percent") else MAX_RECORDS
         if not 0 <= getattr(brakes, name) <= maximum:
@@ -101,7 +101,7 @@ def _check_brakes(brakes: Brakes) -> None:
         raise _invalid_limit(_("the upper limit for deletions is below the lower limit"))
 
 
-def _check_system(system: End, configured: int) -> None:
+def _check_system(system: SystemRateLimits, configured: int) -> None:
     """Validate the limits of one system.
 
     `configured` is the rate limit in the configuration files. A higher rate must be agreed with the system's

@@ -14,7 +14,7 @@ from medmost.config.errors import ConfigErrors, Key, Source
 from medmost.config.secrets import ReferenceResolver
 from medmost.config.settings import Config, Systems
 from medmost.config.type_check import check, path_hook, report_unknown, type_at
-from medmost.config.validation import Rules
+from medmost.config.validation import ConfigValidator
 from medmost.files.validation import unwrap_type
 from medmost.systems.settings import MAX_DEFAULT_OVERLAP_SECONDS, MIN_DEFAULT_OVERLAP_SECONDS
 from medmost.translation import Message
@@ -32,20 +32,20 @@ def load_config(folder: Path, environ: Mapping[str, str]) -> Config:
         Fatal MM-CFG-…: The configuration is invalid. The message has one line for each error found.
     """
     raw = _RawConfig(folder.absolute(), environ)
-    raw.troubles.raise_if_any()
+    raw.errors.raise_if_any()
     raw.override()
-    references = ReferenceResolver(raw.folder, environ, raw.place, raw.troubles)
+    references = ReferenceResolver(raw.folder, environ, raw.locate, raw.errors)
     references.resolve(raw.values)
     emias = raw.values["systems"].get("emias")
     explicit_settings = frozenset(emias) if isinstance(emias, dict) else frozenset()
     fill_missing_credentials(raw.values)
-    check(raw.values, raw.place, raw.troubles)
-    raw.troubles.raise_if_any()
+    check(raw.values, raw.locate, raw.errors)
+    raw.errors.raise_if_any()
     config = raw.config(references.read)
-    rules = Rules(config, raw.place, raw.troubles)
+    rules = ConfigValidator(config, raw.locate, raw.errors)
     rules.check()
     rules.check_custom_system(explicit_settings)
-    raw.troubles.raise_if_any()
+    raw.errors.raise_if_any()
     return config
 
 
@@ -74,17 +74,17 @@ class _RawConfig:
     def __init__(self, folder: Path, environ: Mapping[str, str]) -> None:
         self.folder = folder
         self.environ = environ
-        self.troubles = ConfigErrors()
-        self.main = Source(folder / "medmost.toml", (), self.troubles)
-        self.systems = Source(folder / "systems.toml", ("systems",), self.troubles)
+        self.errors = ConfigErrors()
+        self.main = Source(folder / "medmost.toml", (), self.errors)
+        self.systems = Source(folder / "systems.toml", ("systems",), self.errors)
         self.values: dict[str, Any] = {**self.main.values, "systems": self.systems.values}
         self.variables: dict[Key, str] = {}
         if "systems" in self.main.values:
-            self.troubles.add(
-                "MM-CFG-UNKNOWN", self.main.place(("systems",)), _("systems are configured in systems.toml")
+            self.errors.add(
+                "MM-CFG-UNKNOWN", self.main.locate(("systems",)), _("systems are configured in systems.toml")
             )
 
-    def place(self, key: Key) -> Message:
+    def locate(self, key: Key) -> Message:
         for depth in range(len(key), 0, -1):  # a variable that sets a list is the origin of all its items
             if name := self.variables.get(key[:depth]):
                 return _("variable {name}").format(name=name)
@@ -108,8 +108,8 @@ class _RawConfig:
             report_unknown(
                 key,
                 allowed or ["state", "queue", "console", "poll", "systems"],
-                self.place(key),
-                self.troubles,
+                self.locate(key),
+                self.errors,
             )
             return
         table = self.values

@@ -86,12 +86,12 @@ class ReferenceResolver:
     """
 
     def __init__(
-        self, folder: Path, environ: Mapping[str, str], place: Locator, errors: ConfigErrors
+        self, folder: Path, environ: Mapping[str, str], locate: Locator, errors: ConfigErrors
     ) -> None:
         self.folder = folder
         self.environ = environ
-        self.place = place
-        self.troubles = errors
+        self.locate = locate
+        self.errors = errors
         self.read: dict[str, str] = {}
 
     def resolve(self, values: dict[str, Any]) -> None:
@@ -256,13 +256,13 @@ class ReferenceResolver:
             )
 
     def _report_unreadable(self, path: Path, key: Key, error: OSError) -> None:
-        message = reason(path, error, ours=True)
+        message = reason(path, error, internal=True)
         self._report(key, _("the file cannot be read: {reason}").format(reason=message))
         if key[0] == "systems" and isinstance(error, FileNotFoundError):
-            self.troubles.unregistered = True
+            self.errors.unregistered = True
 
     def _report(self, key: Key, message: Message) -> None:
-        self.troubles.add("MM-CFG-SECRET", self.place(key), message)
+        self.errors.add("MM-CFG-SECRET", self.locate(key), message)
 
 
 def read_key(folder: Path, environ: Mapping[str, str], reference: str) -> bytes:
@@ -329,16 +329,18 @@ def _find_references(values: dict[str, Any]) -> Iterator[tuple[Any, Any, Key]]:
             yield from (
                 (table, name, ("systems", side, name)) for name in CONNECTION_SETTINGS if table.get(name)
             )
-    notices = values.get("notices")
-    if isinstance(notices, dict):
+    notifications = values.get("notices")
+    if isinstance(notifications, dict):
         yield from (
-            (notices, name, ("notices", name)) for name in ("heartbeat", *CONTACT_METHODS) if name in notices
+            (notifications, name, ("notices", name))
+            for name in ("heartbeat", *CONTACT_METHODS)
+            if name in notifications
         )
-        if notices.get("ca"):
-            yield notices, "ca", ("notices", "ca")
+        if notifications.get("ca"):
+            yield notifications, "ca", ("notices", "ca")
     contacts = values.get("contacts")
-    people = contacts.get("people") if isinstance(contacts, dict) else None
-    for person_index, person in enumerate(people if isinstance(people, list) else ()):
+    recipients = contacts.get("people") if isinstance(contacts, dict) else None
+    for person_index, person in enumerate(recipients if isinstance(recipients, list) else ()):
         urls = person.get("urls") if isinstance(person, dict) else None
         for url_index in range(len(urls) if isinstance(urls, list) else 0):
             yield urls, url_index, ("contacts", "people", person_index, "urls", url_index)

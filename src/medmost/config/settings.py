@@ -46,7 +46,7 @@ class _Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """A table in `medmost.toml`."""
 
 
-class State(_Section, frozen=True, kw_only=True):
+class StateSettings(_Section, frozen=True, kw_only=True):
     """The state database and its encryption.
 
     Attributes:
@@ -71,7 +71,7 @@ class State(_Section, frozen=True, kw_only=True):
         return not self.url.startswith("sqlite:")
 
 
-class Queue(_Section, frozen=True, kw_only=True):
+class QueueSettings(_Section, frozen=True, kw_only=True):
     """The queue that wakes the delivery workers. It contains only references, never personal data.
 
     Attributes:
@@ -96,7 +96,7 @@ class Queue(_Section, frozen=True, kw_only=True):
         return with_password(self.url, self.password)
 
 
-class Console(_Section, frozen=True, kw_only=True):
+class ConsoleSettings(_Section, frozen=True, kw_only=True):
     """The web console.
 
     Attributes:
@@ -125,13 +125,13 @@ class Console(_Section, frozen=True, kw_only=True):
         return (self.public_url or f"http://{self.host}:{self.port}").rstrip("/")
 
 
-class Metrics(_Section, frozen=True, kw_only=True):
+class MetricsSettings(_Section, frozen=True, kw_only=True):
     """The metrics endpoint of a worker that has no console. It is disabled if `port` is not set."""
 
     port: int | None = None
 
 
-class OpenId(_Section, frozen=True, kw_only=True):
+class OpenIdSettings(_Section, frozen=True, kw_only=True):
     """Login through the organization's OpenID provider. If `issuer` is empty, only passwords are accepted.
 
     Attributes:
@@ -155,7 +155,7 @@ class OpenId(_Section, frozen=True, kw_only=True):
     second_factor: tuple[str, ...] = ("mfa",)
 
 
-class Poll(_Section, frozen=True, kw_only=True):
+class PollSettings(_Section, frozen=True, kw_only=True):
     """The polling interval of a kind in seconds. It adapts between `min` and `max`, unless they are equal."""
 
     min: float = 300
@@ -164,7 +164,7 @@ class Poll(_Section, frozen=True, kw_only=True):
     alarm: float = 300
 
 
-class Environment(_Section, frozen=True, kw_only=True):
+class EnvironmentSettings(_Section, frozen=True, kw_only=True):
     """The deployment environment.
 
     The simulator environment (`stand`) may connect only to loopback addresses. The others may connect only to
@@ -174,7 +174,7 @@ class Environment(_Section, frozen=True, kw_only=True):
     name: Literal["stand", "test", "production"]
 
 
-class Person(_Section, frozen=True, kw_only=True):
+class Recipient(_Section, frozen=True, kw_only=True):
     """A recipient of notifications.
 
     Attributes:
@@ -183,7 +183,7 @@ class Person(_Section, frozen=True, kw_only=True):
         after: The number of minutes for which an incident must remain unacknowledged before this recipient is
             notified. 0 means immediately.
         least: The minimum severity.
-        mail, telegram, phone: Addresses in their everyday format. `Notices` configures how to send to them.
+        mail, telegram, phone: Addresses in their everyday format. `[notices]` configures how to send to them.
     """
 
     name: str
@@ -220,14 +220,14 @@ class Person(_Section, frozen=True, kw_only=True):
         )
 
 
-class Contacts(_Section, frozen=True, kw_only=True):
+class ContactSettings(_Section, frozen=True, kw_only=True):
     """The support contact, which is displayed to users verbatim, and the recipients of notifications."""
 
     support: str = ""
-    people: tuple[Person, ...] = ()
+    people: tuple[Recipient, ...] = ()
 
 
-class Legal(_Section, frozen=True, kw_only=True):
+class LegalSettings(_Section, frozen=True, kw_only=True):
     """The legal basis for transferring data without an account link.
 
     `policy_basis` applies to policies and is recorded in the journal with each migration. The consent and the
@@ -249,7 +249,7 @@ class Legal(_Section, frozen=True, kw_only=True):
     representation_end_age: Annotated[int, msgspec.Meta(ge=1, le=25)] = 18  # a representative's consent ends
 
 
-class Notices(_Section, frozen=True, kw_only=True):
+class NotificationSettings(_Section, frozen=True, kw_only=True):
     """Notification settings.
 
     Attributes:
@@ -285,7 +285,7 @@ class Notices(_Section, frozen=True, kw_only=True):
         return {method: address for method in CONTACT_METHODS if (address := getattr(self, method))}
 
 
-class Deliver(_Section, frozen=True, kw_only=True):
+class DeliverySettings(_Section, frozen=True, kw_only=True):
     """Delivery settings.
 
     Attributes:
@@ -297,7 +297,7 @@ class Deliver(_Section, frozen=True, kw_only=True):
     deadline: float = 20
 
 
-class Keep(_Section, frozen=True, kw_only=True):
+class RetentionSettings(_Section, frozen=True, kw_only=True):
     """Retention periods in days (see `store.retention`). The retention of other data is not configurable."""
 
     journal: int = 1095
@@ -307,13 +307,13 @@ class Keep(_Section, frozen=True, kw_only=True):
     judged: int = 90  # values of reviewed double-entry differences
 
 
-class Secrets(_Section, frozen=True, kw_only=True):
+class SecretSettings(_Section, frozen=True, kw_only=True):
     """The number of days within which a shared secret should be rotated. 0 disables the requirement."""
 
     days: int = 365
 
 
-class Journal(_Section, frozen=True, kw_only=True):
+class JournalSettings(_Section, frozen=True, kw_only=True):
     """Signed journal checkpoints that third parties can verify.
 
     Attributes:
@@ -329,7 +329,7 @@ class Journal(_Section, frozen=True, kw_only=True):
     every: float = 3600
 
 
-class Brakes(_Section, frozen=True, kw_only=True):
+class BrakeSettings(_Section, frozen=True, kw_only=True):
     """The number of deletions and changes in one polling cycle that triggers a safety stop.
 
     Percentages are relative to the known records of the kind. A count up to `*_least` never triggers a stop,
@@ -344,7 +344,7 @@ class Brakes(_Section, frozen=True, kw_only=True):
     changes_least: int = 200
 
 
-class Audit(_Section, frozen=True, kw_only=True):
+class AuditSettings(_Section, frozen=True, kw_only=True):
     """Audit settings.
 
     Attributes:
@@ -361,7 +361,7 @@ class Audit(_Section, frozen=True, kw_only=True):
     rotation_days: Annotated[int, msgspec.Meta(ge=1)] = 30
 
 
-class Gate(_Section, frozen=True, kw_only=True):
+class GateSettings(_Section, frozen=True, kw_only=True):
     """The promotion criteria that a kind must satisfy before medmost may write it.
 
     Attributes:
@@ -399,31 +399,31 @@ class Systems(_Section, frozen=True, kw_only=True):
 class Config(_Section, frozen=True, kw_only=True):
     """The complete configuration. It contains plaintext secrets, so never log it. Use `describe` instead."""
 
-    state: State
-    environment: Environment
+    state: StateSettings
+    environment: EnvironmentSettings
     systems: Systems
-    queue: Queue = Queue()
-    console: Console = Console()
-    metrics: Metrics = Metrics()
-    openid: OpenId = OpenId()
-    poll: Poll = Poll()
-    contacts: Contacts = Contacts()
+    queue: QueueSettings = QueueSettings()
+    console: ConsoleSettings = ConsoleSettings()
+    metrics: MetricsSettings = MetricsSettings()
+    openid: OpenIdSettings = OpenIdSettings()
+    poll: PollSettings = PollSettings()
+    contacts: ContactSettings = ContactSettings()
     stages: dict[str, str] = {}
-    legal: Legal = Legal()
-    notices: Notices = Notices()
-    deliver: Deliver = Deliver()
-    brakes: Brakes = Brakes()
-    keep: Keep = Keep()
+    legal: LegalSettings = LegalSettings()
+    notices: NotificationSettings = NotificationSettings()
+    deliver: DeliverySettings = DeliverySettings()
+    brakes: BrakeSettings = BrakeSettings()
+    keep: RetentionSettings = RetentionSettings()
     horizon: dict[str, Annotated[int, msgspec.Meta(ge=0)]] = {}
     """The history horizon of each data type in days, such as ``visit = 365``.
 
     A record whose latest date is older is not migrated, audited or retained. Nothing is deleted in either
     system. A data type without a horizon, or with 0, keeps everything.
     """
-    secrets: Secrets = Secrets()
-    journal: Journal = Journal()
-    audit: Audit = Audit()
-    gate: Gate = Gate()
+    secrets: SecretSettings = SecretSettings()
+    journal: JournalSettings = JournalSettings()
+    audit: AuditSettings = AuditSettings()
+    gate: GateSettings = GateSettings()
     folder: Path = Path()
     references: dict[str, str] = {}  # dotted key -> the reference from which its value was read
 

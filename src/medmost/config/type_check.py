@@ -62,7 +62,7 @@ def type_at(key: Key) -> Any | None:
 
 def check(values: dict[str, Any], locate: Locator, errors: ConfigErrors) -> None:
     """Add an error for each unknown key, missing key and value of the wrong type."""
-    for problem, key, type_, __ in find_violations(values, Config, fits=_is_valid, words=settings_in):
+    for problem, key, type_, __ in find_violations(values, Config, is_valid=_is_valid, keywords=settings_in):
         if problem == "missing":
             errors.add("MM-CFG-MISSING", locate(key), _("this required setting is missing"))
         elif problem == "unknown":

@@ -46,13 +46,13 @@ FER_KINDS = ("organization", "schedule", "slot", "visit")
 """The kinds that КУ ФЭР requests."""
 
 
-class Rules:
+class ConfigValidator:
     """A validator that checks a `Config` and collects all errors."""
 
-    def __init__(self, config: Config, place: Locator, errors: ConfigErrors) -> None:
+    def __init__(self, config: Config, locate: Locator, errors: ConfigErrors) -> None:
         self.config = config
-        self.place = place
-        self.troubles = errors
+        self.locate = locate
+        self.errors = errors
 
     def check(self) -> None:
         self._check_storage()
@@ -60,14 +60,14 @@ class Rules:
         self._check_stages()
         self._check_gate()
         self._check_contacts()
-        self._check_notices()
+        self._check_notifications()
         self._check_openid()
         self._check_systems()
         self._check_channels()
         self._check_ferzl()
 
     def _report(self, key: Key, message: Message, code: str = "MM-CFG-VALUE") -> None:
-        self.troubles.add(code, self.place(key), message)
+        self.errors.add(code, self.locate(key), message)
 
     def _check_storage(self) -> None:
         url = self.config.state.url
@@ -77,7 +77,7 @@ class Rules:
                     ("state", "url"),
                     _("invalid URL: put the password in state.password, or write @ / % as %40 %2F %25"),
                 )
-            elif urlsplit(url).password and "MEDMOST_" not in self.place(("state", "url"))[1]:
+            elif urlsplit(url).password and "MEDMOST_" not in self.locate(("state", "url"))[1]:
                 self._report(
                     ("state", "url"),
                     _(
@@ -373,7 +373,7 @@ class Rules:
                 _("notices.{method} must be set to send to this address").format(method=method),
             )
 
-    def _check_notices(self) -> None:
+    def _check_notifications(self) -> None:
         for method, address in self.config.notices.ways.items():
             if "://" not in address or "{to}" not in address:
                 self._report(

@@ -98,7 +98,7 @@ Hours = Annotated[float, QueryParameter(gt=0, le=744)]
 Order = Annotated[Literal["oldest", "newest", "field"], QueryParameter()]
 
 
-NARROWED: Final = {
+RECORD_FILTERS: Final = {
     "clinic": Annotated[
         str | None, QueryParameter(max_length=100, description="Only items of the clinic with this OID")
     ],
@@ -129,7 +129,7 @@ ROUTES: Final = (
     # items that need manual review
     route("GET /api/v1/conflicts", conflicts.ListConflictPage, "work",
           query={"state_": ConflictState, "kind": OneKind, "after": After, "field": ShortText, "order": Order}
-          | NARROWED),
+          | RECORD_FILTERS),
     route("GET /api/v1/conflicts/fields", conflicts.ListDisputedFields, "work",
           query={"state_": ConflictState, "kind": OneKind}),
     route("GET /api/v1/conflicts/{id_:int}", conflicts.ShowConflict, "work", by_user=VALUES),
@@ -161,8 +161,8 @@ ROUTES: Final = (
     route("POST /api/v1/pairs/describe", pairs.DescribePairs, "work", body=("pairs",)),
     route("POST /api/v1/search", pairs.FindPairs, "work", body=("policy_number",)),
     route("GET /api/v1/dead", dead_letters.ListDead, "work",
-          query={"kind": OneKind, "after": After} | NARROWED),
-    route("GET /api/v1/dead/count", dead_letters.CountDead, "work", query={"kind": OneKind} | NARROWED),
+          query={"kind": OneKind, "after": After} | RECORD_FILTERS),
+    route("GET /api/v1/dead/count", dead_letters.CountDead, "work", query={"kind": OneKind} | RECORD_FILTERS),
     route("POST /api/v1/bulk", bulk.ProposeBulk, "bulk", status=201,
           body=("act", "kind", "field", "ids", "take", "value", "leave", "reason", "clinic", "older",
                 "assigned_to")),

@@ -49,7 +49,7 @@ class PatientKeyFile:
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise patient_keys_error(reason(path, error, ours=True)) from error
+            raise patient_keys_error(reason(path, error, internal=True)) from error
 
     @classmethod
     def create(cls, path: Path) -> PatientKeyFile:
@@ -172,7 +172,7 @@ def _write_and_sync(file: BinaryIO, body: bytes) -> None:
 
 
 def _not_writable(path: Path, error: OSError) -> Fatal:
-    message = reason(path, error, ours=True)
+    message = reason(path, error, internal=True)
     return Fatal(
         "MM-KEY-READONLY",
         _(

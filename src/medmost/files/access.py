@@ -77,12 +77,12 @@ def invalid_character_hint(text: str, *, tabs: bool = False) -> Message:
     return EMPTY
 
 
-def reason(path: Path, error: Exception, *, ours: bool = False) -> Message:
+def reason(path: Path, error: Exception, *, internal: bool = False) -> Message:
     """Explain why a file cannot be used and how to fix it.
 
     Args:
         error: The original exception. It may be an SQLite error, which does not specify a cause.
-        ours: Whether the file belongs to this installation. Changing the owner is only suggested if it does.
+        internal: Whether the file belongs to this installation. Only then is a change of owner suggested.
     """
     error_number = error.errno if isinstance(error, OSError) else None
     if isinstance(error, FileTooLarge):
@@ -111,7 +111,9 @@ def reason(path: Path, error: Exception, *, ours: bool = False) -> Message:
         None,
     )
     if inaccessible is not None:
-        return _permission_message(inaccessible, ours=ours and inaccessible not in path.parent.parents)
+        return _permission_message(
+            inaccessible, internal=internal and inaccessible not in path.parent.parents
+        )
     if not path.parent.is_dir():
         return _("directory {parent} does not exist").format(parent=path.parent)
     cause = (error.strerror if isinstance(error, OSError) else None) or str(error)
@@ -125,7 +127,7 @@ def to_file_error(error: OSError) -> Fatal | None:
         return None
     path = Path(os.fsdecode(name)).absolute()
     in_installation = any(_has_access(folder / "medmost.toml", os.F_OK) for folder in path.parents)
-    return Fatal("MM-CLI-FILE", reason(path, error, ours=in_installation))
+    return Fatal("MM-CLI-FILE", reason(path, error, internal=in_installation))
 
 
 def inherit_owner(path: Path, like: Path | None = None) -> None:
@@ -176,7 +178,7 @@ def _has_access(path: Path, mode: int) -> bool:
     return os.access(path, mode, effective_ids=True)
 
 
-def _permission_message(path: Path, *, ours: bool) -> Message:
+def _permission_message(path: Path, *, internal: bool) -> Message:
     """Return a message that names the owner, the current user and the command that fixes the problem."""
     if os.statvfs(path).f_flag & os.ST_RDONLY:
         return _("{path} is on a read-only file system").format(path=path)
@@ -188,7 +190,7 @@ def _permission_message(path: Path, *, ours: bool) -> Message:
     message = _("{path} belongs to {owner}, but {user} runs this command: run it as {owner}, or ").format(
         path=path, owner=owner, user=user
     )
-    if not ours:
+    if not internal:
         return _("{reason}choose another location").format(reason=message)
     chown_command = f"chown {'-R ' if path.is_dir() else ''}{user} {quoted_path}"
     return _("{reason}change the owner: {chown_command}").format(reason=message, chown_command=chown_command)

@@ -17,7 +17,7 @@ MAX_COLUMN_PIXELS: Final = 330
 A4: Final = 9
 
 
-class Sheet(NamedTuple):
+class ReportTable(NamedTuple):
     """A table with column headers. `above` is an optional caption."""
 
     heads: Sequence[str]
@@ -34,7 +34,7 @@ def page(template: str, package: str, **values: Any) -> str:
     return environment.get_template(template).render(**values)
 
 
-def workbook(sheets: Mapping[str, Sheet], *, wrap: bool = True) -> bytes:
+def workbook(sheets: Mapping[str, ReportTable], *, wrap: bool = True) -> bytes:
     """Create a workbook with one sheet per title. Each sheet has a frozen header row with filters.
 
     Strings are always written as text, which prevents formula injection (OWASP "CSV Injection"). Identifiers

@@ -50,7 +50,7 @@ _EXPONENT: Final = re.compile(r"\d(?:[.,]\d+)?[EЕ]\+\d+", re.IGNORECASE)
 _DIGIT_GROUPS: Final = re.compile(r"[1-9]\d{0,2}(?:[\s,]\d{3})+(?:[.,]0+)?")
 
 
-class Line(msgspec.Struct, frozen=True):
+class SheetRow(msgspec.Struct, frozen=True):
     """A row, with the number of the line on which it starts in the file or sheet."""
 
     number: int
@@ -62,10 +62,10 @@ class Line(msgspec.Struct, frozen=True):
 class Lines:
     """Rows that are read from their file again for each iteration."""
 
-    def __init__(self, read: Callable[[], Iterator[Line]]) -> None:
+    def __init__(self, read: Callable[[], Iterator[SheetRow]]) -> None:
         self._read = read
 
-    def __iter__(self) -> Iterator[Line]:
+    def __iter__(self) -> Iterator[SheetRow]:
         return self._read()
 
     def __bool__(self) -> bool:
@@ -76,27 +76,27 @@ class Sheet(msgspec.Struct, frozen=True):
     """The non-empty rows of a worksheet. A text file is one sheet without a name."""
 
     name: str
-    lines: Iterable[Line]
+    lines: Iterable[SheetRow]
     hidden: bool = False
 
 
 class Table(msgspec.Struct, frozen=True):
     """The non-empty rows below a header. `columns` maps the caller's column names to cell indexes."""
 
-    head: Line
+    head: SheetRow
     columns: dict[str, int]
     unknown: list[str]
-    lines: Iterable[Line]
+    lines: Iterable[SheetRow]
     sheet: str = ""
     other_sheets: list[Sheet] = []
     """The other non-empty sheets of the workbook. The caller must read them or report them."""
 
-    def cell(self, line: Line, name: str) -> str:
+    def cell(self, line: SheetRow, name: str) -> str:
         """Return a cell's text, or an empty string if the column is missing or the row is too short."""
-        place = self.columns.get(name, len(line.cells))
-        return line.cells[place] if place < len(line.cells) else ""
+        index = self.columns.get(name, len(line.cells))
+        return line.cells[index] if index < len(line.cells) else ""
 
-    def misfit(self, line: Line) -> tuple[int, int] | None:
+    def width_mismatch(self, line: SheetRow) -> tuple[int, int] | None:
         """Return the actual and expected number of cells in a row, or None if they are equal."""
         width = len(self.head.cells)
         return None if len(line.cells) == width else (len(line.cells), width)
@@ -153,7 +153,7 @@ def _opener(file: Path) -> Opener:
 def _without_remarks(sheet: Sheet, remark: str) -> Sheet:
     """Drop the comment rows. An error value such as ``#N/A`` starts like a comment but is data."""
 
-    def is_remark(line: Line) -> bool:
+    def is_remark(line: SheetRow) -> bool:
         first = line.cells[0]
         return first.startswith(remark) and not (is_error_value(first) and any(line.cells[1:]))
 
@@ -188,19 +188,19 @@ def plain_name(cell: str) -> str:
 
 
 # ---------------------------------------------------------------- header
-def _head(lines: Iterable[Line], name_of: NameOf) -> tuple[int, int]:
+def _head(lines: Iterable[SheetRow], name_of: NameOf) -> tuple[int, int]:
     """Return the index of the first row with the most recognized column names, and their number."""
     known = [len({*filter(None, _names(line, name_of))}) for line in islice(lines, _HEAD_WITHIN)]
     most = max(known, default=0)
     return (known.index(most) if known else 0), most
 
 
-def _names(line: Line, name_of: NameOf) -> list[str | None]:
+def _names(line: SheetRow, name_of: NameOf) -> list[str | None]:
     cells = line.cells[:MAX_TABLE_COLUMNS]
     return [name_of(cell) if len(cell) <= _MAX_HEADER_CHARACTERS else None for cell in cells]
 
 
-def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[str]) -> Table:
+def _table(head: SheetRow, lines: Iterable[SheetRow], name_of: NameOf, needed: Sequence[str]) -> Table:
     head = _trimmed(head, 0)
     names = _names(head, name_of)
     for name, times in Counter(names).items():
@@ -223,28 +223,30 @@ def _table(head: Line, lines: Iterable[Line], name_of: NameOf, needed: Sequence[
             raise TableError(_("no column {name}{others}").format(name=name, others=others), head.number)
     return Table(
         head=head,
-        columns={name: place for place, name in enumerate(names) if name is not None},
+        columns={name: index for index, name in enumerate(names) if name is not None},
         unknown=unknown,
         lines=Lines(lambda: (_trimmed(line, len(head.cells)) for line in lines)),
     )
 
 
-def _trimmed(line: Line, min_cells: int) -> Line:
+def _trimmed(line: SheetRow, min_cells: int) -> SheetRow:
     """Remove trailing empty cells, but retain at least `min_cells` cells."""
     cells, end = line.cells, len(line.cells)
     while end > min_cells and not cells[end - 1].strip():
         end -= 1
     if end > MAX_TABLE_COLUMNS:
         raise too_many_columns(line.number)
-    return line if end == len(cells) else Line(line.number, cells[:end], line.hidden)
+    return line if end == len(cells) else SheetRow(line.number, cells[:end], line.hidden)
 
 
 # ---------------------------------------------------------------- text
 def _readings(text: TextTable) -> list[Sheet]:
     """Return one sheet for each candidate delimiter."""
 
-    def lines(delimiter: str) -> Iterator[Line]:
-        return (Line(number, cells) for number, cells in text.rows(delimiter) if any(map(str.strip, cells)))
+    def lines(delimiter: str) -> Iterator[SheetRow]:
+        return (
+            SheetRow(number, cells) for number, cells in text.rows(delimiter) if any(map(str.strip, cells))
+        )
 
     return [Sheet("", Lines(partial(lines, delimiter))) for delimiter in text.delimiters]
 
@@ -261,12 +263,12 @@ def _sheets(open_file: Opener) -> list[Sheet]:
 
     from medmost.files.workbook_markup import SheetMarkup, read_markup
 
-    def lines(sheet: Any, markup: SheetMarkup) -> Iterator[Line]:
+    def lines(sheet: Any, markup: SheetMarkup) -> Iterator[SheetRow]:
         for number, row in enumerate(sheet.iter_rows() if sheet.start else (), 1):
             values = [""] * (sheet.end[1] + 1 - len(row)) + row  # rows omit the leading empty columns
             cells = [markup.errors.get((number, column)) or _text(cell) for column, cell in enumerate(values)]
             if any(map(str.strip, cells)):
-                yield Line(number, cells, number in markup.hidden)
+                yield SheetRow(number, cells, number in markup.hidden)
 
     try:
         with open_file() as file:

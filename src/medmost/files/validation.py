@@ -70,22 +70,24 @@ def find_violations(
     kind: Any,
     path: Path = (),
     *,
-    fits: Callable[[Any, Any], bool] = is_valid_value,
-    words: Callable[[Any, Path], dict[str, FieldInfo]] = fields_of,
+    is_valid: Callable[[Any, Any], bool] = is_valid_value,
+    keywords: Callable[[Any, Path], dict[str, FieldInfo]] = fields_of,
 ) -> Iterator[SchemaViolation]:
     """Compare a tree of plain values with its expected type, and yield all errors.
 
     Args:
-        fits: Validates a single value.
-        words: Returns the fields that a struct accepts at a path.
+        is_valid: Validates a single value.
+        keywords: Returns the fields that a struct accepts at a path.
     """
     base_type = unwrap_type(kind, value)
     type_args = get_args(base_type)
     if is_struct(base_type) and isinstance(value, Mapping):
-        fields = words(base_type, path)
+        fields = keywords(base_type, path)
         for name, child in value.items():
             if name in fields:
-                yield from find_violations(child, fields[name].type, (*path, name), fits=fits, words=words)
+                yield from find_violations(
+                    child, fields[name].type, (*path, name), is_valid=is_valid, keywords=keywords
+                )
             else:
                 yield SchemaViolation("unknown", (*path, name), base_type)
         for name, field in fields.items():
@@ -93,11 +95,15 @@ def find_violations(
                 yield SchemaViolation("missing", (*path, name), base_type)
     elif get_origin(base_type) in (tuple, list) and isinstance(value, list):
         for index, child in enumerate(value):
-            yield from find_violations(child, type_args[0], (*path, index), fits=fits, words=words)
+            yield from find_violations(
+                child, type_args[0], (*path, index), is_valid=is_valid, keywords=keywords
+            )
     elif get_origin(base_type) is dict and isinstance(value, Mapping):
         for name, child in value.items():
-            yield from find_violations(child, type_args[1], (*path, name), fits=fits, words=words)
-    elif not fits(value, kind):
+            yield from find_violations(
+                child, type_args[1], (*path, name), is_valid=is_valid, keywords=keywords
+            )
+    elif not is_valid(value, kind):
         yield SchemaViolation("value", path, kind, value)
 
 
@@ -119,9 +125,9 @@ def unwrap_type(kind: Any, value: Any = None) -> Any:
     return choices[0] if len(choices) == 1 else kind
 
 
-def suggest_spelling(word: str, allowed: Iterable[str]) -> Message:
+def suggest_spelling(keyword: str, allowed: Iterable[str]) -> Message:
     """Return a spelling suggestion in both languages, or empty strings if no allowed value is similar."""
-    matches = get_close_matches(word, list(allowed), 1)
+    matches = get_close_matches(keyword, list(allowed), 1)
     return _(', perhaps "{suggestion}"?').format(suggestion=matches[0]) if matches else EMPTY
 
 

@@ -55,12 +55,12 @@ SYSTEM_FILE = FileCodes(
 )
 
 
-class Line(int):
+class SourceLine(int):
     """A line number that records its file, because an overlay and its base file are read as one document."""
 
     file: Path
 
-    def __new__(cls, number: int, file: Path) -> Line:
+    def __new__(cls, number: int, file: Path) -> SourceLine:
         line = super().__new__(cls, number)
         line.file = file
         return line
@@ -86,7 +86,7 @@ class YamlSource:
             if child is None:
                 break
             node = child
-        return Line(node.start_mark.line + 1, self.path)
+        return SourceLine(node.start_mark.line + 1, self.path)
 
     def has(self, path: str) -> bool:
         """Return whether the file contains a value at `path`."""
@@ -110,12 +110,12 @@ class YamlSource:
         if isinstance(node, MappingNode):
             for key_node, __ in node.value:
                 if key_node.value == key:
-                    return Line(key_node.start_mark.line + 1, self.path)
-        return Line(node.start_mark.line + 1, self.path)
+                    return SourceLine(key_node.start_mark.line + 1, self.path)
+        return SourceLine(node.start_mark.line + 1, self.path)
 
     def wrong(self, code: str, line: int, field: str, message: Message) -> Fatal:
         """Return an error whose message is prefixed with the file, line and field."""
-        file = line.file if isinstance(line, Line) else self.path
+        file = line.file if isinstance(line, SourceLine) else self.path
         field_text = _(", field {field}").format(field=field) if field else EMPTY
         return Fatal(
             code,
@@ -141,7 +141,7 @@ class YamlSource:
                 _("this is not YAML: {problem}{reason}").format(problem=error.problem, reason=message),
             ) from None
         except OSError as error:
-            raise self.wrong(self.codes.syntax, 1, "", reason(path, error, ours=True)) from None
+            raise self.wrong(self.codes.syntax, 1, "", reason(path, error, internal=True)) from None
         except (UnicodeDecodeError, YAMLError) as error:
             kind = type(error).__name__
             raise self.wrong(

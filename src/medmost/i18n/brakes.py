@@ -14,7 +14,7 @@ from medmost.translation import Message
 from medmost.translation import gettext as _
 
 
-class Reason(msgspec.Struct, frozen=True):
+class BrakeExplanation(msgspec.Struct, frozen=True):
     """The cause of a brake and the recommended action."""
 
     cause: Message
@@ -31,50 +31,50 @@ _CONFIRM_ADVICE: Final = _(
     "Check with that system's operators that this is intended, then run medmost brakes release"
 )
 
-REASONS: Final[dict[str, Reason]] = {  # by code
-    "MM-BRAKE-DELETES": Reason(
+REASONS: Final[dict[str, BrakeExplanation]] = {  # by code
+    "MM-BRAKE-DELETES": BrakeExplanation(
         _("too many deletes in one polling cycle"),
         _CONFIRM_ADVICE,
     ),
-    "MM-BRAKE-CHANGES": Reason(
+    "MM-BRAKE-CHANGES": BrakeExplanation(
         _("most records changed in one polling cycle"),
         _CONFIRM_ADVICE,
     ),
-    "MM-BRAKE-EMPTY": Reason(
+    "MM-BRAKE-EMPTY": BrakeExplanation(
         _("the system returns an empty list instead of its records"),
         _CONFIRM_ADVICE,
     ),
-    "MM-BRAKE-VERSIONS": Reason(
+    "MM-BRAKE-VERSIONS": BrakeExplanation(
         _("version numbers decreased: the system was restored from a backup"),
         _("Find out the age of the backup, compare with medmost audit, then run medmost brakes release"),
     ),
-    "MM-BRAKE-ROLLBACK": Reason(
+    "MM-BRAKE-ROLLBACK": BrakeExplanation(
         _("medmost's database may have lost its latest changes: a failover or a restored copy"),
         _(
             "Check the latest consent withdrawals and erasures (medmost link list); run medmost audit; "
             "then medmost brakes release"
         ),
     ),
-    "MM-BRAKE-CANARY": Reason(
+    "MM-BRAKE-CANARY": BrakeExplanation(
         _("the canary record is missing or has changed"),
         _("Check that this is the correct system; restore the canary record or run medmost brakes release"),
     ),
-    "MM-BRAKE-ENVIRONMENT": Reason(
+    "MM-BRAKE-ENVIRONMENT": BrakeExplanation(
         _("the system reports a different environment than the configured one"),
         _("Correct base_url or environment, then run medmost brakes release"),
     ),
-    "MM-BRAKE-RULES": Reason(
+    "MM-BRAKE-RULES": BrakeExplanation(
         _("the configured address, account or file of a system has changed"),
         _(
             "Verify that it is the same system (medmost check, medmost audit), then run medmost brakes "
             "release"
         ),
     ),
-    "MM-BRAKE-MAPPING": Reason(
+    "MM-BRAKE-MAPPING": BrakeExplanation(
         _("the data type's mapping has changed"),
         _("Review the effect on records with medmost mapping diff, then run medmost mapping apply"),
     ),
-    "MM-GATE-BACK": Reason(
+    "MM-GATE-BACK": BrakeExplanation(
         _("the data type was returned to double entry or shadow because medmost made errors"),
         _(
             "Review the errors with medmost entries list and fix the mapping; "

@@ -214,7 +214,7 @@ LOOKALIKE_LABELS: Final = Choices(
         "space": Label("another space"),
     }
 )
-"""The differences that `formatting.look_alike` detects."""
+"""The differences that `formatting.subtle_differences` detects."""
 
 
 def stage_name(stage: str, lang: Lang) -> str:

@@ -32,16 +32,16 @@ FIELD_ERROR_LABELS: Final = Choices(
 )
 
 
-def unfit_reason(reason: str, allowed: str, lang: Lang) -> str:
+def invalid_reason(reason: str, allowed: str, lang: Lang) -> str:
     """Return the localized reason why a value is invalid, such as «такой даты нет»."""
     return FIELD_ERROR_LABELS[lang].get(_DEDICATED_MESSAGES.get(allowed, reason), reason)
 
 
-def unfit_value(value: Any) -> str:
+def invalid_value(value: Any) -> str:
     """Return the truncated remote value to quote in a message, or an empty string if it is unavailable."""
     return "" if value is UNSET else as_text(value)[:_MAX_QUOTED_CHARS]
 
 
-def would_fit(allowed: str, lang: Lang) -> str:
+def describe_valid_values(allowed: str, lang: Lang) -> str:
     """Describe the valid values. Return an empty string if the reason already describes them."""
     return "" if allowed in _DEDICATED_MESSAGES else found_in(allowed, lang)

@@ -140,10 +140,10 @@ def compared(value: Any, other: Any) -> list[DiffFragment]:
     # Sorting gives both values the same verdict, because the ratio depends on the order.
     first, second = sorted((a.casefold(), b.casefold()))
     is_related = SequenceMatcher(None, first, second, autojunk=False).ratio() >= MIN_DIFF_SIMILARITY
-    return pieces if is_related or not a or look_alike(pieces) else [(a, True)]
+    return pieces if is_related or not a or subtle_differences(pieces) else [(a, True)]
 
 
-def look_alike(parts: Sequence[DiffFragment]) -> list[str]:
+def subtle_differences(parts: Sequence[DiffFragment]) -> list[str]:
     """Return the types of differences that are hard to see.
 
     These are Latin letters in Cyrillic text and variants of the hyphen and the space.

@@ -59,7 +59,7 @@ def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName
     )
     return HistoryStep(
         at=entry["at"],
-        what=act_name(entry, lang),
+        what=action_name(entry, lang),
         who=str(entry.get("actor", "")),
         state=PAIR_STATE_LABELS[lang].get(state, state),
         versions=_versions(summary, lang) if summary else "",
@@ -75,7 +75,7 @@ _TARGET_KEYS: Final = ("kinds", "kind", "systems", "system")
 """Keys that identify the target of an action. They are displayed directly after the action's name."""
 
 
-def sentence(entry: Mapping[str, Any], lang: Lang, field_name: FieldName, titles: Titles) -> str:
+def format_entry(entry: Mapping[str, Any], lang: Lang, field_name: FieldName, titles: Titles) -> str:
     """Format an entry as text: the action and its target, followed by the remaining details."""
 
     def format_details(names: Iterable[str]) -> list[tuple[str, str]]:
@@ -89,7 +89,7 @@ def sentence(entry: Mapping[str, Any], lang: Lang, field_name: FieldName, titles
         (label + (" " if label.endswith(("№", "no.")) else ": ") if label else "") + text
         for label, text in format_details(name for name in entry if name not in hidden)
     ]
-    parts = [act_name(entry, lang) + (f": {target}" if target else ""), *remaining]
+    parts = [action_name(entry, lang) + (f": {target}" if target else ""), *remaining]
     return " ".join(f"{part[:1].upper()}{part[1:].rstrip('.')}." for part in parts)
 
 
@@ -102,7 +102,7 @@ def _version(number: str) -> str:
     return "–" if number.startswith("-") else number
 
 
-def act_name(entry: Mapping[str, Any], lang: Lang) -> str:
+def action_name(entry: Mapping[str, Any], lang: Lang) -> str:
     """Return a short description of an entry's action, or the raw action name if it has no translation."""
     action = str(entry.get("act", ""))
     if action == "answer":

@@ -50,7 +50,7 @@ class CitizenLabel(Label):
     domain = Domain("citizen")
 
 
-class NoticeText(Label):
+class NotificationText(Label):
     """An English text of a notification."""
 
     domain = Domain("notices")

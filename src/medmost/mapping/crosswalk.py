@@ -19,7 +19,7 @@ import msgspec
 from medmost.domain.errors import Fatal
 from medmost.domain.values.parse import plain_number
 from medmost.files.access import reason
-from medmost.files.spreadsheets import Line, Table, TableError, corruption_of, plain_name, read_table
+from medmost.files.spreadsheets import SheetRow, Table, TableError, corruption_of, plain_name, read_table
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowField, Wire
 from medmost.translation import EMPTY, Message, verbatim
@@ -68,7 +68,7 @@ def read_crosswalk(path: Path) -> Crosswalk:
     try:
         table = read_table(path, _column, ("code", *SIDES), remark="#")
     except OSError as error:
-        raise _table_error(path, 1, reason(path, error, ours=True)) from error
+        raise _table_error(path, 1, reason(path, error, internal=True)) from error
     except TableError as error:
         raise Fatal("MM-MAP-CROSSWALK", verbatim("{path}, {error}").format(path=path, error=error)) from error
     for header in table.unknown:  # extra columns are allowed, but a misspelled header would lose data
@@ -103,16 +103,16 @@ def _has_numbers_only(table: Table, column: str) -> bool:
     return all(plain_number(value).isdigit() for value in codes)
 
 
-def _codes(table: Table, line: Line, column: str, numbers: Container[str]) -> list[str]:
+def _codes(table: Table, line: SheetRow, column: str, numbers: Container[str]) -> list[str]:
     codes = [value.strip() for value in table.cell(line, column).split("|")]
     return [plain_number(value) for value in codes] if column in numbers else codes
 
 
 def _row(
-    path: Path, table: Table, line: Line, taken: dict[tuple[str, str], str], numbers: Container[str]
+    path: Path, table: Table, line: SheetRow, taken: dict[tuple[str, str], str], numbers: Container[str]
 ) -> tuple[str, CodeRule]:
     number = line.number
-    if mismatch := table.misfit(line):
+    if mismatch := table.width_mismatch(line):
         raise _table_error(
             path,
             number,

@@ -29,7 +29,7 @@ class Wakeup:
         """Also wake the waiters on `other` whenever `topic` is signaled."""
         self._forwards[topic] = other
 
-    def ring(self, *topics: str) -> None:
+    def notify(self, *topics: str) -> None:
         """Wake the waiters on each topic."""
         for topic in topics:
             self._event(topic).set()

@@ -132,7 +132,7 @@ class RabbitMQ:
             await self._declare(channel)
             queue = await channel.get_queue(self._queue(topic), ensure=True)
             consumer = RabbitConsumer(connection, channel, queue, self._timeout_seconds)
-            await consumer.begin()
+            await consumer.start()
         except _CONNECTION_ERRORS as error:
             await _close_connection(connection, self._timeout_seconds)
             raise _translate(error) from error
@@ -239,7 +239,7 @@ class RabbitConsumer:
         self._received: asyncio.Queue[AbstractIncomingMessage] = asyncio.Queue()
         self._idle_seconds = 0.0
 
-    async def begin(self) -> None:
+    async def start(self) -> None:
         await self._queue.consume(self._received.put, timeout=self._timeout_seconds)
 
     async def take(self, timeout: float) -> RabbitBatch | None:

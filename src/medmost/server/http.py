@@ -24,43 +24,43 @@ class _Server(uvicorn.Server):
         yield
 
 
-def answering_head(app: Any) -> Any:
+def with_head_support(app: Any) -> Any:
     """Wrap `app` to handle HEAD as GET without a response body. A stream ends after its headers."""
 
-    async def served(scope: Any, receive: Any, send: Any) -> None:
+    async def middleware(scope: Any, receive: Any, send: Any) -> None:
         if scope["type"] != "http" or scope["method"] != "HEAD":
             await app(scope, receive, send)
             return
-        asked, answered = False, False
+        request_read, responded = False, False
 
         async def first_then_gone() -> Any:
-            nonlocal asked
-            if asked:
+            nonlocal request_read
+            if request_read:
                 return {"type": "http.disconnect"}
-            asked = True
+            request_read = True
             return await receive()
 
         async def headers_only(message: Any) -> None:
-            nonlocal answered
+            nonlocal responded
             if message["type"] == "http.response.start":
                 await send(message)
-            elif not answered:
-                answered = True
+            elif not responded:
+                responded = True
                 await send({"type": "http.response.body", "body": b"", "more_body": False})
 
         await app({**scope, "method": "GET"}, first_then_gone, headers_only)
 
-    return served
+    return middleware
 
 
-def refusing_two_lengths(app: Any) -> Any:
+def with_length_check(app: Any) -> Any:
     """Wrap `app` to reject requests that have both Content-Length and Transfer-Encoding (RFC 9112 §6.3).
 
     The connection is closed as well. This prevents request smuggling, in which a reverse proxy uses the other
     header and part of the body is treated as another client's request.
     """
 
-    async def served(scope: Any, receive: Any, send: Any) -> None:
+    async def middleware(scope: Any, receive: Any, send: Any) -> None:
         names = {name for name, __ in scope.get("headers", ())}
         if not {b"content-length", b"transfer-encoding"} <= names:
             await app(scope, receive, send)
@@ -68,7 +68,7 @@ def refusing_two_lengths(app: Any) -> Any:
         await send({"type": "http.response.start", "status": 400, "headers": [(b"connection", b"close")]})
         await send({"type": "http.response.body", "body": b""})
 
-    return served
+    return middleware
 
 
 async def serve(
@@ -89,7 +89,7 @@ async def serve(
     listener = _listen(host, port)
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     config = uvicorn.Config(
-        refusing_two_lengths(answering_head(app)),
+        with_length_check(with_head_support(app)),
         log_config=None,
         access_log=False,  # request URLs must not be logged
         server_header=False,

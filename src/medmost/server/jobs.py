@@ -168,7 +168,7 @@ async def link_what_waits(app: App, stop: asyncio.Event) -> None:
     """Create the links that were imported while EMIAS was unavailable, once it is reachable again."""
     leader = app.engine.leaders.leader_for("consents")
     while not stop.is_set():
-        can_link = app.engine.reachable[Side.EMIAS] and await leader.leads()
+        can_link = app.engine.reachable[Side.EMIAS] and await leader.is_leader()
         if can_link and (linked := await link_waiting(app)):
             log.info("linked the consents that were waiting for EMIAS", links=linked)
         await paused(stop, WAITING_LINKS_SECONDS)
@@ -178,9 +178,9 @@ async def consume_event_responses(app: App, stop: asyncio.Event) -> None:
     """Consume the portal's responses to request status events, if these are sent through SMEV 3."""
     events = status_events(app.config, app.context, app.database)
     if events is not None:
-        ring = partial(app.wakeup.ring, "deliver.gosuslugi")
+        wake_up = partial(app.wakeup.notify, "deliver.gosuslugi")
         leader = app.engine.leaders.leader_for("smev3")
-        await SmevReplyConsumer(app.context, app.database, events, ring).run(stop, leader)
+        await SmevReplyConsumer(app.context, app.database, events, wake_up).run(stop, leader)
 
 
 async def check_policies(app: App, stop: asyncio.Event) -> None:
@@ -197,11 +197,11 @@ async def check_policies(app: App, stop: asyncio.Event) -> None:
 
 async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
     """Ping the `notices.heartbeat` URL for as long as the database responds."""
-    notices = app.config.notices
-    while notices.heartbeat and not stop.is_set():
+    settings = app.config.notices
+    while settings.heartbeat and not stop.is_set():
         await app.database.read(stages.stages)
-        await beat(notices.heartbeat)
-        await paused(stop, notices.heartbeat_every)
+        await beat(settings.heartbeat)
+        await paused(stop, settings.heartbeat_every)
 
 
 async def paused(stop: asyncio.Event, seconds: float) -> None:

@@ -53,7 +53,7 @@ from medmost.systems.soap.envelope import Templates
 from medmost.web.ports import ConsolePorts, SoapHandler
 
 log = structlog.get_logger()
-CONTROL_ONLY_ONE = ("sync", "migrate", "audit")
+EXCLUSIVE_OPERATIONS = ("sync", "migrate", "audit")
 CANCEL_AFTER_SECONDS, EXIT_AFTER_SECONDS = 13.0, 18.0
 """The time after a stop signal at which unfinished jobs are canceled, and at which the process exits."""
 
@@ -128,7 +128,7 @@ async def prepare_broker(app: App) -> None:
         log.warning("the broker cannot be used", code=error.code)
 
 
-def operating(app: App) -> Operate:
+def operation_runner(app: App) -> Operate:
     """Return a function that runs operations by name.
 
     Long operations run one at a time. Other operations, such as page requests, never wait for them.
@@ -136,7 +136,7 @@ def operating(app: App) -> Operate:
     one_at_a_time = asyncio.Lock()
 
     async def control(do: str, args: dict[str, Any], progress: Progress) -> tuple[int, Any]:
-        if do in CONTROL_ONLY_ONE:
+        if do in EXCLUSIVE_OPERATIONS:
             async with one_at_a_time:
                 return await operate(app, do, args, progress)
         return await operate(app, do, args, progress)
@@ -146,7 +146,7 @@ def operating(app: App) -> Operate:
 
 async def serve_app(app: App, stop: asyncio.Event) -> None:
     """Run the engine, the console with its webhook receiver, notifications and the control socket."""
-    control, config, linking = operating(app), app.config, citizens_page(app)
+    control, config, linking = operation_runner(app), app.config, citizens_page(app)
     booking = Booking(app) if app.context.books else None
     async with serve_control(config.folder, control):
         console = make_console(console_ports(app, linking, booking))
@@ -204,7 +204,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
     last: list[tuple[float, dict[str, Any]]] = []
     consent_gaps = GapMonitor(terms_of(app.config, app.context.mappings))
 
-    async def told() -> dict[str, Any]:
+    async def refresh_status() -> dict[str, Any]:
         last[:] = [(time.monotonic(), await status(app.engine))]
         return last[0][1]
 
@@ -219,7 +219,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
     async def attention() -> list[Attention]:
         """Return the items that need attention, reusing the status if it was fetched in the last second."""
         just_now = bool(last) and time.monotonic() - last[0][0] < 1.0
-        from_status = attention_of(last[0][1] if just_now else await told())
+        from_status = attention_of(last[0][1] if just_now else await refresh_status())
         return from_status + await app.database.read(
             lambda tx: pending_attention_items(tx) + consent_gaps.attention(tx)
         )
@@ -230,7 +230,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         await app.notifier.event(Event(kind="reading", at=at, system="", code="MM-WEB-READING"))
 
     return ConsolePorts(
-        status=told,
+        status=refresh_status,
         hook=hook,
         metrics=app.metrics.render,
         ready=ready,
@@ -263,14 +263,14 @@ def registry_endpoint(app: App) -> dict[str, SoapHandler]:
     gosuslugi, templates_dir = app.config.systems.gosuslugi, app.config.folder / TEMPLATES_DIR
     if not gosuslugi.remd.url or "remd" not in gosuslugi.channels.values():
         return {}
-    ring = partial(app.wakeup.ring, "deliver.gosuslugi")
+    wake_up = partial(app.wakeup.notify, "deliver.gosuslugi")
     return {
         PATH: RemdEndpoint(
             app.context,
             app.database,
             Templates(templates_dir),
             load_error_actions(templates_dir),
-            ring,
+            wake_up,
             gosuslugi.remd.allow,
             [_certificate(app.config.folder, source) for source in gosuslugi.remd.trusted],
         )
@@ -300,7 +300,7 @@ async def wake_on_stop(app: App, stop: asyncio.Event) -> None:
 
 
 KEY_SECONDS = 10.0
-WAITS_FOR_A_PERSON = {
+MANUAL_REVIEW_CODES = {
     "quarantined": "MM-OTHER-PERSON",
     "ambiguous": "MM-DUPLICATE",
     "refused": "MM-REFUSED",
@@ -326,7 +326,7 @@ def attention_of(status: dict[str, Any]) -> list[Attention]:
         items.append({"what": "dead", "code": "MM-DELIVERY-DEAD", "count": status["deliveries"]["dead"]})
     items += [
         {"what": state, "code": code, "kind": kind, "count": counts[state]}
-        for state, code in WAITS_FOR_A_PERSON.items()
+        for state, code in MANUAL_REVIEW_CODES.items()
         for kind, counts in status["kinds"].items()
         if counts[state]
     ]

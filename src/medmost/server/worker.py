@@ -19,7 +19,7 @@ from medmost.server.run import (
     citizens_page,
     console_ports,
     open_once_key_is_there,
-    operating,
+    operation_runner,
     prepare_broker,
     run_until_stop,
     stop_on_signals,
@@ -62,7 +62,7 @@ async def probe_systems(app: App, stop: asyncio.Event) -> None:
 
 
 async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None:
-    control = operating(app)
+    control = operation_runner(app)
     async with contextlib.AsyncExitStack() as stack:
         if roles & COMMANDS:
             await stack.enter_async_context(serve_control(app.config.folder, control))

@@ -51,7 +51,7 @@ async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
     host, port = app.config.console.host, app.config.console.port
     deadline = asyncio.get_running_loop().time()
     if app.database.shared:  # otherwise, there are no workers
-        await app.database.write(lambda tx: settings.set_setting(tx, _place(app), app.context.writer))
+        await app.database.write(lambda tx: settings.set_setting(tx, _port_setting(app), app.context.writer))
         deadline = asyncio.get_running_loop().time() + CONSOLE_WAITS
     while not stop.is_set():
         try:
@@ -89,9 +89,9 @@ async def _leave_for_console(app: App, stop: asyncio.Event, leave: asyncio.Event
 
 
 async def _console_wants_port(app: App) -> bool:
-    return await app.database.read(lambda tx: settings.setting(tx, _place(app))) is not None
+    return await app.database.read(lambda tx: settings.setting(tx, _port_setting(app))) is not None
 
 
-def _place(app: App) -> str:
+def _port_setting(app: App) -> str:
     """Return the name of the setting with which a console reserves its port on this host."""
     return f"console.at.{socket.gethostname()}:{app.config.console.port}"

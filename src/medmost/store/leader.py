@@ -33,7 +33,7 @@ DELIVERY_LEASE_PREFIX, POLLER_LEASE_PREFIX = "deliver.", "poller."
 class Leadership(Protocol):
     """A lease that allows one process at a time to run a task."""
 
-    async def leads(self) -> bool:
+    async def is_leader(self) -> bool:
         """Return whether this process may run the task. Call this before each step."""
 
     def holds(self, tx: Transaction) -> bool:
@@ -43,7 +43,7 @@ class Leadership(Protocol):
 class SoleProcess:
     """A `Leadership` that is always held, for tasks that no other process runs."""
 
-    async def leads(self) -> bool:
+    async def is_leader(self) -> bool:
         return True
 
     def holds(self, tx: Transaction) -> bool:  # noqa: ARG002  # required by the protocol
@@ -58,7 +58,7 @@ class Leader:
         self.token: int | None = None
         self._renewed_at = 0.0
 
-    async def leads(self) -> bool:
+    async def is_leader(self) -> bool:
         """Acquire or renew the lease, and return whether this process holds it.
 
         The database is queried only if the lease is not held or is due for renewal. If the clock was set
@@ -111,8 +111,8 @@ class _LeaseTerm:
     def __init__(self, leader: Leader, token: int | None) -> None:
         self._leader, self._token = leader, token
 
-    async def leads(self) -> bool:
-        return await self._leader.leads() and self._leader.token == self._token
+    async def is_leader(self) -> bool:
+        return await self._leader.is_leader() and self._leader.token == self._token
 
     def holds(self, tx: Transaction) -> bool:
         return self._leader.token == self._token and self._leader.holds(tx)
@@ -143,7 +143,7 @@ class Leaders:
         while self.database.shared and not stop.is_set():
             await Leader.renew_all(self._leaders.values(), self.database, self.clock.now())
             for lease in presence:
-                await lease.leads()
+                await lease.is_leader()
             self.delivering, self.polling = await self.database.read(self._count_processes)
             try:
                 await asyncio.wait_for(stop.wait(), RENEW_INTERVAL_SECONDS)

@@ -85,7 +85,7 @@ class PollLeases:
         leader = self._leader(kind)
         if leader.token is None and len(self._held()) >= self._share():
             return None
-        return leader if await leader.leads() else None
+        return leader if await leader.is_leader() else None
 
     async def release_surplus(self, busy: Collection[str]) -> None:
         """Release the leases beyond this process's share, except those of the kinds in `busy`."""

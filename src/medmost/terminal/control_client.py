@@ -80,7 +80,7 @@ def send_to_server(
         except (FileNotFoundError, ConnectionRefusedError):
             return None
         except PermissionError as error:
-            raise Fatal("MM-CLI-FILE", reason(folder / SOCKET, error, ours=True)) from error
+            raise Fatal("MM-CLI-FILE", reason(folder / SOCKET, error, internal=True)) from error
         with contextlib.suppress(ConnectionError), connection.makefile("rb") as lines:
             connection.sendall(request)
             for line in lines:

@@ -77,7 +77,7 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
     auth: Auth = connection.app.state.gate
     token = connection.cookies.get(auth.cookie) or _bearer_token(connection)
     is_automatic = handler.opt.get("by_itself") or connection.headers.get("x-by-itself")
-    user = await auth.who(token, person=not is_automatic) if token else None
+    user = await auth.authenticate(token, person=not is_automatic) if token else None
     if user is None:
         raise NotAuthorizedException
     connection.scope["user"] = user

@@ -17,7 +17,7 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
 from medmost.domain.pair_ids import format_pair_id
 from medmost.i18n import choices
-from medmost.i18n.field_errors import unfit_reason, unfit_value, would_fit
+from medmost.i18n.field_errors import describe_valid_values, invalid_reason, invalid_value
 from medmost.i18n.formatting import (
     at,
     by_page,
@@ -26,11 +26,11 @@ from medmost.i18n.formatting import (
     format_number,
     found_in,
     lasting,
-    look_alike,
     pause_note,
     step_name,
+    subtle_differences,
 )
-from medmost.i18n.journal_entries import act_name, actor_name, sentence
+from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.operations.conditions import Conditions
@@ -98,12 +98,12 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         asset,
         may_open,
         describe_brake,
-        look_alike,
+        subtle_differences,
         found_in,
         decider,
-        act_name,
+        action_name,
         actor_name,
-        sentence,
+        format_entry,
         lasting,
         duration,
         system_name,
@@ -115,9 +115,9 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         by_page,
         list_address,
         filter_query,
-        unfit_reason,
-        unfit_value,
-        would_fit,
+        invalid_reason,
+        invalid_value,
+        describe_valid_values,
     )
     environment.globals.update({helper.__name__: helper for helper in helpers})
     environment.globals["at"] = _local_time

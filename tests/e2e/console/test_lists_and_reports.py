@@ -11,7 +11,7 @@ import pytest
 
 from e2e.documents.test_document_pages import waiting_document
 from medmost.auth.roles import RIGHTS, Right, Role
-from medmost.i18n.journal_entries import act_name, actor_name, sentence
+from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from support.console.server import ConsoleEnv, console_env, policy
 from support.paths import ROOT
 
@@ -48,9 +48,9 @@ def test_journal_entries_have_translated_titles_actors_and_counts() -> None:
     source = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "src/medmost").rglob("*.py"))
     actions = set(re.findall(r'"act": (?:"[a-z.-]+" if \w+ else )?"([a-z.-]+)"', source))
     assert "migration.begin" in actions
-    assert [action for action in actions if act_name({"act": action}, "ru") == action] == []
+    assert [action for action in actions if action_name({"act": action}, "ru") == action] == []
     entry = {"act": "link.add", "links": [4, 5, 6], "actor": "citizen"}
-    assert sentence(entry, "ru", lambda _, name: name, {}) == "Полис подключён. Полисов: 3."
+    assert format_entry(entry, "ru", lambda _, name: name, {}) == "Полис подключён. Полисов: 3."
     assert (actor_name("citizen", "ru"), actor_name("anna", "ru")) == ("гражданин", "anna")
 
 

@@ -14,8 +14,8 @@ import msgspec
 import pytest
 from structlog.testing import capture_logs
 
-from medmost.config import Contacts, Person
-from medmost.config.settings import Environment, Notices
+from medmost.config import ContactSettings, Recipient
+from medmost.config.settings import EnvironmentSettings, NotificationSettings
 from medmost.domain.errors import Refused
 from medmost.features.notifications import store as contacts
 from medmost.features.notifications.notifier import Notifier
@@ -30,13 +30,15 @@ from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 # Apprise imports the deprecated `imghdr` module.
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
 START = datetime(2026, 11, 23, 7, 0, tzinfo=UTC)
-DUTY = Contacts(support="Поддержка: 8-800-000-00-00", people=(Person(name="Дежурный", urls=("duty://one",)),))
+DUTY = ContactSettings(
+    support="Поддержка: 8-800-000-00-00", people=(Recipient(name="Дежурный", urls=("duty://one",)),)
+)
 
 
 class NotifierHarness:
     """A notifier with a fake clock, in-memory storage and a record of the sent messages."""
 
-    def __init__(self, contacts: Contacts = DUTY, **settings: Any) -> None:
+    def __init__(self, contacts: ContactSettings = DUTY, **settings: Any) -> None:
         self.failed_attempts = 0
         self.contacts, self.settings = contacts, settings
         self.now = START
@@ -224,10 +226,10 @@ async def test_rejections_are_reported_once_per_hour() -> None:
 async def test_patient_mismatch_notifies_security_officer(event: str, code: str, notification: str) -> None:
     """The notification is sent even at night, but not to contacts who subscribe only to outages."""
     recipients = (
-        Person(name="Безопасность", urls=("duty://security",), events=("patient",)),
-        Person(name="Связь", urls=("duty://network",), events=("outage",)),
+        Recipient(name="Безопасность", urls=("duty://security",), events=("patient",)),
+        Recipient(name="Связь", urls=("duty://network",), events=("outage",)),
     )
-    harness = NotifierHarness(Contacts(people=recipients), night="daily 00:00-23:59")
+    harness = NotifierHarness(ContactSettings(people=recipients), night="daily 00:00-23:59")
     with capture_logs() as lines:
         for _ in range(3):
             await harness.emit(event, system="emias", object_kind="result", code=code)
@@ -313,8 +315,11 @@ async def test_recovery_is_never_sent_before_its_alert() -> None:
 
 
 async def test_failing_channel_does_not_block_others() -> None:
-    recipients = Person(name="А", urls=("duty://one", "duty://two")), Person(name="Б", urls=("duty://three",))
-    harness = NotifierHarness(Contacts(people=recipients))
+    recipients = (
+        Recipient(name="А", urls=("duty://one", "duty://two")),
+        Recipient(name="Б", urls=("duty://three",)),
+    )
+    harness = NotifierHarness(ContactSettings(people=recipients))
     harness.failing_urls = {"duty://one"}
     await harness.emit("brake", object_kind="policy")
     await harness.advance(2)
@@ -332,10 +337,10 @@ async def test_abandoned_notification_is_logged_as_error() -> None:
 
 async def test_contact_receives_only_subscribed_events() -> None:
     recipients = (
-        Person(name="Сеть", urls=("duty://net",), events=("outage",)),
-        Person(name="Данные", urls=("duty://data",), events=("refused", "brake")),
+        Recipient(name="Сеть", urls=("duty://net",), events=("outage",)),
+        Recipient(name="Данные", urls=("duty://data",), events=("refused", "brake")),
     )
-    harness = NotifierHarness(Contacts(people=recipients))
+    harness = NotifierHarness(ContactSettings(people=recipients))
     await harness.emit("unreachable")
     await harness.emit("brake", object_kind="policy")
     await harness.advance(20)
@@ -345,10 +350,10 @@ async def test_contact_receives_only_subscribed_events() -> None:
     }
 
 
-TWO_CONTACTS = Contacts(
+TWO_CONTACTS = ContactSettings(
     people=(
-        Person(name="Первый", urls=("duty://one",)),
-        Person(name="Второй", urls=("duty://two",), after=15),
+        Recipient(name="Первый", urls=("duty://one",)),
+        Recipient(name="Второй", urls=("duty://two",), after=15),
     )
 )
 
@@ -422,7 +427,7 @@ async def test_incident_is_reported_when_silence_expires() -> None:
 
 async def test_contact_added_in_console_is_notified() -> None:
     harness = NotifierHarness()
-    await harness.set_preferences(people={1000: Person(name="Новый", urls=("duty://new",))})
+    await harness.set_preferences(people={1000: Recipient(name="Новый", urls=("duty://new",))})
     await harness.emit("unreachable")
     await harness.advance(20)
     assert sorted(url for url, _, _ in harness.sent) == ["duty://new", "duty://one"]
@@ -430,11 +435,11 @@ async def test_contact_added_in_console_is_notified() -> None:
 
 async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
     private = {"name": "Дежурный", "urls": ["json://10.0.0.5/"], "actor": "anna"}
-    async with console_env(tmp_path, environment=Environment(name="test")) as env:
+    async with console_env(tmp_path, environment=EnvironmentSettings(name="test")) as env:
         with pytest.raises(Refused, match=r"10\.0\.0\.5.*notices\.hosts"):
             await env.operate("notices.contact", **private)
         assert not env.app.notifier.people
-        legacy_contact = Person(name="Сменщик", urls=("json://10.0.0.5/",))  # as stored by 0.1.0
+        legacy_contact = Recipient(name="Сменщик", urls=("json://10.0.0.5/",))  # as stored by 0.1.0
         cipher = env.backend.context.cipher
         await env.backend.database.write(
             lambda tx: contacts.save(
@@ -442,7 +447,7 @@ async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
             )
         )
     (other_dir := tmp_path / "named").mkdir()
-    async with console_env(other_dir, notices=Notices(hosts=("10.0.0.5",))) as env:
+    async with console_env(other_dir, notices=NotificationSettings(hosts=("10.0.0.5",))) as env:
         await env.operate("notices.contact", **private)
         (person,) = env.app.notifier.people.values()
         assert isinstance(person, ConsoleContact)
@@ -457,7 +462,9 @@ async def test_production_warns_about_missing_host_allowlist(tmp_path: Path) -> 
             ("test", None, False),
         ):
             env.app.config = msgspec.structs.replace(
-                env.app.config, environment=Environment(name=environment), notices=Notices(hosts=hosts)
+                env.app.config,
+                environment=EnvironmentSettings(name=environment),
+                notices=NotificationSettings(hosts=hosts),
             )
             assert bool(check_hosts(env.app)) is warns
 
@@ -474,10 +481,10 @@ async def test_incident_resolved_in_time_is_not_escalated() -> None:
 async def test_only_on_call_contact_is_notified() -> None:
     """`START` is 10:00 in Moscow."""
     recipients = (
-        Person(name="День", urls=("duty://day",), duty=("daily 08:00-20:00",)),
-        Person(name="Ночь", urls=("duty://night",), duty=("daily 20:00-08:00",)),
+        Recipient(name="День", urls=("duty://day",), duty=("daily 08:00-20:00",)),
+        Recipient(name="Ночь", urls=("duty://night",), duty=("daily 20:00-08:00",)),
     )
-    harness = NotifierHarness(Contacts(people=recipients))
+    harness = NotifierHarness(ContactSettings(people=recipients))
     await harness.emit("token")
     await harness.advance(10)
     harness.now += timedelta(hours=12)
@@ -499,10 +506,10 @@ async def test_only_critical_notifications_are_sent_at_night() -> None:
 
 async def test_contact_filters_by_kind_system_and_severity() -> None:
     recipients = (
-        Person(name="Визиты", urls=("duty://visits",), kinds=("visit",)),
-        Person(name="Тяжёлое", urls=("duty://grave",), least="critical", systems=("emias",)),
+        Recipient(name="Визиты", urls=("duty://visits",), kinds=("visit",)),
+        Recipient(name="Тяжёлое", urls=("duty://grave",), least="critical", systems=("emias",)),
     )
-    harness = NotifierHarness(Contacts(people=recipients))
+    harness = NotifierHarness(ContactSettings(people=recipients))
     await harness.emit("drift", object_kind="policy", code="MM-DRIFT-LOST")
     await harness.emit("drift", object_kind="visit", code="MM-DRIFT-LOST")
     await harness.emit("token", "gosuslugi")
@@ -552,8 +559,8 @@ async def test_low_disk_space_is_reported_once() -> None:
 
 
 async def test_trial_notification_reports_result_per_address() -> None:
-    recipients = (Person(name="Дежурный", urls=("duty://one", "duty://two")),)
-    harness = NotifierHarness(Contacts(people=recipients))
+    recipients = (Recipient(name="Дежурный", urls=("duty://one", "duty://two")),)
+    harness = NotifierHarness(ContactSettings(people=recipients))
     harness.failing_urls = {"duty://two"}
     results = await harness.notifier.trial()
     assert [(result["channel"], result["taken"]) for result in results] == [("duty", True), ("duty", False)]
@@ -600,7 +607,9 @@ async def test_outage_is_delivered_by_smtp() -> None:
         async def save(book: NotifierState) -> None:
             return None
 
-        contacts = Contacts(support="Поддержка: 8-800", people=(Person(name="Дежурный", urls=(url,)),))
+        contacts = ContactSettings(
+            support="Поддержка: 8-800", people=(Recipient(name="Дежурный", urls=(url,)),)
+        )
         notifier = Notifier(contacts, lambda: now, load, save)
         await notifier.event(Event(kind="unreachable", at=now, system="gosuslugi", code="MM-SYS-CONNECT"))
         now = START + timedelta(seconds=20)
@@ -619,7 +628,7 @@ async def test_notification_is_retained_if_smtp_server_is_down() -> None:
         closed.bind(("127.0.0.1", 0))
         port = closed.getsockname()[1]
     url = mailbox(port)
-    harness = NotifierHarness(Contacts(people=(Person(name="Дежурный", urls=(url,)),)))
+    harness = NotifierHarness(ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),)))
     notifier = Notifier(harness.contacts, lambda: harness.now, harness.load, harness.save)
     await notifier.event(Event(kind="brake", at=harness.now, system="emias", object_kind="policy"))
     await notifier.tick()
@@ -651,7 +660,7 @@ class Mailboxes:
 
 def smtp_harness(url: str) -> NotifierHarness:
     """Return a harness that sends its notifications over SMTP."""
-    harness = NotifierHarness(Contacts(people=(Person(name="Дежурный", urls=(url,)),)))
+    harness = NotifierHarness(ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),)))
     harness.send = apprise_send
     harness.restart()
     return harness
@@ -686,10 +695,12 @@ async def test_corrected_address_list_notifies_only_new_recipient() -> None:
         harness = smtp_harness(f"{url},gone@example.org")
         await harness.emit("brake", object_kind="policy")
         await harness.advance(1)
-        harness.contacts = Contacts(people=(Person(name="Дежурный", urls=(f"{url},new@example.org",)),))
+        harness.contacts = ContactSettings(
+            people=(Recipient(name="Дежурный", urls=(f"{url},new@example.org",)),)
+        )
         harness.restart()
         await harness.advance(60)
-        harness.contacts = Contacts(people=(Person(name="Дежурный", urls=(url,)),))
+        harness.contacts = ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),))
         harness.restart()
         await harness.advance(60)
     assert [recipient for recipient, _ in mailboxes.messages] == ["duty", "new"]
@@ -702,7 +713,9 @@ async def test_crash_does_not_resend_to_completed_recipients() -> None:
         pass
 
     harness = NotifierHarness(
-        Contacts(people=(Person(name="Смена", urls=("mailto://h?from=m@h.ru&to=a@h.ru,b@h.ru,c@h.ru",)),))
+        ContactSettings(
+            people=(Recipient(name="Смена", urls=("mailto://h?from=m@h.ru&to=a@h.ru,b@h.ru,c@h.ru",)),)
+        )
     )
     reached: list[str] = []
 

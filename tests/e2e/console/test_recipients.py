@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.config.settings import Notices
+from medmost.config.settings import NotificationSettings
 from support.console.server import Client, console_env
 from support.e2e.smtp_server import MailHandler, mail_server
 
@@ -27,7 +27,7 @@ async def test_contact_with_only_email_is_notified(tmp_path: Path) -> None:
     with mail_server(inbox) as port:
         url_template = f"mailto://127.0.0.1:{port}?from=medmost@example.org&to={{to}}&mode=insecure"
         async with (
-            console_env(tmp_path, notices=Notices(mail=url_template)) as env,
+            console_env(tmp_path, notices=NotificationSettings(mail=url_template)) as env,
             env.browser("senior") as client,
         ):
             status, page = await add_contact(client, mail=" anna@example.org ")
@@ -50,7 +50,7 @@ INVALID_CONTACTS = (
 
 
 async def test_invalid_field_displays_error(tmp_path: Path) -> None:
-    settings = Notices(mail="mailto://127.0.0.1?to={to}", telegram="json://127.0.0.1/{to}")
+    settings = NotificationSettings(mail="mailto://127.0.0.1?to={to}", telegram="json://127.0.0.1/{to}")
     async with console_env(tmp_path, notices=settings) as env, env.browser("senior") as client:
         for fields, field, expected in INVALID_CONTACTS:
             status, page = await add_contact(client, **fields)

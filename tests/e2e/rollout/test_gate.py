@@ -10,7 +10,7 @@ import orjson
 import pytest
 from msgspec.structs import replace
 
-from medmost.config.settings import Gate
+from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Observation
 from medmost.domain.stages import Stage
@@ -23,7 +23,7 @@ from medmost.systems.contract import Write
 from support.e2e.clerks import MISTAKEN
 from support.memory.double_entry import DEMO, Clerks, E, G, clerks
 
-TWO_APPROVERS = Gate(profile="demo", people=2, patience=0)
+TWO_APPROVERS = GateSettings(profile="demo", people=2, patience=0)
 REQUIRED_MATCHES = 50
 """The number of error-free comparisons that opens the gate of the `demo` profile."""
 
@@ -77,7 +77,7 @@ async def test_thresholds_are_journaled_before_trial_starts(tmp_path: Path) -> N
         ]
         assert [entry["act"] for entry in entries] == ["gate.written", "stage.set"]
         assert entries[0]["gate"] == entries[1]["gate"] == (await team.gate("policy")).trial.gate
-        team.settings = Gate(profile="demo", thresholds={"evidence": 2})
+        team.settings = GateSettings(profile="demo", thresholds={"evidence": 2})
         gate = await team.gate("policy")
         assert gate.trial.settings_changed
         assert (
@@ -214,7 +214,7 @@ async def test_stages_progress_from_double_entry_to_full() -> None:
 
 
 async def test_shadow_stage_requests_review_of_a_sample(tmp_path: Path) -> None:
-    async with clerks(tmp_path, Gate(profile="demo", people=1, sample=9, patience=0)) as team:
+    async with clerks(tmp_path, GateSettings(profile="demo", people=1, sample=9, patience=0)) as team:
         await team.stage("organization", "shadow")
         for number in range(40):
             team.enter(E, "organization", oid=f"1.2.643.5.1.13.13.12.2.77.{number}", parent_oid=None)

@@ -14,7 +14,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from medmost.config.settings import Journal
+from medmost.config.settings import JournalSettings
 from medmost.features.journal import anchoring
 from medmost.features.notifications.state import Event
 from support.console.server import console_env
@@ -137,7 +137,9 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
     )
     checkpoint_file, events = tmp_path / "outside.txt", list[str]()
     with time_stamps(tmp_path / "stamps") as service:
-        settings = Journal(key=private_key.decode(), file=str(checkpoint_file), stamps=service.url, every=1.0)
+        settings = JournalSettings(
+            key=private_key.decode(), file=str(checkpoint_file), stamps=service.url, every=1.0
+        )
         async with console_env(tmp_path, journal=settings, references={"journal.key": "env:KEY"}) as env:
 
             async def record_event(event: Event) -> None:

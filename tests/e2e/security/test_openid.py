@@ -10,7 +10,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from medmost.config.settings import OpenId
+from medmost.config.settings import OpenIdSettings
 from medmost.domain.errors import Fatal
 from support.console.server import ConsoleEnv, console_env
 from support.fakes.oidc_provider import SECRET, Person, openid_provider
@@ -32,7 +32,7 @@ def provider(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 @pytest.fixture
 async def env(tmp_path: Path, provider: str) -> AsyncIterator[ConsoleEnv]:
-    settings = OpenId(issuer=provider, client_id="medmost", client_secret=SECRET, roles=ROLES)
+    settings = OpenIdSettings(issuer=provider, client_id="medmost", client_secret=SECRET, roles=ROLES)
     async with console_env(tmp_path, openid=settings) as server:
         yield server
 

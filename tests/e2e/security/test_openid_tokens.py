@@ -17,7 +17,7 @@ from joserfc.jwk import KeySet, OctKey, RSAKey
 from structlog.testing import capture_logs
 
 from medmost.auth.oidc import LoginAttempt, Provider
-from medmost.config.settings import OpenId
+from medmost.config.settings import OpenIdSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
 from support.ports import free_port
@@ -86,7 +86,9 @@ async def fake_provider() -> AsyncIterator[FakeProvider]:
 
 
 def make_provider(fake: FakeProvider, **options: Any) -> Provider:
-    settings = OpenId(issuer=fake.issuer, client_id="medmost", client_secret="", **({"roles": {}} | options))
+    settings = OpenIdSettings(
+        issuer=fake.issuer, client_id="medmost", client_secret="", **({"roles": {}} | options)
+    )
     return Provider(settings, Cipher(bytes(32)), lambda: NOW, "http://127.0.0.1:1")
 
 
@@ -141,7 +143,7 @@ async def test_issuer_trailing_slash_is_optional(fake_provider: FakeProvider) ->
 async def test_incomplete_discovery_document_is_rejected(fake_provider: FakeProvider, name: str) -> None:
     fake_provider.extra_metadata[name] = None
     with pytest.raises(MedmostError, match="MM-OPENID-DOWN"):
-        await make_provider(fake_provider).begin("/")
+        await make_provider(fake_provider).start_login("/")
 
 
 @pytest.mark.parametrize(
@@ -174,7 +176,7 @@ async def test_invalid_token_is_rejected(
 async def test_discovery_issuer_mismatch_is_rejected(fake_provider: FakeProvider) -> None:
     fake_provider.name = "https://e.example"
     with pytest.raises(MedmostError, match="MM-OPENID-DOWN"):
-        await make_provider(fake_provider).begin("/")
+        await make_provider(fake_provider).start_login("/")
 
 
 @pytest.mark.parametrize(

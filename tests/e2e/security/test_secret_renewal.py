@@ -18,7 +18,7 @@ from standardwebhooks import Webhook
 
 from medmost.bootstrap import open_app
 from medmost.config import load_config
-from medmost.config.settings import Secrets
+from medmost.config.settings import SecretSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.keys.secret_reload import DAY, SecretReloader, check_secrets, notify_of_old_secrets
@@ -138,7 +138,9 @@ async def test_old_secret_is_reported_until_rotated(tmp_path: Path, monkeypatch:
     file = tmp_path / "api-key"
     file.write_text("k")
     file.chmod(0o600)
-    async with console_env(tmp_path, references={KEY: "file:api-key"}, secrets=Secrets(days=100)) as env:
+    async with console_env(
+        tmp_path, references={KEY: "file:api-key"}, secrets=SecretSettings(days=100)
+    ) as env:
         now = env.backend.context.clock.now()
         for days, expected in ((60, []), (75, [KEY])):
             os.utime(file, (now - days * DAY,) * 2)

@@ -21,7 +21,7 @@ import msgspec
 from litestar import Litestar
 
 from medmost.app import App
-from medmost.config.settings import Config, Console, Environment, State, Systems
+from medmost.config.settings import Config, ConsoleSettings, EnvironmentSettings, StateSettings, Systems
 from medmost.console.app import make_console
 from medmost.dispatch import operate
 from medmost.domain.record import Side
@@ -42,9 +42,9 @@ from support.ports import free_port
 share_routes()
 
 CONFIG = Config(
-    state=State(key=MASTER_KEY),
-    environment=Environment(name="stand"),
-    console=Console(public_url="http://127.0.0.1:8800"),
+    state=StateSettings(key=MASTER_KEY),
+    environment=EnvironmentSettings(name="stand"),
+    console=ConsoleSettings(public_url="http://127.0.0.1:8800"),
     systems=Systems(
         gosuslugi=GosuslugiSettings(
             base_url="http://127.0.0.1:1",
@@ -177,7 +177,7 @@ async def console_env(
         if systems is None:
             await env.database.write(add_accounts)
         port = free_port()
-        console = Console(
+        console = ConsoleSettings(
             port=port,
             public_url=f"http://127.0.0.1:{port}",
             second_factor=second_factor,

@@ -37,7 +37,7 @@ def _password_hash() -> str:
 def add_accounts(tx: Transaction) -> None:
     """Create an account for each role, named after the role."""
     for role in Role:
-        account = accounts.Account(
+        account = accounts.UserAccount(
             name=role.value, role=role, password=_password_hash(), created_at=0.0, created_by="test"
         )
         accounts.add(tx, account)

@@ -7,7 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from medmost.config.settings import Keep, Legal
+from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.record import Side
 from medmost.features.citizen.service import Linking
 from medmost.features.citizen.sessions import Visit
@@ -21,7 +21,7 @@ from support.memory.app import MemoryEnv, mappings
 
 def default_terms(operator: str = "Стенд", **changes: Any) -> Terms:
     kinds = tuple(mapping.kind for mapping in mappings().values())
-    return Terms(**{"kinds": kinds, "legal": Legal(operator=operator)} | changes)
+    return Terms(**{"kinds": kinds, "legal": LegalSettings(operator=operator)} | changes)
 
 
 def citizen_pages(env: MemoryEnv, operator: str = "Стенд", **changes: Any) -> Linking:
@@ -60,8 +60,8 @@ def operator_app(env: MemoryEnv, folder: Path) -> Any:
     """Return the parts of an `App` that the operations on reports, pairs, links and erasure use."""
     config = SimpleNamespace(
         environment=SimpleNamespace(name="test"),
-        legal=Legal(operator="Стенд"),
-        keep=Keep(),
+        legal=LegalSettings(operator="Стенд"),
+        keep=RetentionSettings(),
         systems=SimpleNamespace(ferzl=FerzlSettings()),
         folder=folder,
     )

@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from medmost.config.settings import Gate
+from medmost.config.settings import GateSettings
 from medmost.domain.record import Side
 from medmost.features.double_entry import review
 from medmost.features.stages import gate, transitions
@@ -19,7 +19,7 @@ from medmost.store.controls.comparisons import Comparison
 from support.memory.app import MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-DEMO = Gate(profile="demo", people=1, patience=0)
+DEMO = GateSettings(profile="demo", people=1, patience=0)
 
 
 class OffsetClock(StoreClock):
@@ -35,7 +35,7 @@ class OffsetClock(StoreClock):
 class Clerks:
     """Users who enter records in both systems and review the mismatches."""
 
-    def __init__(self, env: MemoryEnv, settings: Gate) -> None:
+    def __init__(self, env: MemoryEnv, settings: GateSettings) -> None:
         self.env, self.settings = env, settings
         self.trials = TrialMonitor(env.engine, settings)
 
@@ -101,7 +101,7 @@ class Clerks:
 
 
 @asynccontextmanager
-async def clerks(folder: Path, settings: Gate = DEMO, **options: Any) -> AsyncIterator[Clerks]:
+async def clerks(folder: Path, settings: GateSettings = DEMO, **options: Any) -> AsyncIterator[Clerks]:
     """Create an empty environment with every kind in the `observe` stage. `Clerks.stage` starts a trial."""
     async with memory_env(folder, stage="observe", clock=OffsetClock(), **options) as env:
         yield Clerks(env, settings)

@@ -9,7 +9,7 @@ import pytest
 
 from medmost.auth.throttle import (
     MAX_FAILURES_PER_ADDRESS,
-    PATIENCE,
+    MAX_WAIT_SECONDS,
     QUEUE_INTERVAL_SECONDS,
     WINDOW_SECONDS,
     AttemptThrottle,
@@ -30,13 +30,13 @@ class FakeClock:
 def fail_from_many_addresses(guesses: AttemptThrottle) -> None:
     """Record a wrong password from each of 20 addresses."""
     for number in range(20):
-        guesses.wrong("anna", f"10.0.0.{number}")
+        guesses.record_failure("anna", f"10.0.0.{number}")
 
 
 async def test_unknown_addresses_are_throttled_during_distributed_guessing() -> None:
     clock = FakeClock()
     guesses = AttemptThrottle(lambda: clock.now, clock.sleep)
-    guesses.right("anna", "office")
+    guesses.record_success("anna", "office")
     fail_from_many_addresses(guesses)
     for number in range(3):
         await guesses.admit("anna", f"192.0.2.{number}")
@@ -50,20 +50,20 @@ async def test_long_queue_is_rejected_until_the_window_expires() -> None:
     clock = FakeClock()
     guesses = AttemptThrottle(lambda: clock.now, clock.sleep)
     fail_from_many_addresses(guesses)
-    for _ in range(int(PATIENCE / QUEUE_INTERVAL_SECONDS) + 1):
+    for _ in range(int(MAX_WAIT_SECONDS / QUEUE_INTERVAL_SECONDS) + 1):
         await guesses.admit("anna", "new")
     with pytest.raises(Fatal, match="MM-USER-LOCKED"):
         await guesses.admit("anna", "new")
     clock.now += WINDOW_SECONDS
     await guesses.admit("anna", "new")
-    assert len(clock.sleeps) == int(PATIENCE / QUEUE_INTERVAL_SECONDS) + 1
+    assert len(clock.sleeps) == int(MAX_WAIT_SECONDS / QUEUE_INTERVAL_SECONDS) + 1
 
 
 async def test_lockout_applies_to_one_address() -> None:
     clock = FakeClock()
     guesses = AttemptThrottle(lambda: clock.now, clock.sleep)
     for _ in range(MAX_FAILURES_PER_ADDRESS):
-        guesses.wrong("anna", "there")
+        guesses.record_failure("anna", "there")
     with pytest.raises(Fatal, match="MM-USER-LOCKED"):
         await guesses.admit("anna", "there")
     await guesses.admit("anna", "here")

@@ -43,5 +43,5 @@ async def test_password_is_compared_exactly() -> None:
     assert await passwords.verify_password("Котики на окне ", stored_hash)
     for other in ("Котики на окне", "котики на окне ", "Котики на окне  "):
         assert not await passwords.verify_password(other, stored_hash)
-    longest = "к" * passwords.MOST
+    longest = "к" * passwords.MAX_LENGTH
     assert not await passwords.verify_password(f"{longest}к", await passwords.hash_password(longest))

@@ -49,7 +49,7 @@ async def test_older_worker_and_newer_worker_never_poll_together(database: Datab
     clock = ManualClock()
     older, newer = Leader(clock, "older", database, "poll.emias"), Leaders(clock, "newer", database)
     leases = PollLeases(newer, "emias", KINDS)
-    assert await older.leads()
+    assert await older.is_leader()
     assert await acquire_all(leases) == []
     clock.at += LEASE_SECONDS + 1
     assert await acquire_all(leases) == [*KINDS]
@@ -57,9 +57,9 @@ async def test_older_worker_and_newer_worker_never_poll_together(database: Datab
     for _ in range(3):
         clock.at += LEASE_SECONDS - 1
         await Leader.renew_all(newer._leaders.values(), database, clock.now())
-        assert not await older.leads()
+        assert not await older.is_leader()
     await newer.give_up()
-    assert await older.leads()
+    assert await older.is_leader()
 
 
 async def test_polling_workers_are_counted(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -187,7 +187,7 @@ class FakeLock:
         lock = self
 
         class One:
-            async def leads(self) -> bool:
+            async def is_leader(self) -> bool:
                 lock.holder = lock.holder or owner
                 return lock.holder is owner
 

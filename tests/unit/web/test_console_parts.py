@@ -23,7 +23,7 @@ from medmost.features.conflicts import views as conflict_pages
 from medmost.features.mappings.views import RISK_LABELS
 from medmost.features.pairs import views as records
 from medmost.i18n import choices
-from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, look_alike
+from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, subtle_differences
 from medmost.i18n.journal_labels import ACTION_LABELS
 from medmost.i18n.labels import Label
 from medmost.web.confirmations import CONFIRMATION_LABELS
@@ -180,7 +180,7 @@ def test_error_maps_to_the_right_http_status(error: MedmostError, status: int) -
     ],
 )
 def test_lookalike_characters_are_reported(value: str, other: str, expected: list[str]) -> None:
-    assert look_alike(compared(value, other)) == expected
+    assert subtle_differences(compared(value, other)) == expected
 
 
 def test_spreadsheet_csv_uses_semicolons_and_preserves_long_numbers() -> None:

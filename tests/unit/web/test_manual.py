@@ -9,13 +9,13 @@ import pytest
 from medmost.console import manual
 from medmost.i18n.brakes import DRIFTS, REASONS
 from medmost.i18n.names import Lang
-from medmost.server.run import WAITS_FOR_A_PERSON
+from medmost.server.run import MANUAL_REVIEW_CODES
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 def test_every_incident_code_has_a_meaning_and_a_remedy(lang: Lang) -> None:
     for code in (
-        *WAITS_FOR_A_PERSON.values(),
+        *MANUAL_REVIEW_CODES.values(),
         *REASONS,
         *DRIFTS,
         "MM-DELIVERY-DEAD",

@@ -128,7 +128,7 @@ class Bookings:
 
         count = await self._database.write(expire)
         if count:
-            self._wakeup.ring(*delivery_topics(Side))
+            self._wakeup.notify(*delivery_topics(Side))
         return count
 
     async def close(self) -> None:
@@ -293,7 +293,7 @@ class Bookings:
                 self._roll_back(tx, call.pair, call.act)
 
         await self._database.write(remove_caller)
-        self._wakeup.ring(*delivery_topics(Side))
+        self._wakeup.notify(*delivery_topics(Side))
 
     async def _execute(self, call: _Call, until: float) -> None:
         """Send a call's request to EMIAS and store an outcome before the deadline, whatever EMIAS does.
@@ -315,11 +315,11 @@ class Bookings:
             )
         finally:
             self._outcomes.pop(call.id).set_result(outcome)
-        self._wakeup.ring(*delivery_topics(Side))
+        self._wakeup.notify(*delivery_topics(Side))
         if send_task is not None and result is None:  # apply the late response for the merge to reconcile
             late_result = await send_task
             await self._database.write(lambda tx: apply_results(tx, self._context, [late_result]))
-            self._wakeup.ring(*delivery_topics(Side))
+            self._wakeup.notify(*delivery_topics(Side))
 
     def _store_outcome(
         self, tx: Transaction, call: _Call, result: Outcome | None, until: float

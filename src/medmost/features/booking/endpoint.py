@@ -66,9 +66,9 @@ class LookupThrottle(Protocol):
         """Raise Fatal after too many failed attempts."""
         ...
 
-    def wrong(self, name: str, address: str) -> None: ...
+    def record_failure(self, name: str, address: str) -> None: ...
 
-    def right(self, name: str, address: str) -> None: ...
+    def record_success(self, name: str, address: str) -> None: ...
 
 
 class _Reject(Exception):  # control flow, not a failure
@@ -225,9 +225,9 @@ class FerEndpoint:
         if self._forward is not None and (row is None or not stage.writes(row.bucket)):
             raise _Forward
         if row is None:
-            self._throttle.wrong(name, call.address)
+            self._throttle.record_failure(name, call.address)
             raise _Reject("unknown_patient")
-        self._throttle.right(name, call.address)
+        self._throttle.record_success(name, call.address)
         now, session, policy = self._context.clock.now(), _digest(request.session), row.pair.id
         if request.session:
             await self._database.write(

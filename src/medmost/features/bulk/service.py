@@ -180,7 +180,7 @@ async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False
         bulk.result["until"] = app.context.clock.now() + app.config.console.undo_seconds
     await app.database.write(lambda tx: bulk_proposals.update_body(tx, app.context.cipher, bulk))
     if undo:
-        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+        app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     else:
         await deliver(app)
     return Bulk(**_bulk_fields(app, bulk))

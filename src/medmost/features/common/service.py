@@ -60,7 +60,7 @@ def build_record_filter(
 
 async def deliver(app: App) -> None:
     """Wake the delivery workers. If the engine is not running, send the due deliveries before returning."""
-    app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+    app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     if not app.engine.running:
         await app.engine.run_until_idle()
 

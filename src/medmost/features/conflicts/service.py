@@ -201,7 +201,7 @@ async def resolve_conflict(app: App, request: ResolveConflict) -> Resolved:
     """Apply a user's decision. It is rejected if either side has changed since the conflict was opened."""
     await app.database.write(lambda tx: decide(tx, app, request))
     if request.undo and app.config.console.undo_seconds:
-        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")  # the writes wait until the undo period ends
+        app.wakeup.notify("deliver.gosuslugi", "deliver.emias")  # the writes wait until the undo period ends
     else:
         await deliver(app)
     return Resolved(request.id)

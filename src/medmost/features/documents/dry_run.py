@@ -47,7 +47,7 @@ class PlannedDocuments:
     async def run(self, stop: asyncio.Event) -> None:
         leader = self._engine.leaders.leader_for("documents")
         while not stop.is_set():
-            if document_kinds(self._engine.context) and await leader.leads():
+            if document_kinds(self._engine.context) and await leader.is_leader():
                 await self.check()
             await self._engine.wakeup.wait("documents", CHECK_INTERVAL_SECONDS)
 

@@ -220,7 +220,7 @@ async def sign_document(app: App, request: SignDocument) -> Signed:
     signed = await sign(
         app.database, app.context, document, request.signature, request.actor, gost_only=gost_only
     )
-    app.wakeup.ring("deliver.gosuslugi")
+    app.wakeup.notify("deliver.gosuslugi")
     if signed is None:
         raise invalid_signature(
             _(

@@ -13,7 +13,7 @@ from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.features.double_entry.schemas import Correction
 from medmost.files.access import write_new
-from medmost.files.reports import Sheet, workbook
+from medmost.files.reports import ReportTable, workbook
 from medmost.translation import gettext as _
 
 _HEADERS: Final = (
@@ -43,7 +43,7 @@ def write_sheet(target: Path, rows: list[Correction], lang: Literal["ru", "en"])
     """Write the workbook, replacing any existing file. Only its owner can read it at any time."""
     target.unlink(missing_ok=True)
     headers = tuple(header.text(lang) for header in _HEADERS)
-    write_new(target, workbook({"medmost": Sheet(headers, [_cells(row, lang) for row in rows])}))
+    write_new(target, workbook({"medmost": ReportTable(headers, [_cells(row, lang) for row in rows])}))
 
 
 def _cells(row: Correction, lang: Literal["ru", "en"]) -> tuple[str, ...]:

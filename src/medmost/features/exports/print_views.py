@@ -20,7 +20,7 @@ from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
 from medmost.features.pairs.schemas import Line, ListClinics, ListPairs
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
-from medmost.i18n.field_errors import unfit_reason
+from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.formatting import at, format_value
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, kind_name, system_name
@@ -83,7 +83,7 @@ async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) ->
 
 def _of_pair(row: Line, lang: Lang) -> list[str]:
     problems = [
-        f"{problem.title[lang]}: {unfit_reason(problem.reason, problem.allowed, lang)}"
+        f"{problem.title[lang]}: {invalid_reason(problem.reason, problem.allowed, lang)}"
         for problem in row.problems[:3]
     ]
     side, _, refusal = (row.refused or "").partition(" ")

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from medmost.auth.roles import Right
 from medmost.features.exports.schemas import Export
-from medmost.files.reports import Sheet, workbook
+from medmost.files.reports import ReportTable, workbook
 from medmost.operations.base import Short
 from medmost.translation import gettext as _
 from medmost.web.csv_export import CSV, XLSX, as_csv, as_sheet_csv
@@ -113,6 +113,6 @@ async def file_of(
         message = _("This is not the whole list: an export holds the first")
         rows = [*rows, [f"{(message.ru if russian else message.en)} {len(rows)}"]]
     if wish.format == "xlsx":
-        book = workbook({what: Sheet(columns, rows)}, wrap=False)
+        book = workbook({what: ReportTable(columns, rows)}, wrap=False)
         return Response(book, media_type=XLSX, headers=headers)
     return Response(as_sheet_csv(columns, rows, ";" if russian else ","), media_type=CSV, headers=headers)

@@ -51,7 +51,7 @@ class PolicyChecker:
         """Send queries until `stop` is set, but only while this process holds the leader lease."""
         try:
             while not stop.is_set():
-                queried = await leader.leads() and await self.run_next_query()
+                queried = await leader.is_leader() and await self.run_next_query()
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(stop.wait(), self._next_delay() if queried else IDLE_POLL_SECONDS)
         finally:

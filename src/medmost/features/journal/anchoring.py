@@ -78,7 +78,7 @@ class Anchoring:
         while "journal.key" in app.config.references and not stop.is_set():
             last_created_at, __ = await app.database.read(checkpoints.last_times)
             due = not 0 <= app.context.clock.now() - last_created_at < self._settings.every
-            if (due or failed) and await leader.leads():
+            if (due or failed) and await leader.is_leader():
                 error = await self._run_cycle(sign=due)
                 failed = error is not self._stamp_error
                 at = datetime.fromtimestamp(app.context.clock.now(), UTC)

@@ -77,7 +77,7 @@ def _fsync_directory(folder: Path) -> None:
 
 
 def _write_error(path: Path, error: OSError) -> Fatal:
-    message = reason(path, error, ours=True)
+    message = reason(path, error, internal=True)
     return Fatal(
         "MM-KEY-FILE",
         _(

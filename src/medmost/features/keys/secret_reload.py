@@ -56,7 +56,11 @@ class SecretReloader:
         leader, notified_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
         while not stop.is_set():
             changed, now = await self.check(), time.monotonic()
-            if tells and (changed or now - notified_at >= NOTIFY_INTERVAL_SECONDS) and await leader.leads():
+            if (
+                tells
+                and (changed or now - notified_at >= NOTIFY_INTERVAL_SECONDS)
+                and await leader.is_leader()
+            ):
                 await notify_of_old_secrets(self._app)
                 notified_at = now
             try:

@@ -16,7 +16,7 @@ import orjson
 from medmost.domain.errors import Fatal
 from medmost.features.links.consent_wording import is_denial
 from medmost.files.access import reason
-from medmost.files.spreadsheets import Line, Table, TableError, plain_name, stream_table, table_of
+from medmost.files.spreadsheets import SheetRow, Table, TableError, plain_name, stream_table, table_of
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -171,7 +171,7 @@ def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> Non
         if line.hidden:
             consents.misfits.append(position | _rejected(table, line, _HIDDEN))
             continue
-        if table.misfit(line) is not None:
+        if table.width_mismatch(line) is not None:
             if not _is_complete_short_row(table, line, following):
                 consents.misfits.append(position | _cell_count_error(table, line))
                 continue
@@ -179,7 +179,7 @@ def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> Non
         consents.rows.append(position | _row(table, line))
 
 
-def _is_complete_short_row(table: Table, line: Line, following: Line | None) -> bool:
+def _is_complete_short_row(table: Table, line: SheetRow, following: SheetRow | None) -> bool:
     """Return whether a short row has all required columns.
 
     If the next row does not, a stray line break may have truncated this row, so the result is False.
@@ -216,7 +216,7 @@ def _is_birth_date_header(header: str) -> bool:
     return _BORN.search(text) is not None and _OTHER_BORN.search(text) is None
 
 
-def _row(table: Table, line: Line) -> dict[str, Any]:
+def _row(table: Table, line: SheetRow) -> dict[str, Any]:
     return {
         "oid": table.cell(line, "oid").strip(),
         "policy_number": table.cell(line, "policy_number").strip(),
@@ -225,8 +225,8 @@ def _row(table: Table, line: Line) -> dict[str, Any]:
     }
 
 
-def _cell_count_error(table: Table, line: Line) -> dict[str, Any]:
-    cells, columns = table.misfit(line) or (0, 0)
+def _cell_count_error(table: Table, line: SheetRow) -> dict[str, Any]:
+    cells, columns = table.width_mismatch(line) or (0, 0)
     return _rejected(
         table,
         line,
@@ -236,7 +236,7 @@ def _cell_count_error(table: Table, line: Line) -> dict[str, Any]:
     )
 
 
-def _rejected(table: Table, line: Line, message: Message) -> dict[str, Any]:
+def _rejected(table: Table, line: SheetRow, message: Message) -> dict[str, Any]:
     from medmost.features.links.service import masked  # slow to import, and few lists need it
 
     number = masked(table.cell(line, "policy_number").strip())

@@ -18,7 +18,7 @@ import structlog
 from medmost.app import TEMPLATES_DIR
 from medmost.config import Config
 from medmost.config.defaults import CONSENT_TEMPLATE
-from medmost.config.settings import Keep, Legal
+from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
@@ -45,8 +45,8 @@ class Terms(msgspec.Struct, frozen=True, kw_only=True):
     """The facts that a consent must state. `file` is the deployment's template, which need not exist."""
 
     kinds: tuple[Kind, ...]
-    legal: Legal = Legal()
-    keep: Keep = Keep()
+    legal: LegalSettings = LegalSettings()
+    keep: RetentionSettings = RetentionSettings()
     ferzl: bool = False
     file: Path | None = None
 

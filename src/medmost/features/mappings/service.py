@@ -142,7 +142,7 @@ async def apply_mappings(app: App, request: ApplyMappings) -> Applied:
 
     accepted = await accept_changes(app, kinds, request)
     agreed = await app.database.write(lambda tx: approve(tx, app.context, kinds, request.actor))
-    app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+    app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     if agreed and not app.engine.running:
         await app.engine.run_until_idle()
     return Applied([kind for kind in kinds if kind in accepted or kind in agreed])

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from medmost.features.mappings.tables import tables, words_of
-from medmost.files.reports import Sheet, page, workbook
+from medmost.files.reports import ReportTable, page, workbook
 from medmost.mapping.compiler import KindMapping
 
 
@@ -24,7 +24,7 @@ def html(mappings: Mapping[str, KindMapping], lang: str) -> str:
 def write_xlsx(target: Path, mappings: Mapping[str, KindMapping], lang: str) -> None:
     """Write a workbook with one sheet per kind. All cells are stored as text."""
     sheets = {
-        table.kind: Sheet(
+        table.kind: ReportTable(
             table.columns,
             [[cell.replace("`", "") for cell in row] for row in table.rows],
             f"{table.title}. {table.facts}".replace("`", ""),

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from medmost.i18n.labels import NoticeText
+from medmost.i18n.labels import NotificationText
 
 NOTIFICATIONS: Final = {
     "anchor": (
-        NoticeText("the journal checkpoint is not stored externally"),
-        NoticeText(
+        NotificationText("the journal checkpoint is not stored externally"),
+        NotificationText(
             "{since}: a journal checkpoint could not be sent off this machine ({code}).\n"
             "medmost is retrying. Until it succeeds, the latest journal entries could be removed "
             "undetected.\n"
@@ -20,24 +20,24 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "audit": (
-        NoticeText("an audit has found differences, {kind}"),
-        NoticeText(
+        NotificationText("an audit has found differences, {kind}"),
+        NotificationText(
             "{since}: an audit found previously undetected differences between the systems ({code}).\n"
             "What to do: `medmost runs list audit` shows the audit, `medmost runs show audit ID` "
             "shows each record and its planned repair, and `medmost audit --repair` fixes them."
         ),
     ),
     "brake": (
-        NoticeText("{place}safety stop triggered for {kind}"),
-        NoticeText(
+        NotificationText("{place}safety stop triggered for {kind}"),
+        NotificationText(
             "{since}: {why} ({code}).\n"
             "Nothing is sent until an operator reviews it. Polling continues.\n"
             "What to do: {advice}."
         ),
     ),
     "certificate": (
-        NoticeText("{system}: the signing certificate expires soon"),
-        NoticeText(
+        NotificationText("{system}: the signing certificate expires soon"),
+        NotificationText(
             "{cert} ({code}).\n"
             "After it expires, the system will not issue tokens and synchronization with it will "
             "stop.\n"
@@ -45,8 +45,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "checkpoint": (
-        NoticeText("journal digest"),
-        NoticeText(
+        NotificationText("journal digest"),
+        NotificationText(
             "{since}: {code}\n"
             "Keep this notification outside medmost. Pass its digest to `medmost journal verify "
             "--digest` to verify\n"
@@ -54,15 +54,15 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "clear": (
-        NoticeText("{system} is back"),
-        NoticeText(
+        NotificationText("{system} is back"),
+        NotificationText(
             "The system did not respond from {since} to {until} ({length}).\n"
             "Pending changes are being sent. No action is needed."
         ),
     ),
     "corrected": (
-        NoticeText("{place}record reassigned to another patient, {kind} ({count})"),
-        NoticeText(
+        NotificationText("{place}record reassigned to another patient, {kind} ({count})"),
+        NotificationText(
             "Since {since}, the system has reassigned records to another patient: {count} ({code}). "
             "Data type: {kind}.\n"
             "In the other system, each record is removed from the previous patient and created for "
@@ -72,16 +72,16 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "disk": (
-        NoticeText("low disk space"),
-        NoticeText(
+        NotificationText("low disk space"),
+        NotificationText(
             "{since}: the disk that holds the database is almost full ({code}).\n"
             "If it fills up, medmost stops without losing data.\n"
             "What to do: free up space or move the database."
         ),
     ),
     "disputed": (
-        NoticeText("a citizen reported another person's record, {kind} ({count})"),
-        NoticeText(
+        NotificationText("a citizen reported another person's record, {kind} ({count})"),
+        NotificationText(
             "Since {since}, citizens have reported records that are not theirs: {count} ({code}). "
             "Data type: {kind}.\n"
             "The records are hidden and are no longer sent. One patient's data may have been "
@@ -90,8 +90,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "drift": (
-        NoticeText("{system}: the record format has changed, {kind}"),
-        NoticeText(
+        NotificationText("{system}: the record format has changed, {kind}"),
+        NotificationText(
             "{since}: {drift} ({code}). Data type: {kind}.\n"
             "This field is no longer synchronized and keeps its last known value. Other fields are "
             "not affected.\n"
@@ -100,12 +100,12 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "fresh": (
-        NoticeText("{system}: {kind} are up to date again"),
-        NoticeText("{kind} were not read from {since} to {until} ({length}). No action is needed."),
+        NotificationText("{system}: {kind} are up to date again"),
+        NotificationText("{kind} were not read from {since} to {until} ({length}). No action is needed."),
     ),
     "insurance": (
-        NoticeText("policies differ from ФЕРЗЛ ({count})"),
-        NoticeText(
+        NotificationText("policies differ from ФЕРЗЛ ({count})"),
+        NotificationText(
             "Since {since}, ФЕРЗЛ and EMIAS have reported different data for linked policies: {count} "
             "({code}).\n"
             "Synchronization continues.\n"
@@ -114,8 +114,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "link": (
-        NoticeText("links need review ({count})"),
-        NoticeText(
+        NotificationText("links need review ({count})"),
+        NotificationText(
             "Since {since}, links were suspended or stopped covering a policy: {count} ({code}).\n"
             "A policy describes another person or was deleted, a death was reported, or a "
             "representative's consent has ended. Personal records are not sent.\n"
@@ -124,24 +124,24 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "outage": (
-        NoticeText("{system} is unreachable"),
-        NoticeText(
+        NotificationText("{system} is unreachable"),
+        NotificationText(
             "The system has not responded since {since}.\n"
             "Nothing is lost: changes are queued and will be sent when it is back.\n"
             "What to do: unless this is planned maintenance, contact the system's on-call staff."
         ),
     ),
     "page": (
-        NoticeText("{system}: invalid response, {kind}"),
-        NoticeText(
+        NotificationText("{system}: invalid response, {kind}"),
+        NotificationText(
             "Since {since}, the system has returned invalid responses ({code}). Polling of {kind} is "
             "retried from the same position.\n"
             "What to do: if the problem persists, contact the system's on-call staff."
         ),
     ),
     "reading": (
-        NoticeText("unusually many records were opened ({count})"),
-        NoticeText(
+        NotificationText("unusually many records were opened ({count})"),
+        NotificationText(
             "Since {since}, a user has opened an unusually large number of records in the console: "
             "{count} ({code}).\n"
             "The journal shows the user and the reason: see the actions cards.many and cards.reason.\n"
@@ -150,8 +150,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "refused": (
-        NoticeText("{system}: {code} for {kind} ({count})"),
-        NoticeText(
+        NotificationText("{system}: {code} for {kind} ({count})"),
+        NotificationText(
             "Since {since}, the system has permanently rejected writes: {count}. Data type: {kind}, "
             "code: {code}.\n"
             "These records need review and are not retried until they change.\n"
@@ -159,8 +159,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "registry": (
-        NoticeText("РЭМД is rejecting an organization's documents"),
-        NoticeText(
+        NotificationText("РЭМД is rejecting an organization's documents"),
+        NotificationText(
             "{since}: РЭМД is rejecting an organization's documents ({code}). Signed documents are "
             "queued, and none are lost.\n"
             "medmost retries with one document at least every 15 minutes and will resume "
@@ -170,15 +170,15 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "secret": (
-        NoticeText("{place}a key or password has to be changed"),
-        NoticeText(
+        NotificationText("{place}a key or password has to be changed"),
+        NotificationText(
             "{since}: a key or password used for authentication expires soon.\n"
             "What to do: run `medmost check` to identify it, then replace it. No restart is needed."
         ),
     ),
     "stale": (
-        NoticeText("{system}: {kind} are out of date"),
-        NoticeText(
+        NotificationText("{system}: {kind} are out of date"),
+        NotificationText(
             "{since}: {kind} have not been read completely for a long time, although the system "
             "responds ({code}).\n"
             "What to do: run `medmost status`. If the system is throttling requests, ask its staff "
@@ -186,8 +186,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "still": (
-        NoticeText("the migration has stalled"),
-        NoticeText(
+        NotificationText("the migration has stalled"),
+        NotificationText(
             "The migration has made no progress since {since} ({code}).\n"
             "Nothing is lost.\n"
             "What to do: `medmost status` shows whether both systems respond, and `medmost migrate "
@@ -195,8 +195,8 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "stranger": (
-        NoticeText("{place}another patient's data was returned, {kind} ({count})"),
-        NoticeText(
+        NotificationText("{place}another patient's data was returned, {kind} ({count})"),
+        NotificationText(
             "Since {since}, known records have been returned with another patient's data: {count} "
             "({code}). Data type: {kind}.\n"
             "This data was not stored or sent, and the records are quarantined.\n"
@@ -206,15 +206,15 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "token": (
-        NoticeText("{system}: access denied"),
-        NoticeText(
+        NotificationText("{system}: access denied"),
+        NotificationText(
             "Since {since}, the system has not issued or accepted a token ({code}).\n"
             "Synchronization with it has stopped.\n"
             "What to do: check the API key, secret, signature and certificate with `medmost check`."
         ),
     ),
     "trial": (
-        NoticeText("medmost: test notification"),
-        NoticeText("This is a test. Notifications from medmost reach you, and no action is needed."),
+        NotificationText("medmost: test notification"),
+        NotificationText("This is a test. Notifications from medmost reach you, and no action is needed."),
     ),
 }

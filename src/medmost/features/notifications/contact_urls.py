@@ -12,7 +12,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from medmost.config.settings import Person
+from medmost.config.settings import Recipient
 from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 
 UrlTemplates = Mapping[ContactMethod, str]
@@ -29,7 +29,7 @@ def sample_urls(url_templates: UrlTemplates) -> list[str]:
     return [_build_url(url_templates, method, _SAMPLE_RECIPIENTS[method]) for method in url_templates]
 
 
-def with_method_urls(person: Person, url_templates: UrlTemplates) -> Person:
+def with_method_urls(person: Recipient, url_templates: UrlTemplates) -> Recipient:
     """Return the contact with URLs for its email, chat and phone appended to `urls`.
 
     If a method is no longer configured, it gets a placeholder URL that cannot be sent to, so the indexes of
@@ -41,14 +41,14 @@ def with_method_urls(person: Person, url_templates: UrlTemplates) -> Person:
     return msgspec.structs.replace(person, urls=(*person.urls, *method_urls)) if method_urls else person
 
 
-def address_labels(person: Person) -> list[str]:
+def address_labels(person: Recipient) -> list[str]:
     """Return a label for each URL of a `with_method_urls` result: the contact method or the URL scheme."""
     methods = _methods_of(person)
     explicit_urls = person.urls[: len(person.urls) - len(methods)]
     return [*(url.partition("://")[0] for url in explicit_urls), *methods]
 
 
-def _methods_of(person: Person) -> list[ContactMethod]:
+def _methods_of(person: Recipient) -> list[ContactMethod]:
     return [method for method in CONTACT_METHODS if getattr(person, method)]
 
 

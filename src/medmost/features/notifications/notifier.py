@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 import structlog
 
-from medmost.config import Contacts, Person
+from medmost.config import ContactSettings, Recipient
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.notifications.apprise_hooks import send_attempt
 from medmost.features.notifications.contact_urls import UrlTemplates, address_labels, with_method_urls
@@ -36,7 +36,7 @@ MAX_QUIET_HOURS: Final = timedelta(days=1)
 def post(
     state: NotifierState,
     notice: Notification,
-    people: Mapping[int, Person],
+    people: Mapping[int, Recipient],
     night: str,
     silences: Sequence[Silence] = (),
 ) -> NotifierState:
@@ -81,7 +81,7 @@ def post(
     return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), told=notified_by_incident)
 
 
-def _is_cancelable(person: Person, notice: Notification, silenced_until: datetime | None) -> bool:
+def _is_cancelable(person: Recipient, notice: Notification, silenced_until: datetime | None) -> bool:
     """Return whether the notification is delayed, and so can be canceled by an acknowledgment or recovery."""
     return not notice.over and (bool(person.after) or silenced_until is not None)
 
@@ -125,7 +125,7 @@ def _needs_attention(state: NotifierState, incident: str) -> bool:
 
 
 def _should_notify(
-    person: Person, contact_id: int, notice: Notification, already_notified: tuple[int, ...]
+    person: Recipient, contact_id: int, notice: Notification, already_notified: tuple[int, ...]
 ) -> bool:
     # Every contact who was notified of the incident gets the recovery, even if off duty.
     if notice.over:
@@ -134,7 +134,7 @@ def _should_notify(
     return subscribed and person.on_duty((notice.at + timedelta(minutes=person.after)).timestamp())
 
 
-def _send_time(person: Person, notice: Notification, night: str) -> datetime:
+def _send_time(person: Recipient, notice: Notification, night: str) -> datetime:
     """Return the earliest send time, after the contact's escalation delay and any quiet hours."""
     at = notice.at if notice.over else notice.at + timedelta(minutes=person.after)
     window = parse(night) if night and not notice.critical else None
@@ -178,7 +178,7 @@ class Notifier:
 
     def __init__(
         self,
-        contacts: Contacts,
+        contacts: ContactSettings,
         clock: Callable[[], datetime],
         load: Callable[[], Awaitable[NotifierState | None]],
         save: Callable[[NotifierState], Awaitable[None]],
@@ -252,7 +252,7 @@ class Notifier:
             )
 
     @property
-    def people(self) -> Mapping[int, Person]:
+    def people(self) -> Mapping[int, Recipient]:
         """All contacts by ID: first those from the configuration, then those added in the console.
 
         The ID of a configured contact is its index. `urls` includes the URLs of the contact's email, chat and
@@ -407,7 +407,7 @@ class Notifier:
             )
         return False
 
-    def _guard_connections(self, person: Person) -> AbstractContextManager[None]:
+    def _guard_connections(self, person: Recipient) -> AbstractContextManager[None]:
         """Return a context manager that blocks connections to hosts that the settings do not allow."""
         if isinstance(person, ConsoleContact):
             return self.destinations.watch(entered=True, unchecked=not person.checked)

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from medmost.app import App
-from medmost.config.settings import EVENTS, Person
+from medmost.config.settings import EVENTS, Recipient
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, InvalidAddress
@@ -228,7 +228,7 @@ def _validate_contact(app: App, request: SaveContact) -> ConsoleContact:
     """Validate the request and return the contact that it describes."""
     fields = {
         name: value
-        for name in Person.__struct_fields__
+        for name in Recipient.__struct_fields__
         if (value := getattr(request, name)) not in (None, "", [])
     }
     fields |= _parse_contact_methods(app, request)

@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from medmost.config.settings import Person
+from medmost.config.settings import Recipient
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.features.notifications import store as contacts
@@ -51,7 +51,7 @@ class Silence(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-class ConsoleContact(Person, frozen=True, kw_only=True):
+class ConsoleContact(Recipient, frozen=True, kw_only=True):
     """A contact that was added in the console.
 
     `checked` is true if its URLs were validated by `Destinations`. It is false for contacts saved by version
@@ -70,7 +70,7 @@ class NotifyPreferences(msgspec.Struct, frozen=True, kw_only=True):
 
 
 NO_PREFERENCES: Final = NotifyPreferences()
-NO_CONTACTS: Final = MappingProxyType[int, Person]({})
+NO_CONTACTS: Final = MappingProxyType[int, Recipient]({})
 
 
 def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:

@@ -12,14 +12,14 @@ from typing import Final
 from medmost.features.notifications.catalog import NOTIFICATIONS
 from medmost.features.notifications.state import Event, Notification
 from medmost.i18n.brakes import DRIFTS, REASONS
-from medmost.i18n.labels import NoticeText
+from medmost.i18n.labels import NotificationText
 from medmost.i18n.names import Lang, Titles, duration, format_moment, kind_name, system_name
 from medmost.logging import mask
 
 _CERTIFICATE_EXPIRY: Final = {
-    "MM-CERTIFICATE-DAY": NoticeText("Expires within a day"),
-    "MM-CERTIFICATE-MONTH": NoticeText("Expires within 30 days"),
-    "MM-CERTIFICATE-WEEK": NoticeText("Expires within 7 days"),
+    "MM-CERTIFICATE-DAY": NotificationText("Expires within a day"),
+    "MM-CERTIFICATE-MONTH": NotificationText("Expires within 30 days"),
+    "MM-CERTIFICATE-WEEK": NotificationText("Expires within 7 days"),
 }
 
 
@@ -45,7 +45,7 @@ def render_notification(
     """
     reason = REASONS.get(event.code or "", REASONS["MM-BRAKE-DELETES"])
     expiry = _CERTIFICATE_EXPIRY.get(event.code or "", _CERTIFICATE_EXPIRY["MM-CERTIFICATE-MONTH"])
-    every_kind = NoticeText("all data types").text(lang)
+    every_kind = NotificationText("all data types").text(lang)
     values = {
         "system": system_name(event.system, lang),
         "kind": kind_name(event.object_kind, lang, titles) if event.object_kind else every_kind,

@@ -53,7 +53,7 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
 
     Field titles and code labels are taken from the mapping.
     """
-    from medmost.i18n.field_errors import unfit_reason, unfit_value
+    from medmost.i18n.field_errors import invalid_reason, invalid_value
     from medmost.i18n.formatting import format_value, found_in
 
     if len(cards) > MAX_CARDS:
@@ -83,8 +83,8 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
             )
             out.print(f"  {localized(names)}: {side_state['ref'] or localized(_('no record'))}, {version}")
             for problem in (problem for problem in card["unfit"] if problem["side"] == side):
-                reason = unfit_reason(problem["reason"], problem["allowed"], lang())
-                value_text = unfit_value(problem.get("value")) or found_in(problem["value_class"], lang())
+                reason = invalid_reason(problem["reason"], problem["allowed"], lang())
+                value_text = invalid_value(problem.get("value")) or found_in(problem["value_class"], lang())
                 suffix = f" ({value_text})" if problem["reason"] != "missing" else ""
                 out.print(f"    {problem['title'][lang()]}: {reason}{suffix}", style="red")
             for name, value in (side_state.get("now") or {}).items():

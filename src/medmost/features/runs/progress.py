@@ -129,7 +129,7 @@ async def hold_run_lease(app: App, what: runs.RunType, request: AuditNow | Migra
     """
     leaders = app.engine.leaders
     leader = leaders.leader_for(f"run.{what}")
-    if not app.database.shared or leader.token is not None or not await leader.leads():
+    if not app.database.shared or leader.token is not None or not await leader.is_leader():
         yield
         return
     await app.database.write(
@@ -181,5 +181,5 @@ async def send_notifications(app: App) -> AsyncIterator[None]:
         yield
     finally:
         stop.set()
-        app.wakeup.ring("notify")
+        app.wakeup.notify("notify")
         await asyncio.gather(*tasks)

@@ -11,7 +11,7 @@ import structlog
 
 from medmost import failures
 from medmost.app import App
-from medmost.config.settings import Audit
+from medmost.config.settings import AuditSettings
 from medmost.domain.values.maintenance_windows import parse
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.sliced import execute_slice as audit_slice
@@ -99,7 +99,7 @@ async def _execute(operate: Operate, request: AuditNow | Migrate) -> None:
         log.warning("background run failed", operation=request.operation, run=request.run, code=error.code)
 
 
-def schedule_audit(tx: Transaction, settings: Audit, now: float) -> int | None:
+def schedule_audit(tx: Transaction, settings: AuditSettings, now: float) -> int | None:
     """Queue an audit if one is due in the configured window. Return its ID, or None if none is due."""
     window = parse(settings.at)
     if window is None or not window.holds(now):

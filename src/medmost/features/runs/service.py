@@ -92,7 +92,7 @@ async def ask_run(app: App, request: AskRun) -> dict[str, int]:
         return runs.enqueue(tx, what, request.actor, options, app.context.clock.now())
 
     id_ = await app.database.write(write)
-    app.wakeup.ring("runs")
+    app.wakeup.notify("runs")
     return {"id": id_}
 
 

@@ -15,7 +15,7 @@ import msgspec
 import orjson
 from msgspec.structs import replace
 
-from medmost.config.settings import Gate
+from medmost.config.settings import GateSettings
 from medmost.domain import rollout
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
@@ -42,7 +42,7 @@ AUDIT_SETTING_PREFIX = "gate.audit"
 
 
 # ---------------------------------------------------------------- thresholds
-def profile_of(gate: Gate, kind: Kind) -> Profile:
+def profile_of(gate: GateSettings, kind: Kind) -> Profile:
     """Return the thresholds for a kind according to the current settings."""
     name = gate.profile if trial_of(kind.name) == Stage.DOUBLE_ENTRY else f"{gate.profile}-shadow"
     overrides = {
@@ -62,7 +62,7 @@ def required_operations(kind: Kind) -> tuple[str, ...]:
 
 
 def start_round(
-    tx: Transaction, context: Context, gate: Gate, kind: str, actor: str, *, reached: int = 0
+    tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str, *, reached: int = 0
 ) -> Trial:
     """Start a new trial round with the current thresholds, and record their hash in the journal first."""
     previous, now = trials.all_trials(tx).get(kind), context.clock.now()
@@ -126,7 +126,7 @@ def _add_counts(count: Count, row: dict[str, Any]) -> None:
     count.people += row["gosuslugi"] + row["emias"]
 
 
-def evaluate(tx: Transaction, context: Context, gate: Gate, kind: str) -> stages.Gate:
+def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> stages.Gate:
     """Evaluate a kind's gate and return each criterion's threshold and value, and the next stage."""
     stage = kind_stages.stages(tx)[kind].stage
     trial = trials.all_trials(tx).get(kind)

@@ -10,7 +10,7 @@ import asyncio
 
 import structlog
 
-from medmost.config.settings import Gate
+from medmost.config.settings import GateSettings
 from medmost.domain import double_entry
 from medmost.domain.merge import merge
 from medmost.domain.record import Side
@@ -36,7 +36,7 @@ MIN_EXTRA_POLL_INTERVAL_SECONDS = 60.0
 class TrialMonitor:
     """The trial monitor. It runs in the process that has the `schedule` role."""
 
-    def __init__(self, engine: Engine, gate: Gate) -> None:
+    def __init__(self, engine: Engine, gate: GateSettings) -> None:
         self.engine, self.gate = engine, gate
         self._last_poll_requests: dict[tuple[Side, str], float] = {}
 
@@ -64,7 +64,7 @@ class TrialMonitor:
         if await database.read(lambda tx: transitions.kinds_to_roll_back(tx, context, self.gate)):
             rolled_back = await database.write(lambda tx: transitions.roll_back(tx, context, self.gate))
             log.warning("kinds were rolled back to their trial stage", kinds=sorted(rolled_back))
-            self.engine.wakeup.ring("notify")
+            self.engine.wakeup.notify("notify")
         return unread
 
     def _request_poll(self, side: Side, kind: str) -> None:
@@ -80,7 +80,7 @@ class TrialMonitor:
 
 # ---------------------------------------------------------------- sampling planned writes for review
 def writes_due_for_sampling(
-    tx: Transaction, context: Context, gate: Gate
+    tx: Transaction, context: Context, gate: GateSettings
 ) -> dict[str, list[tuple[int, Side]]]:
     """Return the writes (pair ID, side) planned since the last sample, for each kind that is due for one."""
     writes_by_kind: dict[str, list[tuple[int, Side]]] = {}
@@ -110,7 +110,7 @@ def _planned_writes(tx: Transaction, trial: Trial, stage: Stage) -> list[tuple[i
     return [(pair, Side(side)) for pair, side, bucket in rows if not stage.writes(bucket)]
 
 
-def draw_samples(tx: Transaction, context: Context, gate: Gate) -> dict[str, int]:
+def draw_samples(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, int]:
     """Submit a uniform random sample of the planned writes for review. Return the sample size by kind."""
     sample_sizes: dict[str, int] = {}
     for kind, planned in writes_due_for_sampling(tx, context, gate).items():

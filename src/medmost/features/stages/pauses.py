@@ -47,7 +47,7 @@ async def set_pause(app: App, request: SetPause) -> dict[str, list[str]]:
         journal.append(tx, app.context.writer, now, entry, [])
 
     await app.database.write(write)
-    app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+    app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     return {"paused" if paused else "resumed": [*map(str, systems), *kinds]}
 
 
@@ -75,5 +75,5 @@ async def end_expired_pauses(app: App) -> list[str]:
         return []
     expired = await app.database.write(write)
     if expired:
-        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+        app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
     return expired

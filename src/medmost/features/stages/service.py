@@ -65,7 +65,7 @@ async def approve_stage(app: App, request: ApproveStage) -> dict[str, str]:
 async def _apply_change(app: App, change: Callable[[Transaction], dict[str, str]]) -> dict[str, str]:
     """Run a stage change in a transaction, then wake the workers that it affects."""
     result = await app.database.write(change)
-    app.wakeup.ring("deliver.gosuslugi", "deliver.emias", "trials", "notify")
+    app.wakeup.notify("deliver.gosuslugi", "deliver.emias", "trials", "notify")
     return result
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from medmost.config.settings import Gate
+from medmost.config.settings import GateSettings
 from medmost.domain import rollout
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
@@ -35,7 +35,7 @@ ROLLBACK_CODE = "MM-GATE-BACK"
 def ask(
     tx: Transaction,
     context: Context,
-    gate: Gate,
+    gate: GateSettings,
     kind: str,
     stage_name: str,
     actor: str,
@@ -67,7 +67,7 @@ def ask(
     return {kind: current, "proposed": stage, "by": actor, "next": f"medmost stage approve {kind}"}
 
 
-def approve(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str) -> dict[str, str]:
+def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, actor: str) -> dict[str, str]:
     """Apply the stage that another user proposed, after checking the gate again.
 
     Raises:
@@ -90,7 +90,7 @@ def approve(tx: Transaction, context: Context, gate: Gate, kind: str, actor: str
     return {kind: stage}
 
 
-def allowed_stages(tx: Transaction, context: Context, gate: Gate, kind: str) -> list[str]:
+def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> list[str]:
     """Return the stages that `ask` would currently accept, most restrictive first."""
     current_share, allowed = _current_stage(tx, kind).share, list[str]()
     for stage in stages_of(kind):
@@ -107,7 +107,7 @@ def _current_stage(tx: Transaction, kind: str) -> Stage:
     return kind_stages.stages(tx)[kind].stage
 
 
-def _check_promotion(tx: Transaction, context: Context, gate: Gate, kind: str, stage: Stage) -> None:
+def _check_promotion(tx: Transaction, context: Context, gate: GateSettings, kind: str, stage: Stage) -> None:
     """Raise `Fatal` unless the kind can be promoted to `stage`.
 
     A kind on trial advances one share at a time, and only if its gate is open. A kind that has never been on
@@ -142,7 +142,7 @@ def _check_promotion(tx: Transaction, context: Context, gate: Gate, kind: str, s
 def _change_stage(
     tx: Transaction,
     context: Context,
-    gate: Gate,
+    gate: GateSettings,
     kind: str,
     stage: Stage,
     actor: str,
@@ -180,7 +180,7 @@ def _change_stage(
 
 
 # ---------------------------------------------------------------- automatic transitions
-def kinds_to_roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
+def kinds_to_roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, str]:
     """Return the kinds that must stop writing, each with the criterion that requires the rollback."""
     stages, reasons = kind_stages.stages(tx), {}
     cutoff = context.clock.now() - gate.patience
@@ -196,7 +196,7 @@ def kinds_to_roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[st
     return reasons
 
 
-def roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
+def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str, str]:
     """Roll the failing kinds back to their trial stage and start new rounds. Return the reasons by kind."""
     reasons = kinds_to_roll_back(tx, context, gate)
     for kind, reason in reasons.items():
@@ -210,7 +210,7 @@ def roll_back(tx: Transaction, context: Context, gate: Gate) -> dict[str, str]:
     return reasons
 
 
-def start_needed_rounds(tx: Transaction, context: Context, gate: Gate) -> list[str]:
+def start_needed_rounds(tx: Transaction, context: Context, gate: GateSettings) -> list[str]:
     """Start the trial rounds that are needed at startup, and return the affected kinds.
 
     A kind gets a new round if its mapping has changed, because results from the previous mapping no longer

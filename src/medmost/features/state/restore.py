@@ -199,5 +199,5 @@ def _set_aside(state: Path) -> Path | None:
 
 
 def _unwritable(state: Path, error: Exception) -> Fatal:
-    message = reason(state, error, ours=True)
+    message = reason(state, error, internal=True)
     return Fatal("MM-STATE-WRITE", _("the state database cannot be written: {reason}").format(reason=message))

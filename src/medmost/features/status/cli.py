@@ -106,7 +106,7 @@ def print_synced(result: dict[str, Any]) -> None:
 
 def print_shift(report: dict[str, Any]) -> None:
     """Print the shift report, using the same labels as the console."""
-    from medmost.i18n.journal_entries import act_name
+    from medmost.i18n.journal_entries import action_name
 
     incidents = table(
         localized(_("event")),
@@ -130,5 +130,5 @@ def print_shift(report: dict[str, Any]) -> None:
         localized(_("most recent")),
     )
     for row in report["acts"]:
-        actions.add_row(act_name(row, lang()), str(row["count"]), row["actor"], at(row["last"]))
+        actions.add_row(action_name(row, lang()), str(row["count"]), row["actor"], at(row["last"]))
     out.print(actions if report["acts"] else translate("No operator actions in this period."))

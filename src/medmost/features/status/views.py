@@ -98,7 +98,7 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
         while True:
-            me = await ports.gate.who(token, person=False) if token else None
+            me = await ports.gate.authenticate(token, person=False) if token else None
             view = await overview(ports, lang, me)
             inline_banners = [] if me else await _banners(ports, lang, None)  # a wall display has no header
             for part in ("now", "kinds"):
@@ -117,7 +117,7 @@ async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> Serve
     token, pair = request.cookies.get(ports.gate.cookie, ""), request.query_params.get("pair", "")
 
     async def stream() -> AsyncIterator[ServerSentEventMessage]:
-        while await ports.gate.who(token, person=False) is not None:
+        while await ports.gate.authenticate(token, person=False) is not None:
             yield ServerSentEventMessage(event="mark", data=await fingerprint_of(ports, of, pair))
             await asyncio.sleep(UPDATE_INTERVAL_SECONDS)
 

@@ -82,7 +82,7 @@ async def begin(request: WebRequest, ports: Ports, data: JSONBody[SignIn]) -> di
     token = await ports.gate.sign_in(
         data.name.strip().lower(), data.password, client_address(request), data.code
     )
-    user = await ports.gate.who(token) if token else None
+    user = await ports.gate.authenticate(token) if token else None
     if user is None:
         raise Fatal("MM-WEB-PASSWORD", _("incorrect username or password"))
     return _session(user) | {"token": token}

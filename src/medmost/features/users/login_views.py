@@ -161,7 +161,7 @@ async def openid(request: WebRequest, ports: Ports) -> Redirect:
     next_url = safe_redirect_target(request.query_params.get("next", "/"))
     if not same_origin(request):
         return Redirect(f"/sign-in?{urlencode({'next': next_url})}", status_code=303)
-    cookie, authorization_url = await provider.begin(next_url, again=user is not None)
+    cookie, authorization_url = await provider.start_login(next_url, again=user is not None)
     return Redirect(authorization_url, status_code=303, cookies=[_openid_cookie(ports, cookie)])
 
 
@@ -203,7 +203,7 @@ def _provider(ports: ConsolePorts) -> Provider:
 
 async def _current_user(request: WebRequest, ports: ConsolePorts) -> SignedInUser | None:
     token = request.cookies.get(ports.gate.cookie)
-    return await ports.gate.who(token) if token else None
+    return await ports.gate.authenticate(token) if token else None
 
 
 def _openid_cookie(ports: ConsolePorts, value: str) -> Cookie:

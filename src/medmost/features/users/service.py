@@ -39,7 +39,7 @@ async def add_user(app: App, request: AddUser) -> dict[str, str]:
             ),
         )
     password = await passwords.check_strength(request.password, name)
-    account = accounts.Account(
+    account = accounts.UserAccount(
         name=name,
         role=role,
         password=await passwords.hash_password(password),
@@ -130,7 +130,7 @@ async def list_users(app: App, _: ListUsers) -> list[Account]:
             disabled=account.disabled_at is not None,
             organization=account.organization,
         )
-        for account in await app.database.read(accounts.listed)
+        for account in await app.database.read(accounts.list_accounts)
     ]
 
 

@@ -33,7 +33,7 @@ def translate_file_error(path: Path, error: BaseException | None) -> Unusable | 
             ),
         )
     if code in _UNUSABLE:
-        message = reason(path, error, ours=True) if isinstance(error, Exception) else EMPTY
+        message = reason(path, error, internal=True) if isinstance(error, Exception) else EMPTY
         return Unusable(
             "MM-STATE-WRITE",
             _("the state database cannot be read or written: {reason}").format(reason=message),

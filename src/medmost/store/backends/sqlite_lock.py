@@ -45,7 +45,7 @@ class StateLock:
             new = not self._path.exists()
             handle = os.open(self._path, os.O_RDWR | os.O_CREAT, 0o600)
         except OSError as error:
-            raise Fatal("MM-STATE-WRITE", reason(self._path, error, ours=True)) from error
+            raise Fatal("MM-STATE-WRITE", reason(self._path, error, internal=True)) from error
         if new:
             inherit_owner(self._path)
         try:

@@ -146,7 +146,7 @@ class Engine:
     async def _wake_on_stop(self, stop: asyncio.Event) -> None:
         """Wake the sleeping loops when `stop` is set, because a polling loop can sleep for up to a minute."""
         await stop.wait()
-        self.wakeup.ring(
+        self.wakeup.notify(
             *(f"{topic}.{side}" for topic in ("deliver", "relay", "poll", "watch") for side in BOTH)
         )
 
@@ -255,7 +255,7 @@ class Engine:
 
     async def _poll_loop(self, side: Side, stop: asyncio.Event) -> None:
         leases = PollLeases(self.leaders, side.value, self.context.mappings)
-        async with ListReaders[None](partial(self.wakeup.ring, f"poll.{side}")) as lists:
+        async with ListReaders[None](partial(self.wakeup.notify, f"poll.{side}")) as lists:
             while not stop.is_set():
                 await leases.release_surplus(lists.running())
                 if self.context.in_maintenance(side):
@@ -298,13 +298,13 @@ class Engine:
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.make_due(side, kinds)
-        self.wakeup.ring(f"poll.{side}")
+        self.wakeup.notify(f"poll.{side}")
 
     async def _resume(self, side: Side) -> None:
         """Resume polling and delivery immediately after a system becomes available again."""
         self.schedule.after_outage(side)
         self.pollers[side].resting.clear()
-        self.wakeup.ring(f"poll.{side}", f"deliver.{side}")
+        self.wakeup.notify(f"poll.{side}", f"deliver.{side}")
         await self._read_pending_records(side)
 
     async def _watch_loop(self, side: Side, stop: asyncio.Event) -> None:
@@ -327,11 +327,11 @@ class Engine:
                 await self.database.check()
                 next_check = now + DAY
             await housekeeping.checkpoint(self.context, self.database)
-            if is_leader := may_lead and await leader.leads():
+            if is_leader := may_lead and await leader.is_leader():
                 await housekeeping.run_housekeeping(self.context, self.database, leader)
             await self._environment_guard.check()
             if is_leader and await self.freshness.check(self.presence.since()):
-                self.wakeup.ring("notify")
+                self.wakeup.notify("notify")
             for side in BOTH if is_leader else ():
                 await self._read_pending_records(side)
             try:

@@ -109,7 +109,7 @@ class ClockMonitor:
                 self._on_set_back(seconds)
         elif not self._database.shared or monotonic - self._detected_at > CLOCK_PROPAGATION_SECONDS:
             return
-        if not self._database.shared or await self._leader.leads():
+        if not self._database.shared or await self._leader.is_leader():
             await self._database.write(
                 partial(self._adjust_deadlines, detected=seconds > MAX_CLOCK_LAG_SECONDS)
             )

@@ -115,7 +115,7 @@ class LiveSettings:
             setattr(context.limits, name, value)
         pace = self._engine.freshness.pace = PollInterval(config.poll.min, config.poll.max)
         self._engine.schedule.set_interval(pace)
-        self._engine.wakeup.ring(*(f"poll.{side}" for side in BOTH))
+        self._engine.wakeup.notify(*(f"poll.{side}" for side in BOTH))
         for side, system_config in (
             (Side.GOSUSLUGI, config.systems.gosuslugi),
             (Side.EMIAS, config.systems.emias),

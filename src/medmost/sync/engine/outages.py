@@ -175,7 +175,7 @@ class OutageMonitor:
     async def _emit_event(self, event: str, side: Side, kind: str = "", code: str = "") -> None:
         now = self._context.clock.now()
         await self._database.write(lambda tx: events.add_event(tx, now, event, side.value, kind, code))
-        self._wakeup.ring("notify")
+        self._wakeup.notify("notify")
 
 
 def _is_outage(error: MedmostError) -> bool:

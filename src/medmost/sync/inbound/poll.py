@@ -160,7 +160,7 @@ class Poller:
                 on_progress=on_progress,
             )
         if await self._write(leads, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)):
-            self.wakeup.ring(*delivery_topics([self.side]))
+            self.wakeup.notify(*delivery_topics([self.side]))
 
     async def _write(self, leads: Leadership, work: Work[T]) -> T:
         """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.
@@ -208,7 +208,7 @@ class Poller:
             return await self._write(leads, partial(ingest, page=observations))
 
         async for page in pages:
-            if not await leads.leads():
+            if not await leads.is_leader():
                 raise PollLeaseLost
             cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
             commit = partial(ingest, unchanged={(self.side, kind): page.unchanged}, cursor=cursor)
@@ -227,7 +227,7 @@ class Poller:
             result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
             result.new += ingested.number
             on_progress(result.read, page.total)
-            self.wakeup.ring(*delivery_topics(ingested.owed))
+            self.wakeup.notify(*delivery_topics(ingested.owed))
             empty_pages.count(page.unchanged + len(page.observations))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
@@ -263,7 +263,7 @@ class Poller:
             isolated = IsolatedIngest(self._ingest_read)
             ingested = await isolated.ingest(observations)
             new_count += ingested.number
-            self.wakeup.ring(*delivery_topics(ingested.owed))
+            self.wakeup.notify(*delivery_topics(ingested.owed))
             errors = {
                 ref: response
                 for ref, response in zip(batch, responses, strict=True)

@@ -180,12 +180,12 @@ class Receiver:
 
         isolated = IsolatedIngest(ingest)
         ingested = await isolated.ingest([*webhook.predecessors, *filter(None, [webhook.observation])])
-        self.wakeup.ring(*delivery_topics(ingested.owed))
+        self.wakeup.notify(*delivery_topics(ingested.owed))
         return ["later" if isolated.skipped else "accepted"]
 
     async def _commit(self, webhooks: Sequence[_WebhookEvent]) -> list[Verdict | None]:
         verdicts, ingested = await self.database.write(lambda tx: self._ingest_batch(tx, webhooks))
-        self.wakeup.ring(*delivery_topics(ingested.owed))
+        self.wakeup.notify(*delivery_topics(ingested.owed))
         return verdicts
 
     def _ingest_batch(

@@ -170,7 +170,7 @@ class BrokerFeed:
             batch = await consumer.take(RECEIVE_TIMEOUT_SECONDS)
             if batch is not None:
                 self._pending.append(PendingBatch(batch, list(dict.fromkeys(batch.refs))))
-                self._wakeup.ring(self.topic)
+                self._wakeup.notify(self.topic)
 
     async def _wait_for_capacity(self) -> None:
         try:
@@ -193,7 +193,7 @@ class BrokerFeed:
                 why=error.en,
             )
         self.lost = True
-        self._wakeup.ring(self.topic)
+        self._wakeup.notify(self.topic)
 
 
 async def sleep_unless_stopped(stop: asyncio.Event, seconds: float) -> None:

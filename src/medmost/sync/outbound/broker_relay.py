@@ -68,7 +68,7 @@ class Relay:
                         why=error.en,
                     )
                 self.trouble[side] = error
-                self._wakeup.ring(f"deliver.{side}")
+                self._wakeup.notify(f"deliver.{side}")
                 await sleep_unless_stopped(
                     stop, MIN_RECONNECT_SECONDS + OUTAGE.wait(attempts, self._context.jitter())
                 )

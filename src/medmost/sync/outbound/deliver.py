@@ -136,7 +136,7 @@ class Deliverer:
         """Clean up after a request. An exception indicates a bug and is raised by the next iteration."""
         self._in_flight.discard(task)
         self._dispatch()
-        self.wakeup.ring(self._result_topic)
+        self.wakeup.notify(self._result_topic)
         if not task.cancelled() and task.exception() is not None:
             self._task_error = task.exception()
 
@@ -233,7 +233,7 @@ class Deliverer:
             if results:
                 self._on_results(results)
             if self.side.other in due_sides:  # this side has just claimed, so it needs no wake-up
-                self.wakeup.ring(f"deliver.{self.side.other}")
+                self.wakeup.notify(f"deliver.{self.side.other}")
             return claimed._replace(more=claimed.more or acknowledged)
 
     async def _isolate(self, results: list[Outcome], error: Exception) -> None:
@@ -245,7 +245,7 @@ class Deliverer:
         async def apply(part: Sequence[Outcome]) -> None:
             due_sides = await self.database.write(lambda tx: apply_results(tx, self.context, part))
             self._on_results(list(part))
-            self.wakeup.ring(*(f"deliver.{side}" for side in due_sides))
+            self.wakeup.notify(*(f"deliver.{side}" for side in due_sides))
 
         async def hold(outcome: Outcome, cause: Exception) -> None:
             request = outcome.flight

@@ -53,7 +53,7 @@ class SmevReplyConsumer:
         """Poll the queue until `stop` is set. Only the process that holds the leader lease polls."""
         try:
             while not stop.is_set():
-                if await leader.leads():
+                if await leader.is_leader():
                     await self.check()
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(stop.wait(), POLL_SECONDS)

@@ -16,7 +16,7 @@ from medmost.systems.clock import Clock
 class TokenLease(Protocol):
     """A lease that lets one process renew a token while the others wait for the result."""
 
-    async def leads(self) -> bool:
+    async def is_leader(self) -> bool:
         """Try to acquire the lease, and return whether this process holds it."""
 
     async def give_up(self) -> None: ...
@@ -160,7 +160,7 @@ class TokenManager:
         """Return a new token, either from another process or from the system."""
         if self._lease is None:
             return await self._fetch_token()
-        while not await self._lease.leads():
+        while not await self._lease.is_leader():
             if (shared_token := await self._adopt_stored_token()) is not None:
                 return shared_token
             await self._clock.sleep(LEASE_POLL_SECONDS)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from medmost.config.settings import Gate
+from medmost.config.settings import GateSettings
 from medmost.domain.errors import Transient
 from medmost.features.stages import gate
 from medmost.store.controls import stages
@@ -143,7 +143,7 @@ class RespondingService(ExistingService):
 async def test_forwarded_bookings_are_compared_with_the_clinics_entries(tmp_path: Path) -> None:
     async with booking_env(tmp_path) as (env, default_hub):
         await set_stage(env, "double-entry")
-        await env.database.write(lambda tx: gate.start_round(tx, env.context, Gate(), "visit", "ann"))
+        await env.database.write(lambda tx: gate.start_round(tx, env.context, GateSettings(), "visit", "ann"))
         await env.database.write(
             lambda tx: tx.execute("UPDATE trial SET began_at = 0")
         )  # EMIAS has its own clock

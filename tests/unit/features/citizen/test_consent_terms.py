@@ -12,7 +12,7 @@ import pytest
 
 from medmost.config import write_defaults
 from medmost.config.defaults import CONSENT_TEMPLATE
-from medmost.config.settings import Keep, Legal
+from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.config.system_files import with_channels
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
@@ -47,7 +47,7 @@ RECORDS = {
     },
 }
 PERIODS = {"ru": ("25 лет", "3 года", "1 год"), "en": ("25 years", "3 years", "1 year")}
-LEGAL = Legal(operator="ООО «Мост»", policy_basis="basis 1", booking_basis="basis 2")
+LEGAL = LegalSettings(operator="ООО «Мост»", policy_basis="basis 1", booking_basis="basis 2")
 
 
 def terms_with(channels: dict[str, Any], **changes: Any) -> Terms:
@@ -87,7 +87,9 @@ def test_consent_matches_every_combination_of_channels(lang: Lang) -> None:
 
 
 def test_consent_states_the_controller_version_and_configured_retention() -> None:
-    read = consent.document("ru", terms_with({"result": "remd"}, keep=Keep(documents=3652, journal=90)))
+    read = consent.document(
+        "ru", terms_with({"result": "remd"}, keep=RetentionSettings(documents=3652, journal=90))
+    )
     assert all(text in read.text for text in ("ООО «Мост»", read.version, "10 лет", "90 дней"))
     assert "25 лет" not in read.text
     assert [period(days, "ru") for days in (1, 22, 111, 366, 4018, 7670)] == [
@@ -177,7 +179,7 @@ async def test_new_recipient_is_reported_until_the_consents_name_it(tmp_path: Pa
         _, link, text = await after.paper(anna, 0)
         assert (link.id, link.consent["previous"]["recipients"], "ФЕРЗЛ" in text) == (link_id, [], True)
         assert (await findings(env, after.terms))["MM-LINK-RECIPIENT"].endswith("online: 0, on paper: 2")
-        on_paper = Legal(operator="Стенд", policy_basis="basis", paper_recipients=("ferzl",))
+        on_paper = LegalSettings(operator="Стенд", policy_basis="basis", paper_recipients=("ferzl",))
         assert await findings(env, default_terms(legal=on_paper, ferzl=True)) == {}
 
 
@@ -198,7 +200,7 @@ async def test_receipt_outlasts_new_settings_and_a_new_link(tmp_path: Path) -> N
         anna, pages = await unlinked_anna(env), citizen_pages(env, legal=LEGAL)
         await agree(pages, anna)
         await pages.withdraw(anna, 0)
-        later = citizen_pages(env, legal=Legal(operator="Другой", policy_basis="basis 3"))
+        later = citizen_pages(env, legal=LegalSettings(operator="Другой", policy_basis="basis 3"))
         _, link, text = await later.paper(anna, 0)
         assert (link.state, "ООО «Мост»" in text) == ("revoked", True)
         await agree(later, anna)

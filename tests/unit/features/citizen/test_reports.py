@@ -13,7 +13,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from medmost.config import Person
+from medmost.config import Recipient
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.citizen import presenters
@@ -266,7 +266,7 @@ def test_security_contact_gets_a_critical_notification() -> None:
     event = Event(kind="disputed", at=now, system="", object_kind="result", code=NOT_MINE)
     _, (notification,) = rules.tick(rules.event(NotifierState(), event)[0], now)
     assert (notification.code, notification.critical) == ("MM-NTF-DISPUTED", True)
-    assert Person(name="security", events=("patient",), least="critical").wants(notification.group)
+    assert Recipient(name="security", events=("patient",), least="critical").wants(notification.group)
     assert "not theirs: 1" in notification.body
 
 

@@ -9,7 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 from tools import certificates
 
-from medmost.config.settings import Contacts, Notices, Person
+from medmost.config.settings import ContactSettings, NotificationSettings, Recipient
 from support.console.server import console_env
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
@@ -26,8 +26,8 @@ class BusyServer(MailHandler):
         return await super().handle_DATA(server, session, envelope)
 
 
-def contacts(url: str) -> Contacts:
-    return Contacts(people=(Person(name="Дежурный", urls=(url,)),))
+def contacts(url: str) -> ContactSettings:
+    return ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),))
 
 
 async def test_server_response_is_logged_once_per_incident(tmp_path: Path) -> None:
@@ -51,7 +51,7 @@ async def test_private_ca_is_trusted_only_if_configured(tmp_path: Path, trusted:
     files, inbox = certificates.make(tmp_path), MailHandler()
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files["both"])
-    settings = Notices(ca=str(files["ca"]) if trusted else "")
+    settings = NotificationSettings(ca=str(files["ca"]) if trusted else "")
     with mail_server(inbox, tls_context=context) as port:
         url = mailbox(port).replace("insecure", "starttls")
         async with console_env(tmp_path, contacts=contacts(url), notices=settings) as env:

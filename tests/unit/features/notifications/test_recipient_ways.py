@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.config.settings import Person
+from medmost.config.settings import Recipient
 from medmost.domain.values.contacts import ContactMethod
 from medmost.features.notifications.contact_urls import address_labels, sample_urls, with_method_urls
 from medmost.features.notifications.sender import recipients
@@ -18,7 +18,7 @@ URL_TEMPLATES: dict[ContactMethod, str] = {
 
 
 def test_contacts_are_expanded_with_the_configured_templates() -> None:
-    person = Person(
+    person = Recipient(
         name="Анна", urls=("json://example.ru",), mail="anna@example.ru", telegram="@duty_channel"
     )
     expanded = with_method_urls(person, URL_TEMPLATES)
@@ -32,7 +32,7 @@ def test_contacts_are_expanded_with_the_configured_templates() -> None:
 
 
 def test_removed_contact_method_leaves_an_empty_url_in_its_position() -> None:
-    person = Person(name="Анна", mail="anna@example.ru", telegram="123456789")
+    person = Recipient(name="Анна", mail="anna@example.ru", telegram="123456789")
     urls = with_method_urls(person, {"telegram": URL_TEMPLATES["telegram"]}).urls
     assert (urls[0], recipients(urls[0])) == ("mail://", ("",))
     assert urls[1].endswith("/123456789")

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from medmost.config.settings import Audit
+from medmost.config.settings import AuditSettings
 from medmost.features.runs import store as runs
 from medmost.features.runs.progress import report_stall
 from medmost.features.runs.scheduler import schedule_audit
@@ -64,7 +64,7 @@ def test_old_reports_are_deleted_but_their_summaries_remain(
 
 
 def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
-    settings = Audit(at="daily 03:00-05:00", repair=True)
+    settings = AuditSettings(at="daily 03:00-05:00", repair=True)
     night = datetime(2026, 11, 23, 3, 30, tzinfo=ZoneInfo("Europe/Moscow")).timestamp()
     assert schedule_audit(tx, settings, night) is None, "a new installation has nothing to compare yet"
     journal.append(tx, "main", night - 20 * HOUR, {"act": "init"}, [])
@@ -76,7 +76,7 @@ def test_schedule_requests_one_audit_per_window(tx: sqlite3.Connection) -> None:
     run = runs.by_id(tx, run_id)
     assert run is not None
     assert (run.actor, run.wish, run.state) == ("schedule", {"repair": True, "scope": "nightly"}, "asked")
-    assert schedule_audit(tx, Audit(at=""), night + 48 * HOUR) is None
+    assert schedule_audit(tx, AuditSettings(at=""), night + 48 * HOUR) is None
 
 
 def test_stall_is_reported_once_and_cleared_by_progress(tx: sqlite3.Connection) -> None:

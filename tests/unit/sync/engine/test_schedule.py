@@ -189,13 +189,13 @@ class Rival:
         self._env, self._clock, self._silence = env, clock, silence
         self.denied: list[bool] = []
 
-    async def leads(self) -> bool:
+    async def is_leader(self) -> bool:
         self._clock.at += self._silence if self.denied else 0.0
         take = partial(
             leader.acquire_lease, name="poll.emias", holder="rival", now=self._clock.at, seconds=60
         )
         self.denied.append(await self._env.database.write(take) is None)
-        return await self.own.leads()
+        return await self.own.is_leader()
 
     def holds(self, tx: Transaction) -> bool:
         return self.own.holds(tx)
@@ -205,7 +205,7 @@ async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as env:
         rival = Rival(env, clock)
-        assert await rival.own.leads()
+        assert await rival.own.is_leader()
         poll_result = await env.engine.pollers[E].poll_once("policy", leads=rival)
         assert (poll_result.read, poll_result.handed_over) == (5, False)
         assert rival.denied == [True] * 5
@@ -215,7 +215,7 @@ async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=1.0) as env:
         rival = Rival(env, clock, silence=LEASE_SECONDS)
-        assert await rival.own.leads()
+        assert await rival.own.is_leader()
         poll_result = await env.engine.pollers[E].poll_once("policy", leads=rival)
         assert (rival.denied, poll_result.read, poll_result.handed_over) == ([True, False], 1, True)
         clock.at += 61
@@ -230,14 +230,14 @@ async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> Non
     async with slow_pages(tmp_path, clock, each=0.0) as env:
 
         class Stopped(Leader):
-            async def leads(self) -> bool:
-                was_leader = await super().leads()
+            async def is_leader(self) -> bool:
+                was_leader = await super().is_leader()
                 clock.at += 3 * LEASE_SECONDS
                 return was_leader
 
         before = await env.database.read(all_rows)
         leader = Stopped(env.context.clock, env.context.writer, env.database, "poll.emias")
-        assert await Leader.leads(leader)
+        assert await Leader.is_leader(leader)
         poll_result = await env.engine.pollers[E].poll_once("policy", leads=leader)
         assert (poll_result.read, poll_result.handed_over) == (0, True)
         assert await env.database.read(all_rows) == before
@@ -252,7 +252,7 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
     clock = HandClock()
     async with slow_pages(tmp_path, clock, each=0.0) as env:
         leader = Leader(env.context.clock, env.context.writer, env.database, "poll.emias")
-        assert await leader.leads()
+        assert await leader.is_leader()
         changes = env.emias.changes
 
         async def stopped(kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
@@ -263,7 +263,7 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
         env.emias.changes = stopped  # type: ignore[method-assign]  # advances the clock for each page
         poll_result = await env.engine.pollers[E].poll_once("policy", leads=leader.term())
         assert (poll_result.read, poll_result.handed_over) == (0, True)
-        assert await leader.leads()
+        assert await leader.is_leader()
 
 
 def all_rows(tx: Transaction) -> list[int]:

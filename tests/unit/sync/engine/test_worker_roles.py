@@ -20,7 +20,7 @@ from medmost.mapping import load_mappings
 from medmost.metrics import Metrics
 from medmost.server.http import serve
 from medmost.server.jobs import jobs
-from medmost.server.run import operating
+from medmost.server.run import operation_runner
 from medmost.server.worker import probe_systems, work
 from medmost.server.worker_metrics import serve_console, serve_metrics
 from medmost.store.history.throughput import Throughput
@@ -67,7 +67,7 @@ async def test_roles_together_run_all_jobs(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
 
         def job_names(roles: frozenset[str]) -> set[str]:
-            coroutines = jobs(env.app, operating(env.app), asyncio.Event(), roles)
+            coroutines = jobs(env.app, operation_runner(env.app), asyncio.Event(), roles)
             for job in coroutines:
                 job.close()
             return {job.__qualname__ for job in coroutines}

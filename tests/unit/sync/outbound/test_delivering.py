@@ -30,7 +30,7 @@ class FakeWakeup:
         self.notified: list[str] = []
         self.waited = 0
 
-    def ring(self, *topics: str) -> None:
+    def notify(self, *topics: str) -> None:
         self.notified += topics
 
     def forward(self, *_: str) -> None:

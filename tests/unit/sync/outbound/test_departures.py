@@ -124,7 +124,7 @@ async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -
             while (await env.database.read(deliveries.pending))["in_flight"] <= calls or not calls:
                 await asyncio.sleep(0.005)
         stop.set()
-        env.engine.wakeup.ring(deliverer.topic)  # as the engine does
+        env.engine.wakeup.notify(deliverer.topic)  # as the engine does
         await asyncio.sleep(0.01)
         sent = calls
         respond.set()

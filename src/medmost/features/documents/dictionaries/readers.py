@@ -20,7 +20,7 @@ from medmost.domain.limits import MAX_DEPTH, MAX_TABLE_BYTES, is_too_deep
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.files.access import read_limited, reason
 from medmost.files.spreadsheets import (
-    Line,
+    SheetRow,
     Table,
     TableError,
     corruption_of,
@@ -289,14 +289,14 @@ def _from_table(file: Path) -> Dictionary:
     )
 
 
-def _row(file: Path, table: Table, line: Line, columns: list[str], code: int | None) -> list[str]:
+def _row(file: Path, table: Table, line: SheetRow, columns: list[str], code: int | None) -> list[str]:
     """Return the cells of a line. `code` is the position of the key column."""
     message = (
         _('sheet "{sheet}", line {number}').format(sheet=table.sheet, number=line.number)
         if table.sheet
         else _("line {number}").format(number=line.number)
     )
-    if (misfit := table.misfit(line)) and misfit[0] > misfit[1]:
+    if (misfit := table.width_mismatch(line)) and misfit[0] > misfit[1]:
         raise _wrong(
             file,
             _("{reason}: {misfit} cells for {other_misfit} columns").format(

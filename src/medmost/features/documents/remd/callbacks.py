@@ -69,11 +69,11 @@ class RemdEndpoint:
         database: Database,
         templates: Templates,
         advice: Mapping[str, ErrorAction],
-        ring: Callable[[], None],
+        wake_up: Callable[[], None],
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
     ) -> None:
-        self._context, self._database, self._wake_up = context, database, ring
+        self._context, self._database, self._wake_up = context, database, wake_up
         self._templates, self._advice, self._allowed_networks = templates, advice, NetworkAllowlist(allow)
         self._trusted = tuple(trusted)
 

@@ -10,7 +10,7 @@ from medmost.domain.kinds import Kind
 from medmost.features.runs.audit.report import check_target, render_report, write_report_file
 from medmost.features.runs.audit.report_text import Lang, word
 from medmost.features.runs.schemas import Period
-from medmost.files.reports import Sheet
+from medmost.files.reports import ReportTable
 
 NUMBERS = ("audits", "healthy_audits", "objects_last", "level_share", "found", "repaired")
 
@@ -32,9 +32,9 @@ def write_period(
         _row(titles.get(name, name), previous.by_kind[name], count) for name, count in current.by_kind.items()
     ]
     sheets = {
-        "period": Sheet(headers, _total_rows(previous, current, lang)),
-        "by_what": Sheet(headers, by_what),
-        "by_kind": Sheet(headers, by_kind),
+        "period": ReportTable(headers, _total_rows(previous, current, lang)),
+        "by_what": ReportTable(headers, by_what),
+        "by_kind": ReportTable(headers, by_kind),
     }
     periods = {"days": days, "present": current, "former": previous}
     suffix = check_target(path).suffix.lower()

@@ -21,7 +21,7 @@ from medmost.features.runs.audit.report_text import LABELS, Labels, Lang, word
 from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
 from medmost.features.runs.store import RunRow
 from medmost.files.access import reason
-from medmost.files.reports import Sheet, page, workbook
+from medmost.files.reports import ReportTable, page, workbook
 from medmost.translation import gettext as _
 
 SUFFIXES = (".json", ".html", ".xlsx")
@@ -86,7 +86,7 @@ def render_report(
     data: Any,
     suffix: str,
     template: str,
-    sheets: Mapping[str, Sheet],
+    sheets: Mapping[str, ReportTable],
     lang: Lang,
     *,
     package: str = "medmost.features.runs.audit",
@@ -128,20 +128,20 @@ def _titles(kinds: Mapping[str, Kind], lang: Lang) -> dict[str, str]:
     return {name: kind.title.text(lang) for name, kind in kinds.items()}
 
 
-def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
+def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, ReportTable]:
     """Build the sheets: objects, findings, fields, record counts, foreign records and known differences."""
     titles = _titles(kinds, lang)
 
     def labels(*names: str) -> list[str]:
         return [word(name, lang) for name in names]
 
-    def findings_sheet(findings: list[Finding], total: int, *note_names: str) -> Sheet:
+    def findings_sheet(findings: list[Finding], total: int, *note_names: str) -> ReportTable:
         notes = [*note_names, "more"] if total > len(findings) else note_names
-        return Sheet(labels(*COLUMNS), finding_rows(findings, kinds, lang), ". ".join(labels(*notes)))
+        return ReportTable(labels(*COLUMNS), finding_rows(findings, kinds, lang), ". ".join(labels(*notes)))
 
     counts = report.kinds.values()
     return {
-        "objects": Sheet(
+        "objects": ReportTable(
             labels("kind", *CATEGORIES),
             [
                 [titles[kind], *(getattr(kind_counts, name) for name in CATEGORIES)]
@@ -149,14 +149,16 @@ def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[
             ],
         ),
         "listed": findings_sheet(report.findings, sum(kind_counts.findings for kind_counts in counts)),
-        "by_field": Sheet(labels("kind", "fields", "number"), _field_rows(report, kinds, lang)),
-        "beside": Sheet(labels(*RECORD_COUNT_COLUMNS), _record_count_rows(report, titles, lang)),
+        "by_field": ReportTable(labels("kind", "fields", "number"), _field_rows(report, kinds, lang)),
+        "beside": ReportTable(labels(*RECORD_COUNT_COLUMNS), _record_count_rows(report, titles, lang)),
         "foreign": findings_sheet(
             report.foreign, sum(kind_counts.foreign for kind_counts in counts), "foreign_list"
         ),
-        "known": Sheet(labels("kind", "state", "number"), _known_rows(report, titles, lang)),
+        "known": ReportTable(labels("kind", "state", "number"), _known_rows(report, titles, lang)),
     } | (
-        {"slices": Sheet(labels(*SLICE_COLUMNS), _slice_rows(report, titles, lang))} if report.slices else {}
+        {"slices": ReportTable(labels(*SLICE_COLUMNS), _slice_rows(report, titles, lang))}
+        if report.slices
+        else {}
     )
 
 

@@ -83,7 +83,7 @@ async def _process_report(
     if request.repair and (report.findings or released):
         repaired = await repair(app.context, app.database, app.systems, report.findings)
         repaired.released = released
-        app.wakeup.ring("deliver.gosuslugi", "deliver.emias")
+        app.wakeup.notify("deliver.gosuslugi", "deliver.emias")
         await until_delivered(app)
     unresolved = report.findings if repaired is None else repaired.left
     await _update_gates(app, report, unresolved)
@@ -98,7 +98,7 @@ async def _process_report(
             tx, app, run, request.actor, report, {finding.kind for finding in unresolved}
         )
     )
-    app.wakeup.ring("notify")
+    app.wakeup.notify("notify")
     return result
 
 

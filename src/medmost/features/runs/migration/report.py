@@ -11,7 +11,7 @@ from medmost.features.runs.audit.report import check_target, render_report, writ
 from medmost.features.runs.audit.report_text import Lang
 from medmost.features.runs.migration.dry_run import Plan
 from medmost.features.runs.schemas import Group
-from medmost.files.reports import Sheet
+from medmost.files.reports import ReportTable
 from medmost.i18n.system_titles import TitledTexts
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
@@ -77,7 +77,7 @@ def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "
     )
 
 
-def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Sheet]:
+def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, ReportTable]:
     def label(name: str) -> str:
         return LABELS[name].text(lang)
 
@@ -93,11 +93,11 @@ def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Shee
 
     groups = [group for group in plan.groups if group.count]
     return {
-        "counts": Sheet(
+        "counts": ReportTable(
             headers("kind", "what", "side", "count", "decided"),
             [[*group_cells(group), group.count, group.decided] for group in groups],
         ),
-        "fields": Sheet(
+        "fields": ReportTable(
             headers("kind", "what", "side", "field", "count"),
             [
                 [*group_cells(group), kinds[group.kind].title_of(name, lang), count]
@@ -105,7 +105,7 @@ def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Shee
                 for name, count in sorted(group.fields.items())
             ],
         ),
-        "examples": Sheet(
+        "examples": ReportTable(
             headers("kind", "what", "side", "key", "ref_gosuslugi", "ref_emias", "differences"),
             [
                 [

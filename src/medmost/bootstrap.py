@@ -386,7 +386,7 @@ def write_metrics_callback(
             metrics.written(request.side.value, request.kind, outcome.what)
             if outcome.what == "ok":
                 metrics.delivered(request.side.value, request.kind, now - request.first_at)
-                throughput.carried(request.side.value, now, now - request.first_at)
+                throughput.record_write(request.side.value, now, now - request.first_at)
             elif outcome.error is not None:
                 throughput.failed(request.side.value)
 

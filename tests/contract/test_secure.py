@@ -110,7 +110,8 @@ async def test_database_connection_uses_tls(tmp_path: Path) -> None:
         await database.close()
         (tmp_path / "none.pem").touch()
         untrusted = PostgresqlDatabase(
-            url.partition("&sslrootcert=")[0] + f"&sslrootcert={tmp_path}/none.pem", patience=0
+            url.partition("&sslrootcert=")[0] + f"&sslrootcert={tmp_path}/none.pem",
+            reconnect_timeout_seconds=0,
         )
         with pytest.raises(Unusable, match="MM-STATE-SERVER"):
             await untrusted.open()

@@ -24,7 +24,7 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.channels import bookings, documents, policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.controls import comparisons, stages, trials
-from medmost.store.controls.comparisons import Comparison
+from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.database import Database
 from medmost.store.filters import RecordFilter
 from medmost.store.history import counters, events
@@ -550,19 +550,19 @@ async def test_policies_of_one_person_share_their_numbers(state: Database) -> No
     await state.write(scenario)
 
 
-def make_comparison(pair: int, verdict: str, **overrides: object) -> Comparison:
+def make_comparison(pair: int, verdict: str, **overrides: object) -> EntryComparison:
     defaults = {"kind": "policy", "round": 1, "source": Side.EMIAS, "operation": "create", "fields": ("phone",
             "sex"),
             "organization": "1.2.643", "patient_index": b"p%d" % pair, "opened_at": 1.0, "due_at": 5.0,
             "closed_at": None if verdict == "waiting" else 86400.0, "lag": float(pair)}  # fmt: skip
-    return Comparison(pair=pair, verdict=verdict, **{**defaults, **overrides})  # type: ignore[arg-type]  # test data
+    return EntryComparison(pair=pair, verdict=verdict, **{**defaults, **overrides})  # type: ignore[arg-type]  # test data
 
 
 async def test_statistics_follow_comparison_updates(state: Database) -> None:
     def enter(tx: Transaction) -> None:
         comparisons.save(tx, make_comparison(1, "equal"))
         previous = comparisons.save(tx, make_comparison(2, "undecided", differing=("sex",)))
-        comparisons.store_values(tx, CIPHER, previous, comparisons.Values(expected={"sex": "male"}))
+        comparisons.store_values(tx, CIPHER, previous, comparisons.ComparedValues(expected={"sex": "male"}))
         comparisons.save(tx, make_comparison(3, "waiting"))
         reviewed = comparisons.save(tx, replace(previous, verdict="emias", judged_at=2.0), previous)
         assert comparisons.values_of(tx, CIPHER, reviewed).expected == {"sex": "male"}
@@ -647,7 +647,7 @@ async def test_documents_are_counted_and_purged(state: Database) -> None:
     deleted = 0
     for retention_rule in retention.SIMPLE:
         if retention_rule.table == "document":
-            deleted += await state.write(partial(retention.purge, one=retention_rule, before=2.0))
+            deleted += await state.write(partial(retention.purge, category=retention_rule, before=2.0))
     assert (deleted, await state.read(documents.count)) == (2, {"signed": 1})
 
 

@@ -15,7 +15,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Observation, Pair, Side
 from medmost.features.keys import rotation
 from medmost.store import rollback
-from medmost.store.backends.postgresql import ROLL, PostgresqlDatabase
+from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.records import compression, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.schema import upgrade
@@ -129,7 +129,9 @@ async def test_record_without_a_key_gets_one_pair(workers: Workers, monkeypatch:
 async def test_delivering_a_create_takes_no_exclusive_lock(workers: Workers, url: str) -> None:
     first = workers[0]
     with psycopg.connect(url) as other:
-        other.execute(f"SELECT pg_advisory_xact_lock_shared({ROLL})")  # another writer's open transaction
+        other.execute(
+            f"SELECT pg_advisory_xact_lock_shared({WRITE_LOCK})"
+        )  # another writer's open transaction
         first.emias.put("organization", sample("organization", E))
         async with asyncio.timeout(30):
             await first.synchronize()

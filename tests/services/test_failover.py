@@ -17,7 +17,7 @@ from medmost.domain.errors import Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.features.checks.standbys import check_standbys
 from medmost.store import settings
-from medmost.store.backends.postgresql import ROLL, PostgresqlDatabase
+from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import Server
 from medmost.store.history import journal
 from medmost.store.records import pairs
@@ -144,12 +144,12 @@ def test_lock_timeouts_leave_no_stale_prepared_statement(fresh_postgresql: Fresh
     def transaction() -> None:
         with connection.pipeline():
             connection.execute("BEGIN")
-            connection.execute(f"SELECT pg_advisory_xact_lock_shared({ROLL})")
+            connection.execute(f"SELECT pg_advisory_xact_lock_shared({WRITE_LOCK})")
             connection.execute("SELECT value FROM setting WHERE name = %s", ("any",))
             connection.execute("COMMIT")
 
     with psycopg.connect(url, autocommit=True) as other:
-        other.execute(f"SELECT pg_advisory_lock({ROLL})")
+        other.execute(f"SELECT pg_advisory_lock({WRITE_LOCK})")
         connection.execute("SET idle_in_transaction_session_timeout = 0")
         for _ in range(20):  # psycopg prepares a statement at its sixth execution
             with pytest.raises(psycopg.errors.LockNotAvailable):

@@ -33,7 +33,7 @@ from medmost.features.state.to_postgresql import copy_to_postgresql
 from medmost.store import key_ring, leader, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import SETTINGS
-from medmost.store.backends.postgresql_sql import LONG
+from medmost.store.backends.postgresql_sql import MAX_PREPARED_ROWS
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
@@ -322,7 +322,7 @@ async def test_long_page_lookup_is_not_prepared(url: str) -> None:
     database = await PostgresqlDatabase(url).open()
     count_prepared = "SELECT COUNT(*) FROM pg_prepared_statements WHERE statement LIKE '%FROM alias%'"
     counts = []
-    for length in (LONG + 1, LONG):
+    for length in (MAX_PREPARED_ROWS + 1, MAX_PREPARED_ROWS):
         await database.read(lambda tx, length=length: look_up(tx, [f"e{n}" for n in range(length)]))  # type: ignore[misc]  # lambda defaults are untyped
         counts.append(await database.read(lambda tx: tx.execute(count_prepared).fetchone()[0]))
     await database.close()
@@ -409,7 +409,7 @@ async def test_unacknowledged_commit_is_applied_once(url: str, heard: bool) -> N
 
 async def test_unreachable_server_is_reported(url: str) -> None:
     database = PostgresqlDatabase(
-        url.replace(url.rsplit(":", 1)[1].split("/", maxsplit=1)[0], "1"), patience=0.0
+        url.replace(url.rsplit(":", 1)[1].split("/", maxsplit=1)[0], "1"), reconnect_timeout_seconds=0.0
     )
     with pytest.raises(Unusable) as raised:
         await database.open()

@@ -137,7 +137,7 @@ class SimDatabase(SqliteDatabase):
         return self._transaction(work)
 
     def read_sync(self, work: Work[T]) -> T:
-        return self._look(work)
+        return self._run_read(work)
 
     def disconnect(self) -> None:
         """Close the connections as a crash would. An uncommitted transaction is rolled back."""
@@ -383,7 +383,7 @@ class Process:
         """Act as an operator: release all brakes, confirm new policies and clear resolved schema drift."""
 
         def release_brakes(tx: sqlite3.Connection) -> None:
-            held = brakes.standing(tx)
+            held = brakes.active(tx)
             for brake in held:
                 self.simulation.faults.record(f"brake {brake.code}", ("level",))
             if held:
@@ -391,15 +391,13 @@ class Process:
                 self.simulation.log.brakes_released({PLURALS.get(brake.kind, "") for brake in held})
 
         async def run() -> None:
-            if await self.database.read(brakes.standing):
+            if await self.database.read(brakes.active):
                 await self.database.write(release_brakes)
                 self.wakeup.notify("deliver.gosuslugi", "deliver.emias")
             if "new policy" in self.simulation.faults.rates:
                 await self._confirm_policy_holders()
             held = [
-                finding.id
-                for finding in await self.database.read(drift.standing)
-                if finding.risk == "breaking"
+                finding.id for finding in await self.database.read(drift.active) if finding.risk == "breaking"
             ]
             if (
                 held and not self.simulation.systems["emias"].renames_field
@@ -603,7 +601,7 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
             "misbound_bodies": _misbound_bodies(tx),
             "entries": tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0],
             "cursors": tx.execute("SELECT system, kind, position FROM cursor").fetchall(),
-            "brakes": [entry.code for entry in brakes.standing(tx)],
+            "brakes": [entry.code for entry in brakes.active(tx)],
             "events": tx.execute("SELECT event, system, kind, code FROM event").fetchall(),
             "links": tx.execute(
                 "SELECT COUNT(*), COUNT(DISTINCT policy_index), COUNT(DISTINCT account_index) FROM link "

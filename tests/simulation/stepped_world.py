@@ -81,13 +81,13 @@ class InlineDatabase(SqliteDatabase):
         return self._transaction(work)
 
     async def read(self, work: Work[T]) -> T:
-        return self._look(work)
+        return self._run_read(work)
 
     def write_sync(self, work: Work[T]) -> T:
         return self._transaction(work)
 
     def read_sync(self, work: Work[T]) -> T:
-        return self._look(work)
+        return self._run_read(work)
 
     def close_sync(self) -> None:
         for handle in (self._reader, self._writer):

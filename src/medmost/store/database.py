@@ -112,7 +112,7 @@ class Database(ABC):
     def stop_waiting(self) -> None:  # noqa: B027  # a file is never unreachable
         """Fail immediately instead of waiting for an unavailable server, because the process is stopping."""
 
-    async def forget_pages(self) -> None:  # noqa: B027  # a server manages its own cache
+    async def release_cache(self) -> None:  # noqa: B027  # a server manages its own cache
         """Release this process's page cache to free memory for other work."""
 
     async def check(self) -> None:  # noqa: B027  # a server manages its own files

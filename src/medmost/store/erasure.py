@@ -20,7 +20,7 @@ from medmost.domain.record import BOTH, Fields
 from medmost.store import key_ring, settings
 from medmost.store.controls import bulk_proposals
 from medmost.store.records import erased_records, pairs
-from medmost.store.records.erased_records import RecordId
+from medmost.store.records.erased_records import ErasedRecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
 from medmost.translation import gettext as _
 
@@ -105,7 +105,7 @@ def _list_records(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) ->
         "WHERE pair.patient_index = ?"
     )
     for patient in sorted(patients):
-        records = [RecordId(*row) for row in tx.execute(query, (patient,))]
+        records = [ErasedRecordId(*row) for row in tx.execute(query, (patient,))]
         erased_records.add(tx, cipher, patient, records)
         if not cipher.was_erased(patient):  # otherwise, earlier records may have been skipped unlisted
             erased_records.mark_complete(tx, cipher, patient)

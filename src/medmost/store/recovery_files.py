@@ -16,14 +16,14 @@ import msgspec
 
 from medmost.files.access import inherit_owner
 from medmost.store import rollback, settings
-from medmost.store.rollback import Position
+from medmost.store.rollback import CommitPosition
 from medmost.store.transaction import Transaction
 
 POSITION_BYTES: Final = 160
 """Positions are padded to this length, so that one write replaces the whole file."""
 
 
-class Withdrawal(msgspec.Struct, frozen=True, tag="withdrawal"):
+class WithdrawalEntry(msgspec.Struct, frozen=True, tag="withdrawal"):
     """A revoked link. Link IDs can be reused after a rollback, so all three fields identify it."""
 
     link: int
@@ -31,7 +31,7 @@ class Withdrawal(msgspec.Struct, frozen=True, tag="withdrawal"):
     created_at: float
 
 
-class Erasure(msgspec.Struct, frozen=True, tag="erasure"):
+class ErasureEntry(msgspec.Struct, frozen=True, tag="erasure"):
     """An erased patient. `marks` are the values of `Cipher.erased_mark` that keep the patient out."""
 
     id: str
@@ -40,7 +40,7 @@ class Erasure(msgspec.Struct, frozen=True, tag="erasure"):
     marks: list[str]
 
 
-class Dispute(msgspec.Struct, frozen=True, tag="dispute"):
+class DisputeEntry(msgspec.Struct, frozen=True, tag="dispute"):
     """A "This is not my record" report or, if `blocks` is false, its rejection.
 
     `refs` contains the record's IDs by side, because its pair can get a new ID after a rollback.
@@ -52,7 +52,7 @@ class Dispute(msgspec.Struct, frozen=True, tag="dispute"):
     blocks: bool
 
 
-Entry = Withdrawal | Erasure | Dispute
+Entry = WithdrawalEntry | ErasureEntry | DisputeEntry
 _decode_entry = msgspec.json.Decoder(Entry).decode
 
 
@@ -62,20 +62,20 @@ class RecoveryFiles:
     def __init__(self, prefix: Path) -> None:
         self._prefix = prefix
         self._log = self._path("withdrawals")
-        self._saved: Position | None = None
+        self._saved: CommitPosition | None = None
         self._warned = False
 
-    def positions(self) -> list[Position]:
+    def positions(self) -> list[CommitPosition]:
         """Return the stored position of every writer. Unreadable files are ignored."""
         start, found = self._path("position-").name, []
         with suppress(OSError):
             for path in sorted(self._prefix.parent.iterdir()):
                 if path.name.startswith(start):
                     with suppress(OSError, msgspec.DecodeError):
-                        found.append(msgspec.json.decode(path.read_bytes(), type=Position))
+                        found.append(msgspec.json.decode(path.read_bytes(), type=CommitPosition))
         return found
 
-    def save_position(self, position: Position | None) -> None:
+    def save_position(self, position: CommitPosition | None) -> None:
         """Store a position after its commit. No fsync is needed, because an older position is harmless."""
         if position is not None and position != self._saved:
             self._saved = position

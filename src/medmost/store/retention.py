@@ -76,7 +76,7 @@ def purge_checkpoints(tx: Transaction, now: float, before: float) -> int:
     return expired + thinned
 
 
-class DataClass(NamedTuple):
+class RetentionCategory(NamedTuple):
     """A category of data with its own retention period.
 
     Attributes:
@@ -94,27 +94,33 @@ class DataClass(NamedTuple):
     emptied: str = ""
 
 
-JOURNAL: Final = DataClass("journal", "journal", "at < ?", "journal")
-EXPIRED: Final = DataClass("ended_records", "pair", "expires_at IS NOT NULL AND expires_at < ?")
+JOURNAL: Final = RetentionCategory("journal", "journal", "at < ?", "journal")
+EXPIRED: Final = RetentionCategory("ended_records", "pair", "expires_at IS NOT NULL AND expires_at < ?")
 """Pairs that store their own expiration time."""
 SIMPLE: Final = (
-    DataClass("decided_conflicts", "conflict", "state != 'open' AND decided_at < ?", "decided"),
+    RetentionCategory("decided_conflicts", "conflict", "state != 'open' AND decided_at < ?", "decided"),
     # A confirmed report that a record is another person's is retained for as long as it blocks the record.
-    DataClass(
+    RetentionCategory(
         "decided_reports",
         "citizen_report",
         "decided_at < ? AND NOT (topic = 'not_mine' AND state = 'confirmed' AND EXISTS "
         "(SELECT 1 FROM pair WHERE pair.id = citizen_report.pair AND pair.state != 'closed'))",
         "decided",
     ),
-    DataClass("ended_proposals", "bulk", "state != 'proposed' AND decided_at < ?", "proposals"),
-    DataClass("judged_values", "comparison", "body IS NOT NULL AND judged_at < ?", "judged", emptied="body"),
-    DataClass("webhook_ids", "inbox", "at < ?", days=31),
-    DataClass("registered_documents", "document", "state = 'registered' AND changed_at < ?", "documents"),
+    RetentionCategory("ended_proposals", "bulk", "state != 'proposed' AND decided_at < ?", "proposals"),
+    RetentionCategory(
+        "judged_values", "comparison", "body IS NOT NULL AND judged_at < ?", "judged", emptied="body"
+    ),
+    RetentionCategory("webhook_ids", "inbox", "at < ?", days=31),
+    RetentionCategory(
+        "registered_documents", "document", "state = 'registered' AND changed_at < ?", "documents"
+    ),
     # These are no longer needed: the registry is polled for a sent document for only a few weeks.
-    DataClass("other_documents", "document", "state IN ('refused', 'sent') AND changed_at < ?", days=365),
-    DataClass("troubles", "trouble", "until < ?", days=31),
-    DataClass("bookings", "booking", "outcome IS NOT NULL AND at < ?", days=365),
+    RetentionCategory(
+        "other_documents", "document", "state IN ('refused', 'sent') AND changed_at < ?", days=365
+    ),
+    RetentionCategory("troubles", "trouble", "until < ?", days=31),
+    RetentionCategory("bookings", "booking", "outcome IS NOT NULL AND at < ?", days=365),
 )
 """Categories that a single statement can purge, with no further cleanup."""
 CATEGORIES: Final = (JOURNAL, *SIMPLE, EXPIRED)
@@ -138,10 +144,11 @@ class RetentionStatus(msgspec.Struct, frozen=True):
     bytes: int
 
 
-def purge(tx: Transaction, one: DataClass, before: float) -> int:
+def purge(tx: Transaction, category: RetentionCategory, before: float) -> int:
     """Delete or clear up to `PAGE` expired rows of a category in `SIMPLE`, and return their number."""
-    statement = f"UPDATE {one.table} SET {one.emptied} = NULL" if one.emptied else f"DELETE FROM {one.table}"  # noqa: S608  # built from constants
-    expired = f"SELECT rowid FROM {one.table} WHERE {one.over} LIMIT {PAGE}"  # noqa: S608  # built from constants
+    table, column = category.table, category.emptied
+    statement = f"UPDATE {table} SET {column} = NULL" if column else f"DELETE FROM {table}"  # noqa: S608  # built from constants
+    expired = f"SELECT rowid FROM {table} WHERE {category.over} LIMIT {PAGE}"  # noqa: S608  # built from constants
     return tx.execute(f"{statement} WHERE rowid IN ({expired})", (before,)).rowcount
 
 

@@ -1,8 +1,8 @@
 """Evidence that the state database went back in time (rule: rollback-stops-sending).
 
 A database cannot know about commits that it has lost, so the evidence comes from outside: the identity of the
-PostgreSQL server, a `Position` that a process stored elsewhere, or an origin ID in a remote record that names
-a pair ID this database has skipped. `sync.engine.recovery` acts on the evidence.
+PostgreSQL server, a `CommitPosition` that a process stored elsewhere, or an origin ID in a remote record that
+names a pair ID this database has skipped. `sync.engine.recovery` acts on the evidence.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SKIPPED_IDS: Final = "recovery.skipped_ids"
 MAX_SKIPPED_RANGES: Final = 50
 
 
-class Position(NamedTuple):
+class CommitPosition(NamedTuple):
     """The last journal entry that a writer committed. `generation` increases with every recovery."""
 
     writer: str
@@ -34,7 +34,7 @@ class Position(NamedTuple):
     generation: int
 
 
-def query_position(tx: Transaction, writer: str) -> Deferred[Position | None]:
+def query_position(tx: Transaction, writer: str) -> Deferred[CommitPosition | None]:
     """Query a writer's position. The result is None if the writer has no journal entries."""
     rows = tx.execute(
         "SELECT seq, hash, (SELECT value FROM setting WHERE name = ?) FROM journal WHERE writer = ? "
@@ -42,14 +42,14 @@ def query_position(tx: Transaction, writer: str) -> Deferred[Position | None]:
         (GENERATION, writer),
     )
 
-    def fetch() -> Position | None:
+    def fetch() -> CommitPosition | None:
         row = rows.fetchone()
-        return None if row is None else Position(writer, row[0], bytes(row[1]).hex(), int(row[2] or 0))
+        return None if row is None else CommitPosition(writer, row[0], bytes(row[1]).hex(), int(row[2] or 0))
 
     return fetch
 
 
-def contains(tx: Transaction, position: Position) -> bool:
+def contains(tx: Transaction, position: CommitPosition) -> bool:
     """Return whether the journal contains this entry, or did until retention deleted it."""
     query = "SELECT seq, hash FROM journal WHERE writer = ? AND seq >= ? ORDER BY seq LIMIT 1"
     row = tx.execute(query, (position.writer, position.seq)).fetchone()
@@ -60,7 +60,7 @@ def generation(tx: Transaction) -> int:
     return int(settings.setting(tx, GENERATION) or 0)
 
 
-def is_behind(tx: Transaction, position: Position) -> bool:
+def is_behind(tx: Transaction, position: CommitPosition) -> bool:
     """Return whether the database lacks this position and has not been recovered since it was stored."""
     current = generation(tx)
     return position.generation > current or (position.generation == current and not contains(tx, position))

@@ -18,7 +18,7 @@ from medmost.features.documents.dry_run import SETTING_PREFIX
 from medmost.features.documents.schemas import CheckDocuments
 from medmost.features.documents.service import check_documents
 from medmost.store.channels import documents
-from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs
 from medmost.store.settings import set_setting
@@ -64,7 +64,7 @@ async def waiting_document(env: ConsoleEnv) -> int:
             made_at=0.0,
             changed_at=0.0,
             patient=row.patient_index,
-            contents=Contents(file=file, doctor=DOCTOR, doctor_name="Зверев Артём"),
+            contents=DocumentContents(file=file, doctor=DOCTOR, doctor_name="Зверев Артём"),
         )
         return documents.add(tx, backend.context.cipher, document).id
 

@@ -59,7 +59,7 @@ def rename_field(old: str, new: str) -> Callable[[Doc], None]:
 
 
 async def held_fields(env: MemoryEnv) -> list[tuple[str, str, str]]:
-    findings = await env.database.read(drift.standing)
+    findings = await env.database.read(drift.active)
     return [
         (finding.what, finding.field, finding.moved_to) for finding in findings if finding.risk == "breaking"
     ]
@@ -209,7 +209,7 @@ async def test_new_field_is_safe_and_untouched(tmp_path: Path) -> None:
         reshape(env, lambda doc: doc.update(eHealthScore=7))
         await env.synchronize()
         assert await held_fields(env) == []
-        (finding,) = await env.database.read(drift.standing)
+        (finding,) = await env.database.read(drift.active)
         assert (finding.what, finding.risk, finding.at) == ("new", "safe", "eHealthScore")
         assert env.emias.doc("policy", refs[0])["eHealthScore"] == 7
         assert not [event for event in await events(env) if event[0] == "drift"]
@@ -222,7 +222,7 @@ async def test_changed_date_format_yields_proposed_patch(tmp_path: Path) -> None
         await env.synchronize()
         assert await held_fields(env) == [("format", "birth_date", "")]
         assert await env.states("policy") == {"level": COUNT}
-        (breaking,) = await env.database.read(drift.standing)
+        (breaking,) = await env.database.read(drift.active)
         finding = Finding(
             what="format",
             risk="breaking",
@@ -309,9 +309,7 @@ async def test_creates_wait_for_the_patch(tmp_path: Path) -> None:
 
 async def write_patch(env: MemoryEnv, directory: Path) -> Path:
     """Write the patch proposed for the only breaking finding and return the overlay directory."""
-    (breaking,) = [
-        finding for finding in await env.database.read(drift.standing) if finding.risk == "breaking"
-    ]
+    (breaking,) = [finding for finding in await env.database.read(drift.active) if finding.risk == "breaking"]
     finding = Finding(
         what="renamed", risk="breaking", field=breaking.field, at=breaking.at, to=breaking.moved_to
     )
@@ -427,7 +425,7 @@ async def test_operator_can_end_hold(tmp_path: Path) -> None:
         def close(tx: Any) -> None:
             work = UnitOfWork(tx, env.context, "drift.end")
             release_fields(
-                work, [finding for finding in drift.standing(tx) if finding.risk == "breaking"], "ivanov"
+                work, [finding for finding in drift.active(tx) if finding.risk == "breaking"], "ivanov"
             )
             work.commit()
 

@@ -67,7 +67,7 @@ async def end_holds(env: MemoryEnv) -> None:
     def close(tx: Any) -> None:
         work = UnitOfWork(tx, env.context, "drift.end")
         release_fields(
-            work, [finding for finding in drift.standing(tx) if finding.risk == "breaking"], "ivanov"
+            work, [finding for finding in drift.active(tx) if finding.risk == "breaking"], "ivanov"
         )
         work.commit()
 

@@ -64,7 +64,7 @@ async def test_first_start_records_versions_without_brake(tmp_path: Path) -> Non
         assert set(entry["versions"]) == set(env.context.mappings)
         assert await check_mapping_versions(env.context, env.database) == []
         assert len(await journal_entries(env, "mapping.first")) == 1
-        assert await env.database.read(brakes.standing) == []
+        assert await env.database.read(brakes.active) == []
 
 
 async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path) -> None:
@@ -76,7 +76,7 @@ async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path)
         sent = len(env.gosuslugi.written())
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
-        (brake,) = await env.database.read(brakes.standing)
+        (brake,) = await env.database.read(brakes.active)
         assert (brake.code, brake.kind) == (CODE, "policy")
         assert len(await journal_entries(env, "mapping.changed")) == 1
         assert await env.states("policy") == {"behind": 3}
@@ -90,7 +90,7 @@ async def test_changed_mapping_waits_for_approval(tmp_path: Path, overlay: Path)
             env.gosuslugi.doc("policy", ref)["Группа крови"] for ref in env.gosuslugi.refs("policy")
         ]
         assert portal_values == ["0(I)"] * 3
-        assert await env.database.read(brakes.standing) == []
+        assert await env.database.read(brakes.active) == []
         assert (await journal_entries(env, "mapping.apply"))[0]["actor"] == "ivanov"
         assert await check_mapping_versions(env.context, env.database) == []
 
@@ -120,7 +120,7 @@ async def test_reverted_mapping_needs_no_approval(tmp_path: Path, overlay: Path)
     async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
         sent = len(env.gosuslugi.written()) + len(env.emias.written())
         assert await check_mapping_versions(env.context, env.database) == []
-        assert await env.database.read(brakes.standing) == []
+        assert await env.database.read(brakes.active) == []
         await env.synchronize()
         assert await env.states("policy") == {"level": 3}
         assert len(env.gosuslugi.written()) + len(env.emias.written()) == sent
@@ -207,7 +207,7 @@ async def test_more_permissive_mapping_needs_no_approval(tmp_path: Path, overlay
         systems, sent = env.systems, len(env.gosuslugi.written())
     async with memory_env(tmp_path, systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == []
-        assert await env.database.read(brakes.standing) == []
+        assert await env.database.read(brakes.active) == []
         await env.synchronize()
         assert await env.states("policy") == {"level": 4}
         assert len(env.gosuslugi.written()) - sent == 1

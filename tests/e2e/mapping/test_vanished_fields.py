@@ -54,9 +54,7 @@ def rename_key(old: str, new: str) -> Callable[[Doc], Any]:
 
 async def risks_by_path(env: MemoryEnv) -> dict[str, str]:
     """Return the risk of each open finding, keyed by path."""
-    return {
-        finding.moved_to or finding.at: finding.risk for finding in await env.database.read(drift.standing)
-    }
+    return {finding.moved_to or finding.at: finding.risk for finding in await env.database.read(drift.active)}
 
 
 CASES = [

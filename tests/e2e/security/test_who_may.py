@@ -23,7 +23,7 @@ from medmost.domain.record import Side
 from medmost.features.documents.remd import callbacks
 from medmost.features.exports import views as exports
 from medmost.store.controls import comparisons, trials
-from medmost.store.controls.comparisons import Comparison
+from medmost.store.controls.comparisons import EntryComparison
 from medmost.store.controls.trials import Proposal
 from medmost.store.transaction import Transaction
 from medmost.systems.settings import FerSettings
@@ -156,7 +156,7 @@ async def test_clerk_accesses_only_own_organization(here: ConsoleEnv) -> None:
         saved_ids = {
             (organization, verdict): comparisons.save(
                 tx,
-                Comparison(
+                EntryComparison(
                     kind="policy",
                     round=1,
                     pair=MISSING_PAIR_ID,

@@ -117,7 +117,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
 
     def regain(tx: Any) -> None:
         work = UnitOfWork(tx, first.context, "test")
-        release_fields(work, drift.standing(tx), "returned")
+        release_fields(work, drift.active(tx), "returned")
         work.commit()
 
     for action, expected_holds in ((lose, {field_key: frozenset(["phone"])}), (regain, {})):

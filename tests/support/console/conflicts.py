@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from medmost.crypto.cipher import Cipher
-from medmost.store.records.conflicts import Conflict, ConflictFilter, page
+from medmost.store.records.conflicts import ConflictFilter, StoredConflict, page
 from medmost.store.transaction import Transaction
 
 
-def listed_conflicts(tx: Transaction, cipher: Cipher, state: str = "open") -> list[Conflict]:
+def listed_conflicts(tx: Transaction, cipher: Cipher, state: str = "open") -> list[StoredConflict]:
     return page(tx, cipher, ConflictFilter(state=state), None, 1000)

@@ -11,8 +11,8 @@ from medmost.domain.states import PairState
 from medmost.features.notifications.state import Event
 from medmost.store.channels import citizen_reports
 from medmost.store.controls import brakes, comparisons, drift, mapping_versions, trials
-from medmost.store.controls.comparisons import Comparison
-from medmost.store.controls.drift import Drifted
+from medmost.store.controls.comparisons import EntryComparison
+from medmost.store.controls.drift import DriftRow
 from medmost.store.controls.trials import Proposal
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
@@ -78,7 +78,7 @@ def _add_citizen_report(tx: Transaction, env: ConsoleEnv, pair: int) -> None:
     citizen_reports.add(
         tx,
         context.cipher,
-        citizen_reports.Contents("1000000001", "Указан старый телефон"),
+        citizen_reports.ReportContents("1000000001", "Указан старый телефон"),
         pair=pair,
         link=1,
         kind="policy",
@@ -130,7 +130,7 @@ def _add_review_items(tx: Transaction, env: ConsoleEnv, pair: int) -> int:
     brakes.hold(tx, "MM-BRAKE-DELETES", system="emias", kind="visit", detail="deletes:41/20", at=now)
     drift.find(
         tx,
-        Drifted(
+        DriftRow(
             id=0,
             system="emias",
             kind="visit",
@@ -145,11 +145,11 @@ def _add_review_items(tx: Transaction, env: ConsoleEnv, pair: int) -> int:
         ),
     )
     approved = mapping_versions.in_state(tx, "approved")["slot"]
-    changed = mapping_versions.Version("slot", "0" * 64, approved.rule, "waiting", now, "")
+    changed = mapping_versions.MappingVersion("slot", "0" * 64, approved.rule, "waiting", now, "")
     mapping_versions.save(tx, changed)
     trials.propose(tx, Proposal(kind="policy", stage="roll-out:1", proposed_by=PROPOSER, proposed_at=now))
     to_review, to_correct = (
-        Comparison(
+        EntryComparison(
             kind="policy",
             round=1,
             pair=pair,

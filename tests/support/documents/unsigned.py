@@ -7,7 +7,7 @@ from typing import Any
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
 from medmost.store.channels import documents
-from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.records import links, pairs
 from medmost.sync.pairs.clinics import index_clinics
 from support.console.server import ConsoleEnv
@@ -54,7 +54,7 @@ async def three_documents(env: ConsoleEnv) -> list[int]:
                     made_at=number * DAY,
                     changed_at=0.0,
                     patient=row.patient_index,
-                    contents=Contents(file=MINIMAL_FILE, doctor=snils, doctor_name=name),
+                    contents=DocumentContents(file=MINIMAL_FILE, doctor=snils, doctor_name=name),
                 ),
             ).id
             for number, (row, (snils, name)) in enumerate(zip(by_id, doctors, strict=True))

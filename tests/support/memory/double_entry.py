@@ -15,7 +15,7 @@ from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.schemas import Gate as ShownGate
 from medmost.store.clock import StoreClock
 from medmost.store.controls import comparisons
-from medmost.store.controls.comparisons import Comparison
+from medmost.store.controls.comparisons import EntryComparison
 from support.memory.app import MemoryEnv, mappings, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
@@ -71,12 +71,12 @@ class Clerks:
         await self.read()
         await self.trials.check()
 
-    async def comparisons(self, *verdicts: str) -> list[Comparison]:
+    async def comparisons(self, *verdicts: str) -> list[EntryComparison]:
         wanted = verdicts or review.OPEN_VERDICTS
         kinds = list(self.env.context.mappings)
         return await self.env.database.read(lambda tx: comparisons.page(tx, wanted, kinds, limit=1000))
 
-    async def record_verdict(self, comparison: Comparison, verdict: str) -> None:
+    async def record_verdict(self, comparison: EntryComparison, verdict: str) -> None:
         await self.env.database.write(
             lambda tx: review.record_verdict(tx, self.env.context, comparison.id, verdict, "clerk")
         )

@@ -59,8 +59,8 @@ def results(env: MemoryEnv, side: Side) -> list[tuple[str, str]]:
 
 
 async def stops(env: MemoryEnv) -> list[tuple[str, str]]:
-    return [(stop.code, stop.detail) for stop in await env.database.read(brakes.standing)]
+    return [(stop.code, stop.detail) for stop in await env.database.read(brakes.active)]
 
 
 async def release_stops(env: MemoryEnv) -> None:
-    await env.database.write(lambda tx: release(tx, env.context, brakes.standing(tx), "operator"))
+    await env.database.write(lambda tx: release(tx, env.context, brakes.active(tx), "operator"))

@@ -89,7 +89,7 @@ async def cost_of_passes(env: MemoryEnv, refs: list[str], count: Count) -> dict[
     for number, ref in enumerate(refs):
         env.emias.edit("policy", ref, phone=f"+79160000{number:03d}")
     costs["changed"] = await count(lambda: env.engine.poll_once(["policy"]))
-    await env.database.write(lambda tx: brakes.release(tx, brakes.standing(tx), "ivanov", 0.0))
+    await env.database.write(lambda tx: brakes.release(tx, brakes.active(tx), "ivanov", 0.0))
     costs["sent"] = await count(env.engine.run_until_idle)
     assert await env.database.read(deliveries.pending) == dict.fromkeys(map(str, DeliveryState), 0)
     env.emias.put("policy", document("7756410834999999"))

@@ -7,7 +7,7 @@ from typing import Any
 
 from medmost.store import retention
 from medmost.store.controls import bulk_proposals
-from medmost.store.controls.bulk_proposals import Bulk
+from medmost.store.controls.bulk_proposals import BulkProposal
 from medmost.store.leader import Leadership
 from medmost.store.retention import DAY
 from medmost.sync.engine.housekeeping import run_housekeeping
@@ -29,7 +29,7 @@ async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
                 at = now - age * DAY
                 tx.execute("INSERT INTO inbox (side, id, at) VALUES ('emias', ?, ?)", (str(age), at))
                 for state in ("proposed", "done"):
-                    item = Bulk(
+                    item = BulkProposal(
                         act="dead.retry",
                         state=state,
                         number=1,

@@ -40,8 +40,8 @@ from medmost.features.status.collect import brakes_status
 from medmost.logging import mask_user_text
 from medmost.store import settings
 from medmost.store.controls import brakes, bulk_proposals, held_changes
-from medmost.store.controls.brakes import Brake as StoredBrake
-from medmost.store.controls.bulk_proposals import Bulk
+from medmost.store.controls.brakes import BrakeRow as StoredBrake
+from medmost.store.controls.bulk_proposals import BulkProposal
 from medmost.store.controls.held_changes import HeldDelivery
 from medmost.store.history import journal
 from medmost.store.records import pairs
@@ -249,7 +249,7 @@ def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[
     }
     parameters |= {"only": request.only} if request.only else {}
     parameters |= {"kind": request.kind} if request.kind else {}
-    bulk = Bulk(
+    bulk = BulkProposal(
         act=RELEASE_ACTION,
         number=len(deletions),
         proposed_by=request.actor,
@@ -273,7 +273,7 @@ def _propose(tx: Transaction, app: App, request: ReleaseBrakes, deletions: dict[
     return bulk.id
 
 
-def _request_from_proposal(bulk: Bulk, actor: str) -> ReleaseBrakes:
+def _request_from_proposal(bulk: BulkProposal, actor: str) -> ReleaseBrakes:
     parameters = bulk.how
     return ReleaseBrakes(
         ids=parameters["ids"],
@@ -284,7 +284,7 @@ def _request_from_proposal(bulk: Bulk, actor: str) -> ReleaseBrakes:
     )
 
 
-def check_proposal(tx: Transaction, app: App, bulk: Bulk) -> None:
+def check_proposal(tx: Transaction, app: App, bulk: BulkProposal) -> None:
     """Reject a proposal if too many deletions were added after it, because the approver has not seen them.
 
     Raises:
@@ -302,7 +302,7 @@ def check_proposal(tx: Transaction, app: App, bulk: Bulk) -> None:
             )
 
 
-def release_proposed(tx: Transaction, app: App, bulk: Bulk, actor: str) -> None:
+def release_proposed(tx: Transaction, app: App, bulk: BulkProposal, actor: str) -> None:
     """Execute an approved release proposal.
 
     Raises:

@@ -43,7 +43,7 @@ from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
 from medmost.features.pairs.service import pair_line, release_pair
 from medmost.operations.base import decode
 from medmost.store.controls import bulk_proposals
-from medmost.store.controls.bulk_proposals import Bulk as StoredBulk
+from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
 from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _

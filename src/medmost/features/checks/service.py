@@ -127,7 +127,7 @@ def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
             ),
             todo=verbatim("medmost mapping drift"),
         )
-        for item in drift.standing(tx)
+        for item in drift.active(tx)
         if item.risk == "breaking"
     ]
     return pending_mappings + held_fields

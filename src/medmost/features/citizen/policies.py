@@ -10,7 +10,7 @@ from medmost.domain.consent import Suspension, age
 from medmost.domain.identity import compare_with_consenter
 from medmost.features.links.matching import person_of_holder
 from medmost.store.records import links
-from medmost.store.records.links import Link
+from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.policy_changes import can_extend_account_link
 from medmost.sync.pairs.authorization import Access, authorize, expiry_of
@@ -27,7 +27,7 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True):
     insurer: str
     holder: EsiaPolicyHolder
     verified: bool
-    link: Link | None  # the active link, under any current or previous number
+    link: StoredLink | None  # the active link, under any current or previous number
     other: bool = False  # the holder has linked a different policy
     of_age: bool = True  # the holder's age permits this account to consent
     obstacle: str = ""
@@ -95,7 +95,7 @@ def accessible_holders(
     return [holder for holder in holders if not _is_adult_child(work, holder)]
 
 
-def can_renew(link: Link, holder: EsiaPolicyHolder) -> bool:
+def can_renew(link: StoredLink, holder: EsiaPolicyHolder) -> bool:
     """Return whether this account can replace a link's consent without changing its age limit."""
     online = link.consent.get("by") == "esia"
     return holder.child == (bool(link.consent.get("representative")) if online else link.age_limited)
@@ -106,7 +106,7 @@ def _is_adult_child(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
     return holder.child and born is not None and age(born, work.now) >= work.context.ages.representation_ends
 
 
-def _linked_policy(holder: EsiaPolicyHolder, account_link: Link | None) -> tuple[Policy, ...]:
+def _linked_policy(holder: EsiaPolicyHolder, account_link: StoredLink | None) -> tuple[Policy, ...]:
     """Return the linked policy if ЕСИА lists none, so that its holder can still see and withdraw the link."""
     if account_link is None or account_link.holder is None:
         return ()
@@ -116,7 +116,7 @@ def _linked_policy(holder: EsiaPolicyHolder, account_link: Link | None) -> tuple
     return (Policy(number=account_link.policy_number, verified=True),) if verdict.answer == "same" else ()
 
 
-def _current_number(work: WorkingSet, number: str, account_link: Link | None) -> str:
+def _current_number(work: WorkingSet, number: str, account_link: StoredLink | None) -> str:
     """Replace a number that ЕСИА still lists, but that is another patient's now, with the corrected one."""
     if account_link is None or number not in account_link.previous_numbers:
         return number
@@ -126,7 +126,7 @@ def _current_number(work: WorkingSet, number: str, account_link: Link | None) ->
     return number if work.same_patient(current, listed) else account_link.policy_number
 
 
-def _obstacle(work: WorkingSet, holder: EsiaPolicyHolder, number: str, link: Link | None) -> str:
+def _obstacle(work: WorkingSet, holder: EsiaPolicyHolder, number: str, link: StoredLink | None) -> str:
     if link is None:
         return "" if may_consent(work, holder) else "adult" if holder.child else "too_young"
     index = links.patient_index(work.context.cipher, number)

@@ -30,7 +30,7 @@ from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang, Titles, kind_name
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.language import RowField
-from medmost.store.records.links import Link
+from medmost.store.records.links import StoredLink
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 
 _ISO_DATE: Final = re.compile(r"\d{4}-\d\d-\d\d(T|$)")
@@ -160,7 +160,7 @@ class PaperView(msgspec.Struct, frozen=True, kw_only=True):
     sha256: str
 
 
-def paper_of(holder: EsiaPolicyHolder, number: str, link: Link, lang: Lang) -> PaperView:
+def paper_of(holder: EsiaPolicyHolder, number: str, link: StoredLink, lang: Lang) -> PaperView:
     """Return the header of a printed consent: holder, policy, dates and version."""
     online = link.consent if link.consent.get("by") == "esia" else {}
     return PaperView(

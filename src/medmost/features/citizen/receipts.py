@@ -13,7 +13,7 @@ from medmost.features.links.matching import person_of_holder
 from medmost.features.links.service import masked
 from medmost.i18n.names import Lang
 from medmost.store.records import links
-from medmost.store.records.links import Link
+from medmost.store.records.links import StoredLink
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
@@ -22,7 +22,7 @@ from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 class Receipt(msgspec.Struct, frozen=True):
     """A withdrawal with the terms that applied at the time."""
 
-    link: Link
+    link: StoredLink
     holder: EsiaPolicyHolder
     number: str
     consequences: dict[Lang, Consequences]
@@ -39,7 +39,7 @@ def receipts_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyH
     return sorted(receipts, key=lambda receipt: (receipt.link.revoked_at, receipt.link.id), reverse=True)
 
 
-def _number(link: Link, holder: EsiaPolicyHolder) -> str:
+def _number(link: StoredLink, holder: EsiaPolicyHolder) -> str:
     """Mask the policy number unless it is the holder's, because a paper consent may have named another."""
     number = link.policy_number
     is_own = any(policy.number == number for policy in holder.policies) or (

@@ -23,10 +23,10 @@ from medmost.features.citizen.policies import Choice, accessible_holders
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, CitizenReport, DecideReport, ListReports
 from medmost.features.common.service import deliver
 from medmost.store.channels import citizen_reports
-from medmost.store.channels.citizen_reports import Contents, Report, ReportState, Topic
+from medmost.store.channels.citizen_reports import Report, ReportContents, ReportState, Topic
 from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
-from medmost.store.recovery_files import Dispute
+from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
@@ -106,7 +106,7 @@ def submit(
     id_ = citizen_reports.add(
         tx,
         context.cipher,
-        Contents(choice.holder.oid, text),
+        ReportContents(choice.holder.oid, text),
         pair=pair,
         link=choice.link.id,
         kind=row.pair.kind,
@@ -126,7 +126,7 @@ def submit(
 async def make_durable(database: Database, context: Context, id_: int) -> None:
     """Log a "This is not my record" report or its rejection, so that it survives a rollback."""
 
-    def read(tx: Transaction) -> Dispute | None:
+    def read(tx: Transaction) -> DisputeEntry | None:
         report = citizen_reports.by_id(tx, context.cipher, id_)
         if report is None or report.topic is not Topic.NOT_MINE:
             return None

@@ -144,7 +144,7 @@ class Linking:
             lambda tx: history.policy_history(tx, self._context, choice, status, lang)
         )
 
-    async def paper(self, visit: Visit, at: int) -> tuple[Choice, links.Link, str]:
+    async def paper(self, visit: Visit, at: int) -> tuple[Choice, links.StoredLink, str]:
         """Return a policy, its current or last withdrawn link, and the text of an online consent."""
         choice = _chosen(await self.choices(visit), at)
         link = choice.link or next(
@@ -159,7 +159,7 @@ class Linking:
             raise _not_linked()
         return choice, link, await self.consent_text(link)
 
-    async def consent_text(self, link: links.Link) -> str:
+    async def consent_text(self, link: links.StoredLink) -> str:
         """Return the accepted text of a consent, which is empty for a paper consent."""
         return await self._database.read(lambda tx: consent.text_of(tx, link.consent)) or ""
 

@@ -16,7 +16,7 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.features.conflicts.schemas import ConflictLine
 from medmost.features.conflicts.similarity import detect_typo
 from medmost.store.records import conflicts
-from medmost.store.records.conflicts import Conflict
+from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
 
 MAX_COMPARED: Final = 5000
@@ -25,7 +25,7 @@ MAX_CACHE_SIZE: Final = 200_000
 """The cache of grouping keys is cleared if it grows beyond this size."""
 
 
-def signature(conflict: Conflict) -> str:
+def signature(conflict: StoredConflict) -> str:
     """Return a grouping key.
 
     Conflicts on one field have the same key if they have the same two values, or the same type of typo on the

@@ -6,11 +6,11 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.states import Presence
 from medmost.features.conflicts.schemas import LastEdit
-from medmost.store.records.conflicts import Conflict
+from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
 
 
-def last_edits(conflict: Conflict, row: PairRow, values: bool) -> dict[str, LastEdit]:
+def last_edits(conflict: StoredConflict, row: PairRow, values: bool) -> dict[str, LastEdit]:
     """Return the last change in each system for an open conflict.
 
     A system is omitted if it reports no timestamp. If `values` is true, the author is included if the system
@@ -22,7 +22,9 @@ def last_edits(conflict: Conflict, row: PairRow, values: bool) -> dict[str, Last
     return {side: edit for side, edit in edits.items() if edit is not None}
 
 
-def _last_edit(conflict: Conflict, side: Side, state: SideState, include_author: bool) -> LastEdit | None:
+def _last_edit(
+    conflict: StoredConflict, side: Side, state: SideState, include_author: bool
+) -> LastEdit | None:
     conflict_value = conflict.gosuslugi if side is Side.GOSUSLUGI else conflict.emias
     edit = state.edits.get(conflict.field)
     if (

@@ -14,7 +14,7 @@ from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 from medmost.features.common.service import deliver
 from medmost.features.conflicts.schemas import Resolved, RestoreValue
 from medmost.store.records import conflicts
-from medmost.store.records.conflicts import Conflict
+from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -25,7 +25,7 @@ DECIDED: Final = ("resolved", "decided")
 MAX_REASON_LENGTH: Final = 500
 
 
-def restorable_sides(app: App, pair: Pair, conflict: Conflict) -> list[str]:
+def restorable_sides(app: App, pair: Pair, conflict: StoredConflict) -> list[str]:
     """Return the systems whose value from the conflict can be restored.
 
     The result is empty if the decision is still being sent, if the field has changed since the decision, if
@@ -52,7 +52,7 @@ def restorable_sides(app: App, pair: Pair, conflict: Conflict) -> list[str]:
     ]
 
 
-def _changed_since(field: Field, conflict: Conflict, current_values: list[Any]) -> bool:
+def _changed_since(field: Field, conflict: StoredConflict, current_values: list[Any]) -> bool:
     """Return whether either system has a value that comes from neither the conflict nor its decision."""
     expected_values = [conflict.gosuslugi, conflict.emias]
     if conflict.verdict.get("how") == "value":

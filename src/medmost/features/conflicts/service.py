@@ -45,7 +45,7 @@ from medmost.features.conflicts.schemas import (
 )
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import conflicts, pairs
-from medmost.store.records.conflicts import Conflict as StoredConflict
+from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan

@@ -14,7 +14,7 @@ from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.signatures import Signature, validate_signature
 from medmost.features.documents.signing_queue import UNSENT, document_uid
 from medmost.store.channels import documents
-from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.records import links, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -107,7 +107,7 @@ def import_signed_file(
         made_at=now,
         changed_at=now,
         patient=row.patient_index,
-        contents=Contents(
+        contents=DocumentContents(
             file=checked.file,
             doctor=header.doctor,
             doctor_name=header.doctor_name,

@@ -23,7 +23,7 @@ from medmost.features.documents.cda.times import parse_timestamp
 from medmost.features.documents.drafts import Draft, DraftBuilder, missing_data_error
 from medmost.features.documents.signatures import Signature, validate_signature
 from medmost.store.channels import documents
-from medmost.store.channels.documents import Contents, StoredDocument
+from medmost.store.channels.documents import DocumentContents, StoredDocument
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs
@@ -105,7 +105,7 @@ def get_or_create_document(
         made_at=now,
         changed_at=now,
         patient=row.patient_index,
-        contents=Contents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
+        contents=DocumentContents(file=draft.body, doctor=draft.doctor, doctor_name=draft.doctor_name),
     )
     index_clinics(tx, [row])
     return documents.add(tx, context.cipher, new_document)

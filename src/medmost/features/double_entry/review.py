@@ -13,7 +13,7 @@ from medmost.features.double_entry.schemas import Correction, Entry, EntryLine
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import comparisons
-from medmost.store.controls.comparisons import ASKED, Comparison
+from medmost.store.controls.comparisons import ASKED, EntryComparison
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.expected_write import compare_entry
@@ -45,7 +45,7 @@ def record_verdict(
     *,
     reason: str = "",
     organization: str = "",
-) -> Comparison:
+) -> EntryComparison:
     """Record a clerk's verdict on a comparison, replacing any previous verdict.
 
     If `organization` is not empty, the clerk can only review that organization's records.
@@ -84,13 +84,13 @@ def record_verdict(
     return updated
 
 
-def _is_shadow(comparison: Comparison) -> bool:
+def _is_shadow(comparison: EntryComparison) -> bool:
     return comparison.due_at == 0
 
 
 # ---------------------------------------------------------------- lists
 def entry_details(
-    tx: Transaction, context: Context, comparison: Comparison, *, values: bool = False
+    tx: Transaction, context: Context, comparison: EntryComparison, *, values: bool = False
 ) -> Entry:
     """Return a comparison with its available verdicts. If `values` is true, include personal data."""
     verdicts = {name: message.map(apply_system_titles).as_dict() for name, message in VERDICTS.items()}
@@ -103,12 +103,12 @@ def entry_details(
     return entry
 
 
-def entry_line(tx: Transaction, context: Context, comparison: Comparison) -> EntryLine:
+def entry_line(tx: Transaction, context: Context, comparison: EntryComparison) -> EntryLine:
     """Return a comparison as a list row, which contains no identifying data."""
     return EntryLine(**_common_fields(tx, context, comparison))
 
 
-def _common_fields(tx: Transaction, context: Context, comparison: Comparison) -> dict[str, Any]:
+def _common_fields(tx: Transaction, context: Context, comparison: EntryComparison) -> dict[str, Any]:
     row = context.stored(tx, [comparison.pair]).get(comparison.pair)
     key_fields = identifying_fields(row.pair) if row else None
     return {

@@ -27,7 +27,7 @@ from medmost.mapping import cache
 from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.records import links, pairs
-from medmost.store.recovery_files import Erasure
+from medmost.store.recovery_files import ErasureEntry
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
@@ -149,7 +149,7 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
     return ""
 
 
-def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str, Erasure]:
+def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str, ErasureEntry]:
     """Erase the patient. Return the journal entry and the entry for the recovery log."""
     cipher, now = app.context.cipher, app.context.clock.now()
     people = numbers_of_patient(tx, app.context, act.policy)
@@ -159,7 +159,7 @@ def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str,
     cache.forget()
     entry = {"act": "person.erase", "actor": actor, "erasure": act.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
-    return journal.newest(tx, act="person.erase", limit=1)[0], Erasure(act.id, now, actor, marks)
+    return journal.newest(tx, act="person.erase", limit=1)[0], ErasureEntry(act.id, now, actor, marks)
 
 
 def _write(file: Path, text: str, how: int) -> None:

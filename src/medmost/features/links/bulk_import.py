@@ -123,7 +123,7 @@ async def link_waiting(app: App) -> int:
     return linked
 
 
-def _request_for(link: links.Link) -> LinkRequest:
+def _request_for(link: links.StoredLink) -> LinkRequest:
     return LinkRequest(
         account=link.account,
         policy_number=link.policy_number,
@@ -154,7 +154,7 @@ def _store_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str
 def _resolve_waiting(
     tx: Transaction,
     app: App,
-    waiting: list[links.Link],
+    waiting: list[links.StoredLink],
     wishes: dict[int, LinkRequest],
     doubts: dict[int, Refused],
 ) -> Outcome:

@@ -179,7 +179,7 @@ def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, Con
     links.set_receipt(tx, link_id, digest)
 
 
-def stored_receipt(tx: Transaction, link: links.Link) -> dict[Lang, Consequences] | None:
+def stored_receipt(tx: Transaction, link: links.StoredLink) -> dict[Lang, Consequences] | None:
     """Return the terms under which a link was withdrawn, or None if it has no receipt."""
     digest = links.receipt_of(tx, link.id)
     text = settings.setting(tx, f"withdrawal.{digest}") if digest else None
@@ -217,7 +217,7 @@ def find_gaps(tx: Transaction, terms: Terms) -> Gaps:
     return Gaps(online, paper, dict(by_recipient))
 
 
-def unnamed_recipients(terms: Terms, link: links.Link) -> list[str]:
+def unnamed_recipients(terms: Terms, link: links.StoredLink) -> list[str]:
     """Return the current recipients that the consent of one link does not name."""
     online = link.consent.get("by") == "esia"
     named = link.consent.get("recipients", ()) if online else terms.legal.paper_recipients

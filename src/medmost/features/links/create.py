@@ -155,7 +155,7 @@ def _reject_stale_consent(
             )
 
 
-def is_superseded(tx: Transaction, context: Context, link: links.Link, wish: LinkRequest) -> bool:
+def is_superseded(tx: Transaction, context: Context, link: links.StoredLink, wish: LinkRequest) -> bool:
     """Return whether a new consent replaces a suspended link of the same account.
 
     A citizen who has just been verified replaces a link whose identity is in doubt. A paper consent replaces

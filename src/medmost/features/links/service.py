@@ -78,7 +78,7 @@ def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFil
     )
 
 
-def _line(link: links.Link, *, values: bool = False) -> Link:
+def _line(link: links.StoredLink, *, values: bool = False) -> Link:
     number = link.policy_number if values else masked(link.policy_number)
     line = Link(link.id, link.state, link.account, number, link.created_at, link.refusal)
     if link.suspension is not None:

@@ -84,7 +84,7 @@ async def _end_findings(app: App, one: Amendment) -> None:
         unknown = {(code.system, code.kind, code.field) for code in drift.unknown_codes(tx)}
         return [
             finding.id
-            for finding in drift.standing(tx)
+            for finding in drift.active(tx)
             if finding.what == "code"
             and (finding.kind, finding.field) == (one.kind, one.field)
             and (finding.system, finding.kind, finding.field) not in unknown

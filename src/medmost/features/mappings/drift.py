@@ -31,7 +31,7 @@ from medmost.translation import gettext as _
 
 async def show_drift(app: App, _: ShowDrift) -> Drifted:
     """Return the open findings, the proposed overlay for each kind and the unknown codes."""
-    found = await app.database.read(drift.standing)
+    found = await app.database.read(drift.active)
     findings = [
         DriftFinding(
             id=finding.id,
@@ -92,7 +92,7 @@ def _fields_of(rule: KindRule) -> list[tuple[str, RowField]]:
     return [*((field.name, field) for field in rule.fields), *rows]
 
 
-def _patches(app: App, found: list[drift.Drifted]) -> dict[str, str]:
+def _patches(app: App, found: list[drift.DriftRow]) -> dict[str, str]:
     """Return an overlay for each kind whose drift can be fixed by a mapping change."""
     patches = {}
     for kind in dict.fromkeys(finding.kind for finding in found):
@@ -106,7 +106,7 @@ def _patches(app: App, found: list[drift.Drifted]) -> dict[str, str]:
     return patches
 
 
-def _finding(one: drift.Drifted) -> Finding:
+def _finding(one: drift.DriftRow) -> Finding:
     members = {"what": one.what, "risk": one.risk, "field": one.field, "at": one.at, "to": one.moved_to}
     return msgspec.convert({**members, "formats": [name for name in one.formats.split(",") if name]}, Finding)
 
@@ -120,7 +120,7 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
     ids, actor = request.ids, request.actor
 
     def close(tx: Transaction) -> None:
-        found = [finding for finding in drift.standing(tx) if finding.id in ids]
+        found = [finding for finding in drift.active(tx) if finding.id in ids]
         for id_ in ids:
             if id_ not in {finding.id for finding in found}:
                 raise Fatal(

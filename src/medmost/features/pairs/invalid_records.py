@@ -37,7 +37,7 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
     def read(tx: Transaction) -> list[UnreadCause]:
         renamed_fields = {
             (change.system, change.kind, change.field): change.moved_to
-            for change in drift.standing(tx)
+            for change in drift.active(tx)
             if change.what == "renamed"
         }
         causes: dict[tuple[str, ...], UnreadCause] = {}

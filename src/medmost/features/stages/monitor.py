@@ -18,7 +18,7 @@ from medmost.domain.stages import Stage, trial_of
 from medmost.features.stages import transitions
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages
-from medmost.store.controls.comparisons import ASKED, Comparison, Values
+from medmost.store.controls.comparisons import ASKED, ComparedValues, EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -138,7 +138,7 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
         return False
     now = context.clock.now()
     observed_at, source = row.seen.get(side.other.value), row.pair.side(side.other)
-    comparison = Comparison(
+    comparison = EntryComparison(
         kind=kind.name,
         round=trial.round,
         pair=row.pair.id,
@@ -160,7 +160,7 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
     )
     remote_values = state.now or {}
     comparison = comparisons.save(tx, comparison)
-    values = Values(
+    values = ComparedValues(
         expected={name: expected.get(name) for name in comparison.fields},
         shown={name: remote_values.get(name) for name in comparison.fields},
     )

@@ -165,7 +165,7 @@ def _change_stage(
     kind_stages.set_stage(tx, kind, stage)
     trials.withdraw(tx, kind)
     releasable = [
-        brake for brake in brakes.standing(tx) if brake.kind == kind and brake.code in THRESHOLD_CODES
+        brake for brake in brakes.active(tx) if brake.kind == kind and brake.code in THRESHOLD_CODES
     ]
     if not deletes and held_changes.count(tx, [kind], "deletes"):
         releasable = []

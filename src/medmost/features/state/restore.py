@@ -24,7 +24,7 @@ from medmost.mapping import load_mappings
 from medmost.store import key_ring, settings
 from medmost.store.backends.sqlite_errors import by_its_own_means, translate_file_error
 from medmost.store.backends.sqlite_lock import StateLock
-from medmost.store.recovery_files import Withdrawal
+from medmost.store.recovery_files import WithdrawalEntry
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import recover
@@ -158,14 +158,14 @@ def _keys_of(config: Config, state: Path) -> DataKeys | None:
         return None
 
 
-def _revoked_links(state: Path) -> set[Withdrawal] | None:
+def _revoked_links(state: Path) -> set[WithdrawalEntry] | None:
     """Return the links revoked in the previous database, or None if it is missing or unreadable."""
     if not state.exists():
         return None
     try:
         with closing(sqlite3.connect(state)) as connection:
             query = "SELECT id, consent_hash, created_at FROM link WHERE state = 'revoked'"
-            return {Withdrawal(*row) for row in connection.execute(query)}
+            return {WithdrawalEntry(*row) for row in connection.execute(query)}
     except sqlite3.Error:
         return None
 
@@ -179,7 +179,7 @@ def _erased_marks(state: Path) -> list[tuple[str]]:
         return []
 
 
-def make_ready(tx: Transaction, config: Config, ended: set[Withdrawal] | None, server: str = "") -> int:
+def make_ready(tx: Transaction, config: Config, ended: set[WithdrawalEntry] | None, server: str = "") -> int:
     """Recover a database that an operator has restored, and return the number of links revoked."""
     context = Context(load_mappings(kind_folders(config.folder, systems_of(config))), cipher_of(config))
     settings.check_key(tx, context.cipher)

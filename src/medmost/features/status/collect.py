@@ -84,7 +84,7 @@ def brakes_status(tx: Transaction) -> list[Brake]:
     """Return the active safety stops. An empty `kind` means all kinds."""
     return [
         Brake(brake.id, brake.code, brake.system, brake.kind, brake.detail, _iso(brake.opened_at))
-        for brake in brakes.standing(tx)
+        for brake in brakes.active(tx)
     ]
 
 
@@ -101,7 +101,7 @@ def drift_status(tx: Transaction) -> list[Drift]:
             moved_to=change.moved_to,
             since=_iso(change.found_at),
         )
-        for change in drift.standing(tx)
+        for change in drift.active(tx)
         if change.risk == "breaking"
     ]
 

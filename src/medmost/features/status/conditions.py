@@ -46,7 +46,7 @@ async def current_conditions(app: App) -> Conditions:
         ]
         disruptions += [
             Disruption(what="brake", kind=brake.kind, code=brake.code, since=brake.opened_at)
-            for brake in brakes.standing(tx)
+            for brake in brakes.active(tx)
         ]
         disruptions += [
             Disruption(

@@ -53,7 +53,7 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             "dead": deliveries.count_dead(tx),
             "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization),
             "documents": documents.count_unsigned(tx),
-            "brakes": len(brakes.standing(tx)),
+            "brakes": len(brakes.active(tx)),
             "bulk": len(bulk_proposals.waiting(tx)),
             "stages": len(trials.proposals(tx)),
             "mappings": len(mapping_versions.in_state(tx, "waiting"))

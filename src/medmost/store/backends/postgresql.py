@@ -6,10 +6,10 @@ Four mechanisms isolate concurrent units of work:
   rows that another transaction has locked (``SKIP LOCKED``).
 * A create locks only its natural key (`transaction.lock_keys`). Its pair ID comes from a sequence, and the
   primary key of `alias` protects its ref.
-* Every write transaction holds the advisory lock `ROLL` in shared mode. Rare work that depends on the absence
-  of other rows needs it in exclusive mode (`transaction.lock_exclusive`). If the lock cannot be upgraded
-  immediately, or another transaction has committed since this one started, the transaction restarts and waits
-  for the exclusive lock first.
+* Every write transaction holds the advisory lock `WRITE_LOCK` in shared mode. Rare work that depends on the
+  absence of other rows needs it in exclusive mode (`transaction.lock_exclusive`). If the lock cannot be
+  upgraded immediately, or another transaction has committed since this one started, the transaction restarts
+  and waits for the exclusive lock first.
 * The server rolls back any remaining conflict (a deadlock, serialization failure or unique violation), and
   the transaction is retried.
 
@@ -61,8 +61,8 @@ from medmost.store.transaction import Transaction
 
 NAMES = 0x6D6564
 """The key space of the advisory locks that reserve process names."""
-ROLL = upgrade.WRITE_LOCK
-TRIES = 12
+WRITE_LOCK = upgrade.WRITE_LOCK
+MAX_ATTEMPTS = 12
 """The maximum number of attempts for a unit of work that conflicts with other transactions."""
 SAME_KEY_TRIES = 4
 """A unique violation on this attempt is treated as a bug rather than as contention."""
@@ -75,7 +75,12 @@ COMPACT_SECONDS = 5.0
 _SNAPSHOT = "SELECT pg_current_snapshot()::text"
 """The result changes whenever a transaction that has written something ends."""
 log = structlog.get_logger()
-_MET = (errors.SerializationFailure, errors.DeadlockDetected, errors.LockNotAvailable, errors.UniqueViolation)
+_CONTENTION_ERRORS = (
+    errors.SerializationFailure,
+    errors.DeadlockDetected,
+    errors.LockNotAvailable,
+    errors.UniqueViolation,
+)
 _chance = SystemRandom().random
 
 
@@ -97,7 +102,7 @@ class PostgresqlDatabase(Database):
         url: str,
         password: str | None = None,
         *,
-        patience: float = RECONNECT_TIMEOUT_SECONDS,
+        reconnect_timeout_seconds: float = RECONNECT_TIMEOUT_SECONDS,
         silence: float = SILENT_SECONDS,
     ) -> None:
         self._writing, self._reading = (
@@ -108,12 +113,12 @@ class PostgresqlDatabase(Database):
         self._number: int | None = None
         self._writer_thread = ThreadPoolExecutor(1, thread_name_prefix="state-writer")
         self._reader_thread = ThreadPoolExecutor(1, thread_name_prefix="state-reader")
-        self._patience = patience
+        self._reconnect_timeout_seconds = reconnect_timeout_seconds
         self._closing = threading.Event()
         self._impatient = False
         self._name_lost = False
         self._clock = ServerClock()
-        self._position: rollback.Position | None = None  # of this process's last commit
+        self._position: rollback.CommitPosition | None = None  # of this process's last commit
         self._rolled_back = False
         self._old_releases, self._next_release_check = postgresql_releases.OldReleases(allowed=True), 0.0
         self._next_partition_check = 0.0
@@ -137,7 +142,7 @@ class PostgresqlDatabase(Database):
         if not server.lost():
             raise as_unusable(error) from error
         server.down_since = server.down_since or time.monotonic()
-        if not self._waits_until(server.down_since + self._patience):
+        if not self._waits_until(server.down_since + self._reconnect_timeout_seconds):
             raise as_unusable(error, disconnected=True) from error
         self._pause(0.5)
 
@@ -167,7 +172,7 @@ class PostgresqlDatabase(Database):
         self._name_ourselves(connection)
         if self.recovery_files is not None:  # a reconnect: the lost commits may have been another process's
             with connection.transaction(), connection.pipeline() as pipeline:
-                connection.execute(f"SELECT pg_advisory_xact_lock({ROLL})")
+                connection.execute(f"SELECT pg_advisory_xact_lock({WRITE_LOCK})")
                 rollback.skip_ids(Statements(connection, pipeline, lambda: None), self.now())
 
     def _verify_history(self, connection: psycopg.Connection) -> None:
@@ -198,7 +203,7 @@ class PostgresqlDatabase(Database):
             Unusable: Another process now has that number, and with it everything claimed under its name.
         """
         upgrade.advertise_revision(connection)
-        deadline = time.monotonic() + self._patience
+        deadline = time.monotonic() + self._reconnect_timeout_seconds
         for number in itertools.count(1) if self._number is None else itertools.repeat(self._number):
             if _value(connection, "SELECT pg_try_advisory_lock(%s, %s::integer)", NAMES, number):
                 self._number, self.writer = number, "main" if number == 1 else f"main-{number}"
@@ -216,7 +221,7 @@ class PostgresqlDatabase(Database):
 
     async def read(self, work: Work[T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(
-            self._reader_thread, self._look, work, self.keys
+            self._reader_thread, self._run_read, work, self.keys
         )
 
     def now(self) -> float:
@@ -236,12 +241,14 @@ class PostgresqlDatabase(Database):
                 alone = True
             except _KeysExchanged:
                 stale_keys = True
-            except _MET as error:
+            except _CONTENTION_ERRORS as error:
                 conflicts += 1
                 alone = alone or isinstance(error, errors.UniqueViolation)  # a row was wrongly assumed absent
                 if isinstance(error, errors.UniqueViolation) and conflicts == SAME_KEY_TRIES:
                     raise
-                if conflicts == TRIES or (self._impatient and isinstance(error, errors.LockNotAvailable)):
+                if conflicts == MAX_ATTEMPTS or (
+                    self._impatient and isinstance(error, errors.LockNotAvailable)
+                ):
                     raise contended(error) from error
                 if isinstance(error, errors.LockNotAvailable):
                     self._terminate_blockers()
@@ -269,7 +276,7 @@ class PostgresqlDatabase(Database):
         old_releases = self._check_old_releases(connection)
 
         def take_roll() -> None:
-            locked = connection.execute("SELECT pg_try_advisory_xact_lock(%s)", (ROLL,))
+            locked = connection.execute("SELECT pg_try_advisory_xact_lock(%s)", (WRITE_LOCK,))
             snapshot = connection.execute(_SNAPSHOT).fetchone()
             if locked.fetchone() != (True,) or snapshot != first_snapshot.fetchone():
                 raise _RetryExclusive
@@ -279,7 +286,7 @@ class PostgresqlDatabase(Database):
         try:
             with connection.pipeline() as pipeline:
                 connection.execute("BEGIN")
-                first_snapshot = connection.execute(f"{_SNAPSHOT} FROM {lock}({ROLL})")
+                first_snapshot = connection.execute(f"{_SNAPSHOT} FROM {lock}({WRITE_LOCK})")
                 statements = Statements(
                     connection, pipeline, take_roll, exclusive=alone, old_releases=old_releases
                 )
@@ -338,7 +345,7 @@ class PostgresqlDatabase(Database):
 
     def _looked_up(self, mark: str, lost: psycopg.Error) -> bool:
         """Return whether a transaction was committed after its COMMIT got no response."""
-        deadline = time.monotonic() + self._patience
+        deadline = time.monotonic() + self._reconnect_timeout_seconds
         while self._waits_until(deadline):
             try:
                 state = _value(self._writing.connection(), "SELECT pg_xact_status(%s::xid8)", mark)
@@ -380,7 +387,7 @@ class PostgresqlDatabase(Database):
         return await self.read(lambda _: query(self._reading.connection()))
 
     # ---------------------------------------------------------------- reading
-    def _look(self, work: Work[T], keys: Keys | None) -> T:
+    def _run_read(self, work: Work[T], keys: Keys | None) -> T:
         while True:
             try:
                 connection = self._reading.connection()
@@ -394,7 +401,7 @@ class PostgresqlDatabase(Database):
                     raise
                 return result
             except _KeysExchanged:
-                self._look(self._follow_keys, keys=None)
+                self._run_read(self._follow_keys, keys=None)
             except psycopg.Error as error:
                 self._await_reconnect(self._reading, error)
             finally:

@@ -71,10 +71,10 @@ def packed(values: Sequence[Any], kind: str | None = None) -> PgArray:
     `kind` is the PostgreSQL type name. If it is omitted, the type is inferred from the first value, which
     must exist and must not be null.
     """
-    made, element, _, pack = _KINDS[kind or _kind_of(values[0])]
+    array_type, element, _, pack = _KINDS[kind or _kind_of(values[0])]
     there = values if None not in values else [value for value in values if value is not None]
     body = pack(there) if there is values else _with_nulls(values, pack)
-    return made(struct.pack("!iiiii", 1, there is not values, element, len(values), 1) + body)
+    return array_type(struct.pack("!iiiii", 1, there is not values, element, len(values), 1) + body)
 
 
 def _kind_of(value: Any) -> str:

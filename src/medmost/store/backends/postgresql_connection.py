@@ -85,9 +85,11 @@ class Server:
         return self._connection
 
     def _dial(self) -> psycopg.Connection:
-        given = {} if self.password is None else {"password": self.password}
+        credentials = {} if self.password is None else {"password": self.password}
         if "target_session_attrs" not in conninfo_to_dict(self._url):
-            given["target_session_attrs"] = "read-write"  # after a failover, any listed host can be a standby
+            credentials["target_session_attrs"] = (
+                "read-write"  # after a failover, any listed host can be a standby
+            )
         return psycopg.connect(
             self._url,
             autocommit=True,
@@ -97,7 +99,7 @@ class Server:
             keepalives_count=3,
             tcp_user_timeout=20000,
             client_encoding="UTF8",
-            **given,  # type: ignore[arg-type]  # libpq connection parameters
+            **credentials,  # type: ignore[arg-type]  # libpq connection parameters
         )
 
     def _connect(self) -> psycopg.Connection:
@@ -162,7 +164,7 @@ class ServerClock:
 
     def __init__(self) -> None:
         self._ahead: float | None = None
-        self._looked = 0.0
+        self._checked_at = 0.0
 
     def now(self) -> float:
         return time.time() if self._ahead is None else time.monotonic() + self._ahead
@@ -170,12 +172,12 @@ class ServerClock:
     def check(self, connection: psycopg.Connection) -> None:
         """Resynchronize with the server periodically, ignoring differences within the round-trip time."""
         started = time.monotonic()
-        if self._ahead is not None and started - self._looked < self.AGAIN:
+        if self._ahead is not None and started - self._checked_at < self.AGAIN:
             return
         row = connection.execute("SELECT extract(epoch FROM clock_timestamp())::float8").fetchone()
-        self._looked = time.monotonic()
-        offset = float(row[0] if row else 0) - (started + self._looked) / 2
-        if self._ahead is None or abs(offset - self._ahead) > max(0.05, self._looked - started):
+        self._checked_at = time.monotonic()
+        offset = float(row[0] if row else 0) - (started + self._checked_at) / 2
+        if self._ahead is None or abs(offset - self._ahead) > max(0.05, self._checked_at - started):
             self._ahead = offset
 
 

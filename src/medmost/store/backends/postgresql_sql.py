@@ -69,7 +69,7 @@ IN_SETS = frozenset(
     ("pair", "delivery", "alias", "books", "journal_pair", "journal_way", "known_snils", "key_lock")
 )
 """Tables that support bulk inserts. A batch must not contain the same row twice."""
-AT_ONCE = 250
+BATCH_SIZE = 250
 """The number of rows per statement. The server writes one batch while the next is being encoded."""
 
 
@@ -91,7 +91,7 @@ def as_bulk_insert(query: str) -> tuple[str, tuple[str, ...]] | None:
     return text, ("bytea",) if match[1] == "key_lock" else tuple(array_types(match[1], names))
 
 
-LONG = 100
+MAX_PREPARED_LIST_LENGTH = 100
 """Queries with a longer list than this are planned on every execution instead of being prepared.
 
 A plan cached while a table was small scans the entire table until the server updates its statistics. That is
@@ -157,7 +157,7 @@ class Statements:
         parameters = _gathered(values, groups) if groups else values
         text = in_postgresql(text, self._writing)
         self._wrote = self._wrote or not text.startswith("SELECT")
-        prepare = False if any(number > LONG for _, number in groups) else None
+        prepare = False if any(number > MAX_PREPARED_LIST_LENGTH for _, number in groups) else None
         return _LazyResult(
             self._connection.execute(text, parameters, binary=True, prepare=prepare), self._wait
         )
@@ -165,7 +165,7 @@ class Statements:
     def executemany(self, query: str, rows: Iterable[Sequence[Any]], /) -> None:
         self._wrote = True
         bulk_insert, remaining = as_bulk_insert(query), iter(rows)
-        while batch := list(islice(remaining, AT_ONCE)):
+        while batch := list(islice(remaining, BATCH_SIZE)):
             if bulk_insert is None or len(batch) == 1:
                 self._connection.cursor().executemany(in_postgresql(query, self._writing), batch)
             else:

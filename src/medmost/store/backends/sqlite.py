@@ -133,20 +133,20 @@ class SqliteDatabase(Database):
     async def read(self, work: Work[T]) -> T:
         """Run `work` on a consistent snapshot without waiting for the writer. Errors are as for `write`."""
         return await asyncio.get_running_loop().run_in_executor(
-            self._reader_thread, self._named, self._look, work
+            self._reader_thread, self._named, self._run_read, work
         )
 
-    def _named(self, run: Callable[..., T], *given: Work[T]) -> T:
+    def _named(self, run: Callable[..., T], *args: Work[T]) -> T:
         """Call `run` and translate file errors to Unusable. Other errors are bugs and propagate unchanged."""
         try:
-            return run(*given)
+            return run(*args)
         except sqlite3.Error as error:
             file_error = translate_file_error(self.path, error)
             if file_error is None:
                 raise
             raise file_error from error
 
-    def _look(self, work: Work[T]) -> T:
+    def _run_read(self, work: Work[T]) -> T:
         connection = self._open_connection(self._reader)
         while True:
             connection.execute("BEGIN")
@@ -172,7 +172,7 @@ class SqliteDatabase(Database):
             raise RuntimeError("the state database is not open")
         return connection
 
-    async def forget_pages(self) -> None:
+    async def release_cache(self) -> None:
         for thread, connection in ((self._writer_thread, self._writer), (self._reader_thread, self._reader)):
             shrink = partial(self._open_connection(connection).execute, "PRAGMA shrink_memory")
             await asyncio.get_running_loop().run_in_executor(thread, shrink)

@@ -47,10 +47,10 @@ def policy_of(tx: Transaction, session: bytes, now: float) -> int | None:
 
 
 # ---------------------------------------------------------------- calls
-def start_call(tx: Transaction, pair: int, act: BookingAction, now: float, until: float) -> int:
+def start_call(tx: Transaction, pair: int, action: BookingAction, now: float, until: float) -> int:
     """Record a new call and return its ID."""
     lock_exclusive(tx)
-    return insert_returning_id(tx, "booking", pair=pair, act=act, at=now, until=until)
+    return insert_returning_id(tx, "booking", pair=pair, act=action, at=now, until=until)
 
 
 def join(tx: Transaction, call: int) -> None:

@@ -25,7 +25,7 @@ class ReportState(StrEnum):
     REJECTED = "rejected"
 
 
-class Contents(msgspec.Struct, frozen=True):
+class ReportContents(msgspec.Struct, frozen=True):
     """The encrypted part of a report. `holder` is the ЕСИА account of the patient, who may be a child."""
 
     holder: str
@@ -43,7 +43,7 @@ class Report(msgspec.Struct, frozen=True):
     decided_at: float | None
     decided_by: str | None
     patient: bytes
-    contents: Contents
+    contents: ReportContents
 
     @property
     def blocks_record(self) -> bool:
@@ -54,7 +54,7 @@ class Report(msgspec.Struct, frozen=True):
 def add(
     tx: Transaction,
     cipher: Cipher,
-    contents: Contents,
+    contents: ReportContents,
     *,
     pair: int,
     link: int,
@@ -127,7 +127,7 @@ def _read(tx: Transaction, cipher: Cipher, clause: str, *values: object) -> list
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Report:
     id_, pair, kind, topic, state, created_at, decided_at, decided_by, patient, body = row
-    contents = msgspec.json.decode(cipher.decrypt(TABLE, id_, patient, body), type=Contents)
+    contents = msgspec.json.decode(cipher.decrypt(TABLE, id_, patient, body), type=ReportContents)
     return Report(
         id_,
         pair,

@@ -18,7 +18,7 @@ from medmost.store.transaction import Transaction, query_in
 TABLE = "document"
 
 
-class Contents(msgspec.Struct, frozen=True, kw_only=True):
+class DocumentContents(msgspec.Struct, frozen=True, kw_only=True):
     """The encrypted part of a document: its file, required signer and detached signatures (CMS, DER)."""
 
     file: bytes
@@ -50,7 +50,7 @@ class StoredDocument(msgspec.Struct, frozen=True, kw_only=True):
     made_at: float
     changed_at: float
     patient: bytes | None
-    contents: Contents
+    contents: DocumentContents
 
 
 class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
@@ -90,7 +90,7 @@ class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
 
 ALL_DOCUMENTS = DocumentFilter()
 _COLUMNS = "id, uid, pair, kind, edition, version, made_from, state, made_at, changed_at, patient_index, body"
-_pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(Contents).decode
+_pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DocumentContents).decode
 
 
 def add(tx: Transaction, cipher: Cipher, document: StoredDocument) -> StoredDocument:

@@ -17,7 +17,7 @@ ALL = ""
 """As a kind, this means all kinds. As a system, it means that the stop concerns both systems or neither."""
 
 
-class Brake(msgspec.Struct, frozen=True, kw_only=True):
+class BrakeRow(msgspec.Struct, frozen=True, kw_only=True):
     """A safety stop.
 
     Attributes:
@@ -55,27 +55,27 @@ def hold(
     return result.rowcount == 1
 
 
-def defer_active(tx: Transaction) -> Deferred[list[Brake]]:
-    return defer_rows(tx, Brake, "brake", "WHERE released_at IS NULL ORDER BY id")
+def defer_active(tx: Transaction) -> Deferred[list[BrakeRow]]:
+    return defer_rows(tx, BrakeRow, "brake", "WHERE released_at IS NULL ORDER BY id")
 
 
-def standing(tx: Transaction) -> list[Brake]:
+def active(tx: Transaction) -> list[BrakeRow]:
     return defer_active(tx)()
 
 
-def by_ids(tx: Transaction, ids: Iterable[int]) -> list[Brake]:
+def by_ids(tx: Transaction, ids: Iterable[int]) -> list[BrakeRow]:
     wanted_ids = set(ids)
-    return [brake for brake in standing(tx) if brake.id in wanted_ids]
+    return [brake for brake in active(tx) if brake.id in wanted_ids]
 
 
-def release(tx: Transaction, brakes: Iterable[Brake], by: str, at: float) -> None:
+def release(tx: Transaction, brakes: Iterable[BrakeRow], by: str, at: float) -> None:
     tx.executemany(
         "UPDATE brake SET released_at = ?, released_by = ? WHERE id = ? AND released_at IS NULL",
         [(at, by, brake.id) for brake in brakes],
     )
 
 
-def exempt_kind(tx: Transaction, brake: Brake, kind: str) -> None:
+def exempt_kind(tx: Transaction, brake: BrakeRow, kind: str) -> None:
     """Exempt `kind` from a stop that applies to all kinds."""
     kinds = " ".join(sorted({*brake.open_kinds.split(), kind}))
     tx.execute("UPDATE brake SET open_kinds = ? WHERE id = ?", (kinds, brake.id))

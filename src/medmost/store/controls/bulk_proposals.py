@@ -16,10 +16,10 @@ from medmost.store.transaction import Transaction, query_in
 
 PROPOSED, DONE, WITHDRAWN = "proposed", "done", "withdrawn"
 FREE_TEXT_KEYS: Final = ("value", "reason")
-"""The keys of `Bulk.how` that contain free text entered by users, which may identify a patient."""
+"""The keys of `BulkProposal.how` that contain free text entered by users, which may identify a patient."""
 
 
-class Bulk(msgspec.Struct, kw_only=True):
+class BulkProposal(msgspec.Struct, kw_only=True):
     """A proposed action on many records.
 
     Attributes:
@@ -49,7 +49,7 @@ class Bulk(msgspec.Struct, kw_only=True):
 _COLUMNS = "id, act, state, number, proposed_by, proposed_at, decided_by, decided_at, body"
 
 
-def propose(tx: Transaction, cipher: Cipher, proposal: Bulk) -> int:
+def propose(tx: Transaction, cipher: Cipher, proposal: BulkProposal) -> int:
     _encrypt_free_text(tx, cipher, proposal)
     return insert_returning_id(
         tx,
@@ -63,7 +63,7 @@ def propose(tx: Transaction, cipher: Cipher, proposal: Bulk) -> int:
     )
 
 
-def decide(tx: Transaction, cipher: Cipher, proposal: Bulk) -> bool:
+def decide(tx: Transaction, cipher: Cipher, proposal: BulkProposal) -> bool:
     """Store the decision on a proposal and its result. Return False if it has already been decided."""
     updated = tx.execute(
         "UPDATE bulk SET state = ?, decided_by = ?, decided_at = ?, "
@@ -79,17 +79,17 @@ def decide(tx: Transaction, cipher: Cipher, proposal: Bulk) -> bool:
     return updated.rowcount == 1
 
 
-def update_body(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
+def update_body(tx: Transaction, cipher: Cipher, proposal: BulkProposal) -> None:
     """Update the stored body of a proposal, for example when its result becomes available."""
     tx.execute("UPDATE bulk SET body = ? WHERE id = ?", (_encrypt_body(cipher, proposal), proposal.id))
 
 
-def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Bulk | None:
+def by_id(tx: Transaction, cipher: Cipher, id_: int) -> BulkProposal | None:
     row = tx.execute(f"SELECT {_COLUMNS} FROM bulk WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # built from constants
     return _from_row(cipher, row) if row else None
 
 
-def newest(tx: Transaction, cipher: Cipher, limit: int = 50) -> list[Bulk]:
+def newest(tx: Transaction, cipher: Cipher, limit: int = 50) -> list[BulkProposal]:
     """Return the most recent proposals, newest first."""
     query = f"SELECT {_COLUMNS} FROM bulk ORDER BY id DESC LIMIT ?"  # noqa: S608  # built from constants
     return [_from_row(cipher, row) for row in tx.execute(query, (limit,)).fetchall()]
@@ -120,14 +120,14 @@ def delete_free_text(tx: Transaction, cipher: Cipher, patients: Collection[bytes
             update_body(tx, cipher, proposal)
 
 
-def _encrypt_free_text(tx: Transaction, cipher: Cipher, proposal: Bulk) -> None:
+def _encrypt_free_text(tx: Transaction, cipher: Cipher, proposal: BulkProposal) -> None:
     free_text: dict[str, Any] = {name: proposal.how[name] for name in FREE_TEXT_KEYS if name in proposal.how}
     proposal.words = multi_patient.encrypt(
         cipher, _affected_patients(tx, proposal) if free_text else (), free_text
     )
 
 
-def _affected_patients(tx: Transaction, proposal: Bulk) -> Iterable[bytes]:
+def _affected_patients(tx: Transaction, proposal: BulkProposal) -> Iterable[bytes]:
     """Return the blind indexes of the patients that the proposal affects."""
     table = "conflict" if proposal.act == "conflicts.resolve" else "pair"
     # A delivery ID starts with the pair ID.
@@ -136,7 +136,7 @@ def _affected_patients(tx: Transaction, proposal: Bulk) -> Iterable[bytes]:
     return (row[0] for row in query_in(tx, query, (), ids))
 
 
-def _encrypt_body(cipher: Cipher, proposal: Bulk) -> bytes:
+def _encrypt_body(cipher: Cipher, proposal: BulkProposal) -> bytes:
     how = {name: value for name, value in proposal.how.items() if name not in FREE_TEXT_KEYS}
     return cipher.encrypt(
         "bulk",
@@ -146,13 +146,13 @@ def _encrypt_body(cipher: Cipher, proposal: Bulk) -> bytes:
     )
 
 
-def _from_row(cipher: Cipher, row: tuple[Any, ...]) -> Bulk:
+def _from_row(cipher: Cipher, row: tuple[Any, ...]) -> BulkProposal:
     items, how, sums, result, *rest = orjson.loads(cipher.decrypt("bulk", row[1], None, row[8]))
     words = SharedText(*rest[0]) if rest and rest[0] else None
     if words is not None:
         how |= multi_patient.decrypt(cipher, words)
     id_, act, state, number, proposed_by, proposed_at, decided_by, decided_at = row[:8]
-    return Bulk(
+    return BulkProposal(
         id=id_,
         act=act,
         state=state,

@@ -26,7 +26,7 @@ VOID: Final = "void"
 """There is nothing to compare because the entry was withdrawn or no second record is expected."""
 
 
-class Comparison(msgspec.Struct, frozen=True, kw_only=True):
+class EntryComparison(msgspec.Struct, frozen=True, kw_only=True):
     """The comparison of a record that was entered in one system with its counterpart in the other.
 
     Attributes:
@@ -67,7 +67,7 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.operation} {self.source[0]}->{self.target[0]}"
 
 
-class Values(msgspec.Struct, kw_only=True):
+class ComparedValues(msgspec.Struct, kw_only=True):
     """The canonical values of the fields that differ. They are personal data and are encrypted at rest."""
 
     expected: dict[str, Any] = {}  # the values that medmost would have written to `target`
@@ -76,7 +76,7 @@ class Values(msgspec.Struct, kw_only=True):
     reason: str = ""
 
 
-_FIELD_NAMES: Final = Comparison.__struct_fields__
+_FIELD_NAMES: Final = EntryComparison.__struct_fields__
 _COLUMNS: Final = ", ".join(_FIELD_NAMES)
 _PLACEHOLDERS: Final = ", ".join("?" * (len(_FIELD_NAMES) - 1))
 _INSERT: Final = (
@@ -85,14 +85,16 @@ _INSERT: Final = (
 _UPDATE: Final = f"UPDATE comparison SET {', '.join(f'{name} = ?' for name in _FIELD_NAMES[1:])} WHERE id = ?"  # noqa: S608  # built from constants
 
 
-def _from_row(row: Sequence[Any]) -> Comparison:
+def _from_row(row: Sequence[Any]) -> EntryComparison:
     columns = dict(zip(_FIELD_NAMES, row, strict=True))
     columns |= {"fields": tuple(columns["fields"].split()), "differing": tuple(columns["differing"].split())}
-    return Comparison(**columns | {"source": Side(columns["source"]), "answered": bool(columns["answered"])})
+    return EntryComparison(
+        **columns | {"source": Side(columns["source"]), "answered": bool(columns["answered"])}
+    )
 
 
 # ---------------------------------------------------------------- writing
-def save(tx: Transaction, comparison: Comparison, was: Comparison | None = None) -> Comparison:
+def save(tx: Transaction, comparison: EntryComparison, was: EntryComparison | None = None) -> EntryComparison:
     """Insert or update a comparison, adjust the counters, and return the comparison with its ID.
 
     `was` is the previous state of the comparison, whose contribution is subtracted from the counters.
@@ -117,7 +119,9 @@ def save(tx: Transaction, comparison: Comparison, was: Comparison | None = None)
     return comparison
 
 
-def store_values(tx: Transaction, cipher: Cipher, comparison: Comparison, values: Values | None) -> None:
+def store_values(
+    tx: Transaction, cipher: Cipher, comparison: EntryComparison, values: ComparedValues | None
+) -> None:
     """Encrypt and store the differing values, bound to the row and the patient. None deletes them."""
     body = values and cipher.encrypt(
         "comparison", comparison.id, comparison.patient_index, msgspec.msgpack.encode(values)
@@ -125,13 +129,13 @@ def store_values(tx: Transaction, cipher: Cipher, comparison: Comparison, values
     tx.execute("UPDATE comparison SET body = ? WHERE id = ?", (body, comparison.id))
 
 
-def values_of(tx: Transaction, cipher: Cipher, comparison: Comparison) -> Values:
+def values_of(tx: Transaction, cipher: Cipher, comparison: EntryComparison) -> ComparedValues:
     """Return the differing values. The result is empty if nothing differs or the values were purged."""
     row = tx.execute("SELECT body FROM comparison WHERE id = ?", (comparison.id,)).fetchone()
     if row is None or row[0] is None:
-        return Values()
+        return ComparedValues()
     return msgspec.msgpack.decode(
-        cipher.decrypt("comparison", comparison.id, comparison.patient_index, row[0]), type=Values
+        cipher.decrypt("comparison", comparison.id, comparison.patient_index, row[0]), type=ComparedValues
     )
 
 
@@ -143,12 +147,12 @@ def delete_values(tx: Transaction, patients: Iterable[bytes]) -> None:
 
 
 # ---------------------------------------------------------------- queries
-def by_id(tx: Transaction, id_: int) -> Comparison | None:
+def by_id(tx: Transaction, id_: int) -> EntryComparison | None:
     row = tx.execute(f"SELECT {_COLUMNS} FROM comparison WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # built from constants
     return _from_row(row) if row else None
 
 
-def unresolved_for_pair(tx: Transaction, pair: int) -> list[Comparison]:
+def unresolved_for_pair(tx: Transaction, pair: int) -> list[EntryComparison]:
     """Return a pair's comparisons that a later entry may still complete or resolve, oldest first."""
     query = (
         f"SELECT {_COLUMNS} FROM comparison WHERE pair = ? AND mended_at IS NULL "  # noqa: S608  # built from constants
@@ -157,13 +161,13 @@ def unresolved_for_pair(tx: Transaction, pair: int) -> list[Comparison]:
     return [_from_row(row) for row in tx.execute(query, (pair,)).fetchall()]
 
 
-def due(tx: Transaction, at: float, limit: int = 500) -> list[Comparison]:
+def due(tx: Transaction, at: float, limit: int = 500) -> list[EntryComparison]:
     """Return the waiting comparisons whose deadline for the second entry has passed."""
     query = f"SELECT {_COLUMNS} FROM comparison WHERE verdict = 'waiting' AND due_at <= ? ORDER BY id LIMIT ?"  # noqa: S608  # built from constants
     return [_from_row(row) for row in tx.execute(query, (at, limit)).fetchall()]
 
 
-def without_counterpart(tx: Transaction, kind: str, source: Side, limit: int = 200) -> list[Comparison]:
+def without_counterpart(tx: Transaction, kind: str, source: Side, limit: int = 200) -> list[EntryComparison]:
     """Return comparisons of records created in `source` without a known counterpart, newest first."""
     query = (
         f"SELECT {_COLUMNS} FROM comparison WHERE kind = ? AND source = ? "  # noqa: S608  # built from constants
@@ -182,7 +186,7 @@ def page(
     unmended: bool = False,
     after: int = 0,
     limit: int = 50,
-) -> list[Comparison]:
+) -> list[EntryComparison]:
     """Return comparisons with one of `verdicts` and an ID greater than `after`, oldest first.
 
     An empty `organization` selects all organizations.
@@ -235,7 +239,7 @@ _ADD_COUNTS: Final = (
 )
 
 
-def _counter_deltas(comparison: Comparison, sign: int) -> list[tuple[Any, ...]]:
+def _counter_deltas(comparison: EntryComparison, sign: int) -> list[tuple[Any, ...]]:
     """Return the counter rows that a comparison contributes, multiplied by `sign`.
 
     There is one row for the record, with its organization, and one row for each field, without it.

@@ -21,7 +21,7 @@ Records created during this time arrived without the field.
 """
 
 
-class Drifted(msgspec.Struct, frozen=True, kw_only=True):
+class DriftRow(msgspec.Struct, frozen=True, kw_only=True):
     """An active or ended drift finding.
 
     `place` records how the mapping defined the field in that system when the drift was detected.
@@ -64,11 +64,11 @@ def save_profile(tx: Transaction, system: str, kind: str, body: bytes) -> None:
     put(tx, "shape", "system, kind", system=system, kind=kind, body=body)
 
 
-def standing(tx: Transaction) -> list[Drifted]:
-    return select_rows(tx, Drifted, "drift", "WHERE ended_at IS NULL ORDER BY id")
+def active(tx: Transaction) -> list[DriftRow]:
+    return select_rows(tx, DriftRow, "drift", "WHERE ended_at IS NULL ORDER BY id")
 
 
-def find(tx: Transaction, finding: Drifted) -> bool:
+def find(tx: Transaction, finding: DriftRow) -> bool:
     """Store a finding. Return False if the same finding is already active with the same risk."""
     identity = (finding.system, finding.kind, finding.field, finding.at, finding.what, finding.risk)
     inserted = tx.execute(
@@ -103,7 +103,7 @@ def ended_by_mapping(tx: Transaction, kind: str, since: float) -> set[tuple[str,
     return {(row[0], row[1].partition("[]")[0]) for row in tx.execute(query, (kind, since))}
 
 
-def missing_since(tx: Transaction, finding: Drifted) -> float:
+def missing_since(tx: Transaction, finding: DriftRow) -> float:
     """Return the Unix time from which records may have arrived without the field of a finding.
 
     This is `DETECTION_DELAY_SECONDS` seconds before the field was put on hold, or the time at which its new
@@ -119,7 +119,7 @@ def missing_since(tx: Transaction, finding: Drifted) -> float:
     return since if first_observed is None else min(since, float(first_observed))
 
 
-def _held_since(tx: Transaction, finding: Drifted) -> float:
+def _held_since(tx: Transaction, finding: DriftRow) -> float:
     """Return the Unix time since which the field had been continuously on hold in either system."""
     query = (
         "SELECT MIN(found_at) FROM drift WHERE kind = ? AND field = ? AND risk = 'breaking' "

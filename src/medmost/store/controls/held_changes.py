@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
-from medmost.store.controls.brakes import Brake
+from medmost.store.controls.brakes import BrakeRow
 from medmost.store.transaction import Transaction, query_in
 
 DELETES: Final = "deletes"
@@ -39,7 +39,7 @@ class HeldDelivery(NamedTuple):
     let_through: str
 
 
-def kinds_of(brake: Brake, kinds: Iterable[str]) -> list[str]:
+def kinds_of(brake: BrakeRow, kinds: Iterable[str]) -> list[str]:
     """Return the elements of `kinds` that the stop blocks."""
     return [kind for kind in kinds if brake.holds(kind)]
 
@@ -86,7 +86,7 @@ def among(
     return {f"{pair}.{side}": kind for pair, side, kind in rows if kind in kinds}
 
 
-def let_through(tx: Transaction, brake: Brake, ids: Iterable[str], *, deletes: bool) -> int:
+def let_through(tx: Transaction, brake: BrakeRow, ids: Iterable[str], *, deletes: bool) -> int:
     """Exempt the deliveries with these ``pair.side`` IDs from a stop. Return how many were still pending."""
     exemption, exempted = f" {brake.id}{' ' + DELETES if deletes else ''}", 0
     for pair, _, side in (id_.partition(".") for id_ in ids):

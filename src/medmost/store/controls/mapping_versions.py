@@ -13,7 +13,7 @@ from medmost.store.transaction import Deferred, Transaction
 State = Literal["approved", "waiting", "former"]
 
 
-class Version(msgspec.Struct, frozen=True):
+class MappingVersion(msgspec.Struct, frozen=True):
     """A version of a kind's mapping.
 
     `rule` is the normalized mapping (see `mapping.version.meaning`). It contains no record data.
@@ -27,17 +27,19 @@ class Version(msgspec.Struct, frozen=True):
     decided_by: str
 
 
-def in_state(tx: Transaction, state: State) -> dict[str, Version]:
+def in_state(tx: Transaction, state: State) -> dict[str, MappingVersion]:
     """Return the version of each kind that is in `state`."""
     return {
         version.kind: version
-        for version in select_rows(tx, Version, "mapping_version", "WHERE state = ?", (state,))
+        for version in select_rows(tx, MappingVersion, "mapping_version", "WHERE state = ?", (state,))
     }
 
 
-def by_hash(tx: Transaction, kind: str, hash_: str) -> Version | None:
+def by_hash(tx: Transaction, kind: str, hash_: str) -> MappingVersion | None:
     """Return the version with this hash, regardless of its state, or None if there is none."""
-    versions = select_rows(tx, Version, "mapping_version", "WHERE kind = ? AND hash = ?", (kind, hash_))
+    versions = select_rows(
+        tx, MappingVersion, "mapping_version", "WHERE kind = ? AND hash = ?", (kind, hash_)
+    )
     return next(iter(versions), None)
 
 
@@ -47,7 +49,7 @@ def previous_stored_at(tx: Transaction, kind: str, current: str) -> float:
     return float(tx.execute(query, (kind, current)).fetchone()[0] or 0.0)
 
 
-def save(tx: Transaction, version: Version) -> None:
+def save(tx: Transaction, version: MappingVersion) -> None:
     """Store a version, and retire the version that was previously in the same state."""
     tx.execute(
         "UPDATE mapping_version SET state = 'former' WHERE kind = ? AND state = ? AND hash != ?",

@@ -21,7 +21,7 @@ class KindStage(NamedTuple):
 class Stages(dict[str, KindStage]):
     """The status of each kind that has a stored stage. Any other kind defaults to `KindStage()`."""
 
-    stops: Sequence[brakes.Brake] = ()
+    stops: Sequence[brakes.BrakeRow] = ()
     """The active safety stops."""
     read_again: frozenset[str] = frozenset()
     """Kinds whose stored records are being remapped after a mapping change. They are not written meanwhile.
@@ -67,7 +67,7 @@ def defer_stages(tx: Transaction) -> Deferred[Stages]:
     return read
 
 
-def _stop_reasons(stops: Sequence[brakes.Brake], kind: str) -> str:
+def _stop_reasons(stops: Sequence[brakes.BrakeRow], kind: str) -> str:
     """Return the reasons why a kind is blocked, listing its own stops before those for all kinds."""
     blocking = [stop for stop in stops if stop.holds(kind)]
     return ", ".join(

@@ -7,9 +7,11 @@ import msgspec
 from medmost.store.rows import insert, select_rows
 from medmost.store.transaction import Transaction
 
-LASTING = frozenset(("unreachable", "token", "brake", "page", "drift", "stale", "audit", "still", "registry"))
+ONGOING_EVENTS = frozenset(
+    ("unreachable", "token", "brake", "page", "drift", "stale", "audit", "still", "registry")
+)
 """Events that open an incident until another event closes it. All other events are instantaneous."""
-CLOSING_EVENTS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in LASTING}
+CLOSING_EVENTS = {"reachable": "unreachable"} | {f"{event}-ok": event for event in ONGOING_EVENTS}
 MERGE_WINDOW_SECONDS = 3600.0
 """The maximum number of seconds between identical instantaneous events that count as one incident."""
 
@@ -39,7 +41,7 @@ def record_event(tx: Transaction, at: float, event: str, system: str, kind: str,
         code_filter = " AND code = ?" if code else ""
         tx.execute(query + code_filter, (at, CLOSING_EVENTS[event], *scope, *([code] if code else [])))
         return
-    is_lasting = event in LASTING
+    is_lasting = event in ONGOING_EVENTS
     update = (
         "UPDATE trouble SET count = count + 1, until = ? WHERE event = ? AND system = ? AND kind "
         "= ? AND code = ?"

@@ -50,7 +50,7 @@ class Throughput:
         self._counts: Counter[tuple[int, str, float]] = Counter()
         self._errors: Counter[str] = Counter()
 
-    def carried(self, system: str, at: float, seconds: float) -> None:
+    def record_write(self, system: str, at: float, seconds: float) -> None:
         """Count a write to `system` that was confirmed at `at`, `seconds` after the change was detected."""
         within = LATENCY_BOUNDS[min(bisect_left(LATENCY_BOUNDS, seconds), len(LATENCY_BOUNDS) - 1)]
         self._counts[int(at) // BUCKET_SECONDS * BUCKET_SECONDS, system, within] += 1

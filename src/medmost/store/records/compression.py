@@ -32,7 +32,7 @@ _loaded: dict[bytes, bytes] = {}
 """Dictionaries by ID. An ID is a hash of the contents, so the cache is valid for every database."""
 
 
-class Dictionary:
+class PresetDictionary:
     """A preset dictionary for the bodies of one kind and side."""
 
     def __init__(self, sample: bytes) -> None:
@@ -46,7 +46,7 @@ class Dictionary:
         return MARKER + self.id + compressor.compress(body) + compressor.flush()
 
 
-def store(tx: Transaction, cipher: Cipher, dictionaries: Iterable[Dictionary]) -> None:
+def store(tx: Transaction, cipher: Cipher, dictionaries: Iterable[PresetDictionary]) -> None:
     """Store dictionaries. Call this in every transaction that uses them, so that no restore can lose one."""
     bodies = sorted({(dictionary.id.hex(), dictionary.body) for dictionary in dictionaries})
     tx.executemany(

@@ -15,7 +15,7 @@ from medmost.store.rows import insert
 from medmost.store.transaction import Deferred, Transaction, query_in
 
 
-class Conflict(msgspec.Struct, kw_only=True):
+class StoredConflict(msgspec.Struct, kw_only=True):
     id: int
     pair: int
     kind: str
@@ -112,7 +112,7 @@ def void(tx: Transaction, keys: Iterable[tuple[int, str]], at: float) -> None:
 
 
 def resolve(
-    tx: Transaction, cipher: Cipher, conflict: Conflict, by: str, at: float, verdict: dict[str, Any]
+    tx: Transaction, cipher: Cipher, conflict: StoredConflict, by: str, at: float, verdict: dict[str, Any]
 ) -> None:
     """Store an operator's resolution, unless the stored state differs from `conflict.state`.
 
@@ -132,7 +132,7 @@ def resolve(
     )
 
 
-def reopen(tx: Transaction, cipher: Cipher, conflict: Conflict) -> None:
+def reopen(tx: Transaction, cipher: Cipher, conflict: StoredConflict) -> None:
     """Reopen a resolved conflict under its original ID."""
     plaintext = orjson.dumps([conflict.gosuslugi, conflict.emias])
     tx.execute(
@@ -150,10 +150,10 @@ _COLUMNS = (
 )
 
 
-def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Conflict:
+def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredConflict:
     id_, pair, kind, field, state, body, g_version, e_version, opened_at, by, at, patient = row
     g, e, *verdict = orjson.loads(cipher.decrypt("conflict", f"{pair}.{field}", patient, body))
-    return Conflict(
+    return StoredConflict(
         id=id_,
         pair=pair,
         kind=kind,
@@ -204,7 +204,7 @@ ORDERS: Final = {
 
 def page(
     tx: Transaction, cipher: Cipher, choice: ConflictFilter, after: int | None, limit: int
-) -> list[Conflict]:
+) -> list[StoredConflict]:
     """Return the page of matching conflicts that follows the ID `after`.
 
     A subquery selects the IDs from the index alone, because the bodies are large.
@@ -247,17 +247,17 @@ def count(tx: Transaction, state: str, kinds: Sequence[str]) -> int:
     return counts.count(tx, "conflict", [state], kinds)
 
 
-def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Conflict | None:
+def by_id(tx: Transaction, cipher: Cipher, id_: int) -> StoredConflict | None:
     row = tx.execute(f"SELECT {_COLUMNS} FROM conflict WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # interpolates only constants
     return _decrypt_row(row, cipher) if row else None
 
 
-def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> list[Conflict]:
+def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> list[StoredConflict]:
     rows = query_in(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)  # noqa: S608  # interpolates only constants
     return [_decrypt_row(row, cipher) for row in rows]
 
 
-def get_open(tx: Transaction, cipher: Cipher, pair: int, field: str) -> Conflict | None:
+def get_open(tx: Transaction, cipher: Cipher, pair: int, field: str) -> StoredConflict | None:
     """Return the open conflict on a field of a pair, or None."""
     query = f"SELECT {_COLUMNS} FROM conflict WHERE pair = ? AND field = ? AND state = 'open'"  # noqa: S608  # interpolates only constants
     row = tx.execute(query, (pair, field)).fetchone()

@@ -23,7 +23,7 @@ _COMPLETE = b""
 _INSERT = "INSERT INTO erased_record (owner, body) VALUES (?,?) ON CONFLICT DO NOTHING"
 
 
-class RecordId(NamedTuple):
+class ErasedRecordId(NamedTuple):
     kind: str
     side: str
     ref: str
@@ -35,7 +35,7 @@ def _owner_and_key(cipher: Cipher, index: bytes) -> tuple[bytes, AESSIV]:
     return derive(secret, "erased records owner")[:16], AESSIV(derive(secret, "erased records key"))
 
 
-def add(tx: Transaction, cipher: Cipher, index: bytes, records: Iterable[RecordId]) -> None:
+def add(tx: Transaction, cipher: Cipher, index: bytes, records: Iterable[ErasedRecordId]) -> None:
     """Store the IDs of records that were deleted or skipped because the owner of `index` was erased."""
     owner, key = _owner_and_key(cipher, index)
     bodies = {key.encrypt(msgspec.msgpack.encode(record), None) for record in records}
@@ -54,7 +54,7 @@ def request_reads(tx: Transaction, cipher: Cipher, index: bytes) -> None:
     bodies = [row[0] for row in tx.execute(query, (owner, _COMPLETE))]
     tx.executemany(
         "INSERT INTO pending_read (kind, side, ref) VALUES (?,?,?) ON CONFLICT DO NOTHING",
-        sorted(msgspec.msgpack.decode(key.decrypt(body, None), type=RecordId) for body in bodies),
+        sorted(msgspec.msgpack.decode(key.decrypt(body, None), type=ErasedRecordId) for body in bodies),
     )
 
 

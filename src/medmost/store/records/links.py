@@ -18,7 +18,7 @@ from medmost.store.rows import insert_returning_id
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, query_in
 
 
-class Link(msgspec.Struct, kw_only=True):
+class StoredLink(msgspec.Struct, kw_only=True):
     id: int
     state: str
     account: str  # ESIA user ID (oid)
@@ -49,7 +49,7 @@ class LinkStatus(NamedTuple):
 
     id: int
     suspension: Suspension | None
-    age_limited: Link | None
+    age_limited: StoredLink | None
 
 
 _COLUMNS = (
@@ -189,16 +189,16 @@ def add_waiting(
     )
 
 
-def waiting(tx: Transaction, cipher: Cipher, limit: int) -> list[Link]:
+def waiting(tx: Transaction, cipher: Cipher, limit: int) -> list[StoredLink]:
     """Return the links that still have to be verified with EMIAS, oldest first."""
     return _read(tx, cipher, "WHERE state = 'waiting' ORDER BY id LIMIT ?", limit)
 
 
 def end_waiting(
-    tx: Transaction, cipher: Cipher, link: Link, refusal: dict[str, str] | None, at: float
+    tx: Transaction, cipher: Cipher, link: StoredLink, rejection: dict[str, str] | None, at: float
 ) -> None:
-    """Mark a waiting link as rejected, or delete it if `refusal` is None because another link replaced it."""
-    if refusal is None:
+    """Mark a waiting link as rejected, or delete it if `rejection` is None because it was replaced."""
+    if rejection is None:
         tx.execute("DELETE FROM link WHERE id = ?", (link.id,))
         return
     policy = patient_index(cipher, link.policy_number)
@@ -206,7 +206,7 @@ def end_waiting(
         "account": link.account,
         "policy_number": link.policy_number,
         "consent": link.consent,
-        "refusal": refusal,
+        "refusal": rejection,
     }
     tx.execute(
         "UPDATE link SET state = 'refused', revoked_at = ?, body = ? WHERE id = ?",
@@ -292,56 +292,56 @@ def is_excluded(tx: Transaction, cipher: Cipher, patient: bytes | None, *, perso
     return patient is not None and (personal or cipher.was_erased(patient)) and not linked(tx, [patient])
 
 
-def list_all(tx: Transaction, cipher: Cipher) -> list[Link]:
+def list_all(tx: Transaction, cipher: Cipher) -> list[StoredLink]:
     return _read(tx, cipher, "ORDER BY id")
 
 
 def page(
     tx: Transaction, cipher: Cipher, after: int, limit: int, chosen: LinkFilter = ALL_LINKS
-) -> list[Link]:
+) -> list[StoredLink]:
     """Return up to `limit` matching links with IDs above `after`, oldest first."""
     conditions, values = chosen.where()
     return _read(tx, cipher, f"WHERE id > ? {conditions}ORDER BY id LIMIT ?", after, *values, limit)
 
 
-def of_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[Link]:
+def of_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[StoredLink]:
     """Return the active links of the given patients."""
     return _read(tx, cipher, "WHERE state = 'active' AND policy_index IN (?…) ORDER BY id", among=patients)
 
 
-def all_for_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[Link]:
+def all_for_patients(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> list[StoredLink]:
     """Return all links of the given patients, including inactive ones."""
     return _read(tx, cipher, "WHERE policy_index IN (?…) ORDER BY id", among=patients)
 
 
-def all_for_account(tx: Transaction, cipher: Cipher, account: str) -> list[Link]:
+def all_for_account(tx: Transaction, cipher: Cipher, account: str) -> list[StoredLink]:
     """Return all links of an account, including inactive ones."""
     return _read(tx, cipher, "WHERE account_index = ? ORDER BY id", cipher.blind("account", account))
 
 
-def of_accounts(tx: Transaction, cipher: Cipher, accounts: Iterable[str]) -> list[Link]:
+def of_accounts(tx: Transaction, cipher: Cipher, accounts: Iterable[str]) -> list[StoredLink]:
     """Return the active links of the given accounts."""
     indexes = [cipher.blind("account", account) for account in accounts]
     return _read(tx, cipher, "WHERE state = 'active' AND account_index IN (?…) ORDER BY id", among=indexes)
 
 
-def by_id(tx: Transaction, cipher: Cipher, id_: int) -> Link | None:
+def by_id(tx: Transaction, cipher: Cipher, id_: int) -> StoredLink | None:
     return next(iter(_read(tx, cipher, "WHERE id = ?", id_)), None)
 
 
 def _read(
     tx: Transaction, cipher: Cipher, clause: str, *values: object, among: Iterable[bytes] | None = None
-) -> list[Link]:
+) -> list[StoredLink]:
     """Load links. `clause` is appended to the SELECT, and `among` supplies the values for its ``(?…)``."""
     query = f"SELECT {_COLUMNS} FROM link {clause}"  # noqa: S608  # interpolates only constants
     rows = tx.execute(query, values) if among is None else query_in(tx, query, (), sorted(set(among)))
     return [_decrypt_row(row, cipher) for row in rows]
 
 
-def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Link:
+def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
     id_, state, policy, body, consent_hash, created_at, revoked_at, policy_pair, suspension, for_minor = row
     payload = orjson.loads(cipher.decrypt("link", cipher.stable_index(policy).hex(), policy, body))
-    return Link(
+    return StoredLink(
         id=id_,
         state=state,
         account=payload["account"],
@@ -365,7 +365,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> Link:
     )
 
 
-def save(tx: Transaction, cipher: Cipher, changed: Sequence[Link]) -> None:
+def save(tx: Transaction, cipher: Cipher, changed: Sequence[StoredLink]) -> None:
     """Store changes to active links. The links may exchange their policy numbers."""
     if not changed:
         return
@@ -422,7 +422,7 @@ def ids_unreviewed(tx: Transaction, limit: int) -> list[int]:
     return []
 
 
-def age_limited(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[Link]:
+def age_limited(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredLink]:
     """Return the next active links that were given for a minor."""
     return _read(
         tx, cipher, "WHERE id > ? AND age_limited = 1 AND state = 'active' ORDER BY id LIMIT ?", after, limit

@@ -18,7 +18,7 @@ from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.records import compression, counts, patients
-from medmost.store.records.compression import Dictionary
+from medmost.store.records.compression import PresetDictionary
 from medmost.store.transaction import Deferred, SharedTransaction, Transaction, lock_exclusive, query_in
 
 TABLE = "pair"
@@ -57,7 +57,7 @@ class Decisions(msgspec.Struct):
 
 
 _NO_DECISIONS = Decisions()
-Dictionaries = Mapping[str, tuple[Dictionary, Dictionary]]
+Dictionaries = Mapping[str, tuple[PresetDictionary, PresetDictionary]]
 """The compression dictionaries for the Gosuslugi and EMIAS bodies, by kind."""
 _UNCOMPRESSED: Dictionaries = MappingProxyType({})
 
@@ -197,20 +197,20 @@ def by_ids(tx: Transaction, cipher: Cipher, ids: Iterable[int]) -> dict[int, Pai
 
 
 def query_by_ids(
-    tx: Transaction, cipher: Cipher, ids: Iterable[int], kept: Mapping[int, PairRow] = MappingProxyType({})
+    tx: Transaction, cipher: Cipher, ids: Iterable[int], cached: Mapping[int, PairRow] = MappingProxyType({})
 ) -> Deferred[dict[int, PairRow]]:
     """Query pairs by ID. If the database has row locks, acquire them in ID order to avoid deadlocks.
 
-    `kept` is the caller's cache of pairs as they were last saved. A cached pair whose row version is still
+    `cached` is the caller's cache of pairs as they were last saved. A cached pair whose row version is still
     current is not read and decrypted again, which saves nearly all the cost of loading it.
     """
     sorted_ids = sorted(set(ids))
-    cached_ids = [id_ for id_ in sorted_ids if id_ in kept]
+    cached_ids = [id_ for id_ in sorted_ids if id_ in cached]
     versions = query_in(tx, f"SELECT id, row_version FROM pair WHERE {_BY_IDS_LOCKED}", (), cached_ids)  # noqa: S608  # interpolates only constants
-    uncached = _query_full_rows(tx, cipher, [id_ for id_ in sorted_ids if id_ not in kept])
+    uncached = _query_full_rows(tx, cipher, [id_ for id_ in sorted_ids if id_ not in cached])
 
     def read() -> dict[int, PairRow]:
-        unchanged = {id_: kept[id_] for id_, version in versions if kept[id_].row_version == version}
+        unchanged = {id_: cached[id_] for id_, version in versions if cached[id_].row_version == version}
         changed = _query_full_rows(tx, cipher, [id_ for id_ in cached_ids if id_ not in unchanged])
         return unchanged | uncached() | changed()
 
@@ -381,7 +381,7 @@ def save(
     tx: Transaction,
     cipher: Cipher,
     rows: Iterable[PairRow],
-    given_up: Iterable[int] | None = None,
+    released: Iterable[int] | None = None,
     dictionaries: Dictionaries = _UNCOMPRESSED,
 ) -> None:
     """Encrypt and write rows, in ID order for page locality.
@@ -390,19 +390,22 @@ def save(
     batch, so all old keys are released before any new key is assigned.
 
     Args:
-        given_up: The IDs of the pairs whose key has changed or is no longer live, or None if unknown.
+        released: The IDs of the pairs whose key has changed or is no longer live, or None if unknown.
         dictionaries: The compression dictionaries of the rows' kinds.
     """
     ordered = sorted(rows, key=lambda row: row.pair.id)
-    rekeyed = sorted(given_up) if given_up is not None else [row.pair.id for row in ordered]
+    rekeyed = sorted(released) if released is not None else [row.pair.id for row in ordered]
     if rekeyed and len(ordered) > 1:
         tx.executemany("UPDATE pair SET key_live = 0 WHERE id = ?", [(id_,) for id_ in rekeyed])
     shared = isinstance(tx, SharedTransaction)
-    whole = isinstance(tx, SharedTransaction) and tx.allows_old_releases()
-    if dictionaries and not whole:
+    uncompacted = isinstance(tx, SharedTransaction) and tx.allows_old_releases()
+    if dictionaries and not uncompacted:
         compression.store(tx, cipher, chain.from_iterable(dictionaries.values()))
     encrypt = partial(
-        _encrypt_row, cipher=cipher, dictionaries=_UNCOMPRESSED if whole else dictionaries, whole=whole
+        _encrypt_row,
+        cipher=cipher,
+        dictionaries=_UNCOMPRESSED if uncompacted else dictionaries,
+        uncompacted=uncompacted,
     )
     if shared:
         tx.executemany(_SAVE, map(encrypt, ordered))
@@ -466,23 +469,30 @@ def _update_statement(changed: tuple[str, ...]) -> str:
     return f"UPDATE pair SET {', '.join(assignments)} WHERE id = {placeholders['id']}"  # noqa: S608  # interpolates only constants
 
 
-def _encrypt_row(row: PairRow, cipher: Cipher, dictionaries: Dictionaries, whole: bool) -> tuple[object, ...]:
+def _encrypt_row(
+    row: PairRow, cipher: Cipher, dictionaries: Dictionaries, uncompacted: bool
+) -> tuple[object, ...]:
     """Return the column values for a row and update `row.stored`. An unchanged body is returned as None.
 
-    If `whole` is true, the bodies are not compacted, so that earlier releases that share the database can
-    read them.
+    If `uncompacted` is true, the bodies are not compacted, so that earlier releases that share the database
+    can read them.
     """
     pair, patient, g, e = row.pair, row.patient_index, row.pair.gosuslugi, row.pair.emias
     is_new = row.stored is None
     previous = row.stored if row.stored is not None and row.stored.patient == patient else None
     state = _ENUM_VALUES[row.state]
     indexed = row.key_index, int(row.key_live), patient, state, row.expires_at
-    current = row.stored = Stored(patient, pack_side(g, whole=whole), pack_side(e, whole=whole), indexed)
+    current = row.stored = Stored(
+        patient, pack_side(g, uncompacted=uncompacted), pack_side(e, uncompacted=uncompacted), indexed
+    )
 
     g_dictionary, e_dictionary = dictionaries.get(pair.kind, (None, None))
 
     def encrypt(
-        column: str, body: bytes, previous_body: bytes | None = None, dictionary: Dictionary | None = None
+        column: str,
+        body: bytes,
+        previous_body: bytes | None = None,
+        dictionary: PresetDictionary | None = None,
     ) -> bytes | None:
         if body == previous_body or (is_new and not body):
             return None
@@ -532,15 +542,15 @@ def _encrypt_row(row: PairRow, cipher: Cipher, dictionaries: Dictionaries, whole
     )
 
 
-def pack_side(state: SideState, *, whole: bool = False) -> bytes:
+def pack_side(state: SideState, *, uncompacted: bool = False) -> bytes:
     """Serialize the state of a side. Return empty bytes if the side has never been seen.
 
-    Unless `whole` is true, `settled` is omitted if it equals `now`.
+    Unless `uncompacted` is true, `settled` is omitted if it equals `now`.
     """
     if state == _BLANK:
         return b""
     settled = state.settled
-    if whole or not settled or settled != state.now:
+    if uncompacted or not settled or settled != state.now:
         return _pack(state)
     state.settled, state.settled_as_now = None, True  # the usual case for a pair in sync
     body = _pack(state)

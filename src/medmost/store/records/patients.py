@@ -199,7 +199,7 @@ def index_person(tx: Transaction, cipher: Cipher, person: str, pair: int) -> Non
 
 
 def find_similar(
-    tx: Transaction, cipher: Cipher, snils: Mapping[int, Iterable[str]], people: Mapping[int, str]
+    tx: Transaction, cipher: Cipher, snils: Mapping[int, Iterable[str]], persons: Mapping[int, str]
 ) -> dict[int, set[int]]:
     """Find policies that share a SNILS with the given ones, or are linked and share a name and birth date.
 
@@ -210,7 +210,7 @@ def find_similar(
     for pair, numbers in snils.items():
         for number in numbers:
             pairs_by_index.setdefault(_snils_index(cipher, number), set()).add(pair)
-    for pair, person in people.items():
+    for pair, person in persons.items():
         pairs_by_index.setdefault(cipher.blind("person", person), set()).add(pair)
     query = "SELECT snils_index, pair FROM known_snils WHERE snils_index IN (?…)"
     for index, pair in query_in(tx, query, (), sorted(pairs_by_index)):

@@ -33,7 +33,7 @@ document = Table(
     Column("made_at", Float, nullable=False),
     Column("changed_at", Float, nullable=False),  # time of the last state change
     Column("patient_index", LargeBinary),
-    Column("body", LargeBinary, nullable=False),  # encrypted store.channels.documents.Contents
+    Column("body", LargeBinary, nullable=False),  # encrypted store.channels.documents.DocumentContents
     Column("doctor_index", LargeBinary),  # blind index of the signing doctor
     Index("document_uid", "uid", unique=True),
     Index("document_pair", "pair"),

@@ -95,7 +95,7 @@ comparison = Table(
     Column("pair", INT64, nullable=False),
     Column("source", String, nullable=False),  # the system in which it was entered first
     Column("operation", String, nullable=False),  # create, update or delete
-    Column("verdict", String, nullable=False),  # see store.controls.comparisons.Comparison
+    Column("verdict", String, nullable=False),  # see store.controls.comparisons.EntryComparison
     Column("fields", String, nullable=False),  # space-separated field names
     Column("differing", String, nullable=False, default=""),
     Column("organization", String, nullable=False, default=""),  # OID

@@ -13,7 +13,7 @@ from medmost.domain.stages import Stage
 from medmost.domain.states import Hold, Presence
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages
-from medmost.store.controls.comparisons import VOID, WAITING, Comparison
+from medmost.store.controls.comparisons import VOID, WAITING, EntryComparison
 from medmost.store.controls.trials import Trial
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry.expected_write import close, compare_entry, invalid_field_names
@@ -72,7 +72,7 @@ def record_entry(
         )
 
 
-def _uncovered_fields(names: list[str], comparison: Comparison, covered: tuple[str, ...]) -> list[str]:
+def _uncovered_fields(names: list[str], comparison: EntryComparison, covered: tuple[str, ...]) -> list[str]:
     """Return the fields in `names` that a comparison does not cover. One for a missing record covers all."""
     covers_record = RECORD in comparison.differing or (
         comparison.verdict == WAITING and comparison.operation == "create"
@@ -129,7 +129,7 @@ def _open_comparison(
         names = double_entry.differing(work.context.kind(observation.kind), names, current, other_side.now)
         if not names:
             return  # the update only made this record match the other one
-    comparison = Comparison(
+    comparison = EntryComparison(
         kind=observation.kind,
         round=trial.round,
         pair=row.pair.id,
@@ -148,7 +148,7 @@ def _open_comparison(
 
 
 def _update_first_entry(
-    work: UnitOfWork, row: PairRow, comparison: Comparison, observation: Observation, names: list[str]
+    work: UnitOfWork, row: PairRow, comparison: EntryComparison, observation: Observation, names: list[str]
 ) -> None:
     """Handle a change or deletion of the first entry while the second entry is pending."""
     if observation.gone or comparison.operation == "delete":
@@ -163,7 +163,7 @@ def _update_first_entry(
         _handle_second_entry(work, row, comparison)
 
 
-def _handle_second_entry(work: UnitOfWork, row: PairRow, comparison: Comparison) -> None:
+def _handle_second_entry(work: UnitOfWork, row: PairRow, comparison: EntryComparison) -> None:
     """Handle the second entry.
 
     If it matches, the comparison is closed. Otherwise, users have until the deadline to correct it.
@@ -175,7 +175,7 @@ def _handle_second_entry(work: UnitOfWork, row: PairRow, comparison: Comparison)
         comparisons.save(work.tx, replace(comparison, answered=True))
 
 
-def _recheck(work: UnitOfWork, row: PairRow, comparison: Comparison, observation: Observation) -> None:
+def _recheck(work: UnitOfWork, row: PairRow, comparison: EntryComparison, observation: Observation) -> None:
     """Compare again after a record with a known difference was entered late or corrected."""
     result = compare_entry(work.context, row, comparison)
     if result is None:

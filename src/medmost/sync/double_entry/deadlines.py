@@ -12,7 +12,7 @@ from medmost.domain.merge import merge
 from medmost.domain.record import Side
 from medmost.store.controls import comparisons
 from medmost.store.controls import stages as kind_stages
-from medmost.store.controls.comparisons import VOID, Comparison
+from medmost.store.controls.comparisons import VOID, EntryComparison
 from medmost.store.history import journal
 from medmost.store.records import cursors
 from medmost.store.records.pairs import PairRow
@@ -55,9 +55,9 @@ def _close_overdue(
     tx: Transaction,
     context: Context,
     rows: Mapping[int, PairRow],
-    comparison: Comparison,
+    comparison: EntryComparison,
     result: ComparedEntry | None,
-) -> Comparison:
+) -> EntryComparison:
     if result is not None and RECORD in result.differing:
         if not _would_write(context, rows[comparison.pair], comparison):
             result = None
@@ -71,13 +71,13 @@ def _close_overdue(
     return comparisons.save(tx, replace(comparison, verdict=VOID, closed_at=context.clock.now()), comparison)
 
 
-def _polled_since_deadline(tx: Transaction, comparison: Comparison) -> bool:
+def _polled_since_deadline(tx: Transaction, comparison: EntryComparison) -> bool:
     started_at = cursors.cycle_started_at(tx, comparison.target.value, comparison.kind)
     finished_at = cursors.cycle_finish_times(tx).get((comparison.target.value, comparison.kind))
     return started_at >= comparison.due_at and finished_at is not None and finished_at >= started_at
 
 
-def _would_write(context: Context, row: PairRow, comparison: Comparison) -> bool:
+def _would_write(context: Context, row: PairRow, comparison: EntryComparison) -> bool:
     """Return whether medmost would have written to the target. Some records exist on one side only."""
     return (
         row.pair.hold is not None
@@ -86,7 +86,7 @@ def _would_write(context: Context, row: PairRow, comparison: Comparison) -> bool
 
 
 def _match_mistyped_key(
-    tx: Transaction, context: Context, row: PairRow, comparison: Comparison
+    tx: Transaction, context: Context, row: PairRow, comparison: EntryComparison
 ) -> ComparedEntry | None:
     """Look for the second entry under a mistyped key, such as a wrong number or time.
 

@@ -17,7 +17,7 @@ from medmost.domain.rollout import ComparisonVerdict
 from medmost.domain.states import Hold, Presence
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import comparisons
-from medmost.store.controls.comparisons import Comparison, Values
+from medmost.store.controls.comparisons import ComparedValues, EntryComparison
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
@@ -28,10 +28,10 @@ class ComparedEntry(NamedTuple):
 
     fields: tuple[str, ...]
     differing: tuple[str, ...]
-    values: Values
+    values: ComparedValues
 
 
-def compare_entry(context: Context, row: PairRow, comparison: Comparison) -> ComparedEntry | None:
+def compare_entry(context: Context, row: PairRow, comparison: EntryComparison) -> ComparedEntry | None:
     """Compare the current state of the two records.
 
     Return None if there is nothing to compare because the entry was undone or its data is not available. If a
@@ -41,22 +41,24 @@ def compare_entry(context: Context, row: PairRow, comparison: Comparison) -> Com
     if comparison.operation == "delete":
         if source.presence == Presence.HERE:
             return None
-        return ComparedEntry((), (RECORD,) if target.presence == Presence.HERE else (), Values())
+        return ComparedEntry((), (RECORD,) if target.presence == Presence.HERE else (), ComparedValues())
     if source.presence != Presence.HERE or row.pair.closed:
         return None
     if row.pair.hold == Hold.QUARANTINED:  # the second entry refers to a different patient
-        return ComparedEntry(comparison.fields, (context.kind(comparison.kind).patient or RECORD,), Values())
+        return ComparedEntry(
+            comparison.fields, (context.kind(comparison.kind).patient or RECORD,), ComparedValues()
+        )
     if invalid_fields := invalid_field_names(source) or invalid_field_names(target):
-        return ComparedEntry(comparison.fields, tuple(invalid_fields), Values())
+        return ComparedEntry(comparison.fields, tuple(invalid_fields), ComparedValues())
     if source.now is None:
         return None
     if target.presence != Presence.HERE:
-        return ComparedEntry(comparison.fields, (RECORD,), Values())
+        return ComparedEntry(comparison.fields, (RECORD,), ComparedValues())
     return None if target.now is None else compare_values(context, comparison, source.now, target)
 
 
 def compare_values(
-    context: Context, comparison: Comparison, entered: Fields, target: SideState
+    context: Context, comparison: EntryComparison, entered: Fields, target: SideState
 ) -> ComparedEntry:
     """Compare the first entry, as medmost would have written it, with the second entry.
 
@@ -70,14 +72,14 @@ def compare_values(
         context.mappings[comparison.kind], comparison, {name: entered.get(name) for name in names}, target
     )
     differing = tuple(double_entry.differing(kind, names, expected, actual))
-    values = Values(
+    values = ComparedValues(
         expected={name: expected.get(name) for name in differing},
         shown={name: actual.get(name) for name in differing},
     )
     return ComparedEntry(names, differing, values)
 
 
-def round_trip(mapping: KindMapping, comparison: Comparison, fields: Fields, state: SideState) -> Fields:
+def round_trip(mapping: KindMapping, comparison: EntryComparison, fields: Fields, state: SideState) -> Fields:
     """Return the fields that the target system would report after medmost wrote `fields` to its record."""
     return mapping.read(comparison.target, mapping.write(comparison.target, fields, state.doc)).fields
 
@@ -87,7 +89,9 @@ def invalid_field_names(state: SideState) -> list[str]:
     return list(dict.fromkeys(problem.field.split("[")[0] for problem in state.problems))
 
 
-def close(tx: Transaction, context: Context, comparison: Comparison, result: ComparedEntry) -> Comparison:
+def close(
+    tx: Transaction, context: Context, comparison: EntryComparison, result: ComparedEntry
+) -> EntryComparison:
     """Record the result of a comparison. A difference counts as a medmost error until a clerk reviews it."""
     previous = comparisons.by_id(tx, comparison.id)
     verdict = ComparisonVerdict.UNDECIDED if result.differing else ComparisonVerdict.EQUAL

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from medmost.mapping.version import encoded, kind_hash
 from medmost.store.controls import brakes, mapping_versions
-from medmost.store.controls.mapping_versions import Version
+from medmost.store.controls.mapping_versions import MappingVersion
 from medmost.store.database import Database
 from medmost.store.history import events, journal
 from medmost.store.transaction import Transaction
@@ -79,15 +79,15 @@ def _record_versions(tx: Transaction, context: Context) -> list[str]:
 
 def _current_version(
     context: Context, kind: str, state: mapping_versions.State, now: float, by: str = ""
-) -> Version:
+) -> MappingVersion:
     rule = context.mappings[kind].rule
-    return Version(kind, kind_hash(rule), encoded(rule), state, now, by)
+    return MappingVersion(kind, kind_hash(rule), encoded(rule), state, now, by)
 
 
 def _hold_for_approval(
-    tx: Transaction, context: Context, approved_version: Version, current: Version, now: float
+    tx: Transaction, context: Context, approved_version: MappingVersion, current: MappingVersion, now: float
 ) -> None:
-    mapping_versions.save(tx, Version(current.kind, current.hash, current.rule, "waiting", now, ""))
+    mapping_versions.save(tx, MappingVersion(current.kind, current.hash, current.rule, "waiting", now, ""))
     transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
     if brakes.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
         events.add_event(tx, now, "brake", "", current.kind, CODE)
@@ -99,7 +99,7 @@ def _hold_for_approval(
 def _release_reverted(tx: Transaction, context: Context) -> None:
     """Release the safety stop of each mapping that was reverted to its approved version."""
     approved, now = mapping_versions.in_state(tx, "approved"), context.clock.now()
-    for brake in brakes.standing(tx):
+    for brake in brakes.active(tx):
         approved_version = approved.get(brake.kind)
         if brake.code != CODE or brake.kind not in context.mappings or approved_version is None:
             continue
@@ -120,7 +120,7 @@ def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> 
         mapping_versions.retire(tx, kind, "approved")
         mapping_versions.save(tx, _current_version(context, kind, "approved", now, actor))
     active_brakes = [
-        brake for brake in brakes.standing(tx) if brake.code == CODE and brake.kind in approved_kinds
+        brake for brake in brakes.active(tx) if brake.code == CODE and brake.kind in approved_kinds
     ]
     brakes.release(tx, active_brakes, actor, now)
     for kind in approved_kinds:

@@ -13,7 +13,14 @@ from medmost.store import erasure, key_ring, rollback, settings
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import deliveries, refs
-from medmost.store.recovery_files import Dispute, Entry, Erasure, RecoveryFiles, Withdrawal, find_evidence
+from medmost.store.recovery_files import (
+    DisputeEntry,
+    Entry,
+    ErasureEntry,
+    RecoveryFiles,
+    WithdrawalEntry,
+    find_evidence,
+)
 from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive, query_in
 from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
 from medmost.sync.inbound.patient_links import close_link
@@ -49,7 +56,7 @@ def recover(
     tx: Transaction,
     context: Context,
     files: RecoveryFiles,
-    withdrawn: Iterable[Withdrawal] = (),
+    withdrawn: Iterable[WithdrawalEntry] = (),
     server: str = "",
 ) -> int:
     """Prepare a database that is older than both systems, and return the number of links revoked.
@@ -80,17 +87,17 @@ def _replay(tx: Transaction, context: Context, entries: Sequence[Entry]) -> list
         return []
     applied = {id_ for (id_,) in tx.execute("SELECT id FROM erasure")}
     for entry in entries:
-        if isinstance(entry, Erasure) and entry.id not in applied:
+        if isinstance(entry, ErasureEntry) and entry.id not in applied:
             _erase_again(tx, context, entry)
-    _dispute_again(tx, context, [entry for entry in entries if isinstance(entry, Dispute)])
-    withdrawn = {entry for entry in entries if isinstance(entry, Withdrawal)}
+    _dispute_again(tx, context, [entry for entry in entries if isinstance(entry, DisputeEntry)])
+    withdrawn = {entry for entry in entries if isinstance(entry, WithdrawalEntry)}
     query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
     rows = query_in(tx, query, (), sorted({entry.link for entry in withdrawn}))
-    ids = sorted(row[0] for row in rows if Withdrawal(*row) in withdrawn)
+    ids = sorted(row[0] for row in rows if WithdrawalEntry(*row) in withdrawn)
     return [id_ for id_ in ids if close_link(tx, context, id_, "restore")]
 
 
-def _dispute_again(tx: Transaction, context: Context, entries: Sequence[Dispute]) -> None:
+def _dispute_again(tx: Transaction, context: Context, entries: Sequence[DisputeEntry]) -> None:
     """Block the records whose reports were lost and not rejected, now or when they are read again."""
     if not entries:
         return
@@ -111,7 +118,7 @@ def _dispute_again(tx: Transaction, context: Context, entries: Sequence[Dispute]
     work.commit()
 
 
-def _erase_again(tx: Transaction, context: Context, entry: Erasure) -> None:
+def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None:
     """Repeat an erasure, unless the patient has given a new consent since."""
     cipher, marks = context.cipher, set(entry.marks)
     erasure.delete_erased(tx, cipher)
@@ -145,12 +152,12 @@ async def withdraw_durably(
     `store_receipt` runs in the same transaction.
     """
 
-    def revoke(tx: Transaction) -> Withdrawal | None:
+    def revoke(tx: Transaction) -> WithdrawalEntry | None:
         if not close_link(tx, context, link_id, actor):
             return None
         store_receipt(tx)
         query = "SELECT id, consent_hash, created_at FROM link WHERE id = ?"
-        return Withdrawal(*tx.execute(query, (link_id,)).fetchone())
+        return WithdrawalEntry(*tx.execute(query, (link_id,)).fetchone())
 
     withdrawal = await database.write(revoke)
     if withdrawal is not None:

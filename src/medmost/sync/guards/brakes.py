@@ -96,7 +96,7 @@ def trigger_brake(
 
 
 def release(
-    tx: Transaction, context: Context, held: list[brakes.Brake], actor: str, reason: str = ""
+    tx: Transaction, context: Context, held: list[brakes.BrakeRow], actor: str, reason: str = ""
 ) -> None:
     """Release safety stops after an operator's review, and reset their counters."""
     now = context.clock.now()

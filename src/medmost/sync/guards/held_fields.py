@@ -16,7 +16,7 @@ from medmost.mapping.drift.classify import Finding
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.language import FieldRule, RowField
 from medmost.store.controls import drift
-from medmost.store.controls.drift import Drifted
+from medmost.store.controls.drift import DriftRow
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
@@ -38,7 +38,7 @@ def record_finding(work: UnitOfWork, where: SideKind, found: Finding) -> None:
         # The database is checked too, because the transaction that held the field may have been rolled
         # back. In that case, the finding must be recorded again.
         return
-    drifted = Drifted(
+    drifted = DriftRow(
         id=0,
         system=side.value,
         kind=kind,
@@ -143,7 +143,7 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     if held:
         names |= {
             finding.field
-            for finding in drift.standing(work.tx)
+            for finding in drift.active(work.tx)
             if (finding.system, finding.kind, finding.what) == (*where, "lost")
         }
     last_known = state.now or {}
@@ -159,7 +159,7 @@ def must_wait(context: Context, kind: str, side: Side, op: str) -> bool:
     return held is not None and (op == "create" or context.mappings[kind].kind.patient in held)
 
 
-def release_fields(work: UnitOfWork, findings: Sequence[Drifted], by: str) -> None:
+def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> None:
     """End these findings, resume propagating their fields and reprocess the affected records."""
     drift.end(work.tx, [finding.id for finding in findings], by, work.now)
     for finding in findings:
@@ -182,7 +182,7 @@ def release_fields(work: UnitOfWork, findings: Sequence[Drifted], by: str) -> No
 def reload_holds(tx: Transaction, context: Context) -> None:
     """Reload the held fields from the database to pick up changes made by other processes."""
     held: dict[SideKind, frozenset[str]] = {}
-    for finding in drift.standing(tx):
+    for finding in drift.active(tx):
         if finding.risk == "breaking" and finding.kind in context.mappings:
             where = Side(finding.system), finding.kind
             held[where] = held.get(where, frozenset()) | {finding.field}
@@ -192,7 +192,7 @@ def reload_holds(tx: Transaction, context: Context) -> None:
 def restore_holds(work: UnitOfWork) -> None:
     """Restore the field holds at startup, and end the findings whose mapping has changed."""
     resolved = []
-    for finding in drift.standing(work.tx):
+    for finding in drift.active(work.tx):
         side = Side(finding.system)
         if (
             finding.kind in work.context.mappings

@@ -37,7 +37,7 @@ from medmost.mapping.drift.profile import LearnedSchema, Profile, places
 from medmost.mapping.language import FieldRule, KindRule
 from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
-from medmost.store.controls.drift import Drifted
+from medmost.store.controls.drift import DriftRow
 from medmost.store.records.pairs import PairRow
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import record_finding, release_fields
@@ -233,7 +233,7 @@ def _record_losses(
     rule, shape = work.context.mappings[kind].rule, profile.shape
     recent = {
         finding.at
-        for finding in drift.standing(work.tx)
+        for finding in drift.active(work.tx)
         if finding.what == "new" and _belongs_to(finding, where)
     }
     unknown = frozenset(unknown_places(rule, side, shape, _own_members(work, where), places(doc)))
@@ -277,7 +277,7 @@ def _classify_loss(work: UnitOfWork, where: SideKind, mapped: MappedObservation,
     record_finding(work, where, Finding(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to))
     superseded = [
         finding
-        for finding in drift.standing(work.tx)
+        for finding in drift.active(work.tx)
         if finding.what == "new" and finding.at == loss.to.removesuffix("[]") and _belongs_to(finding, where)
     ]
     drift.end(work.tx, [finding.id for finding in superseded], "renamed", work.now)
@@ -328,12 +328,12 @@ def _moved_to(work: UnitOfWork, where: SideKind) -> frozenset[str]:
     """Return the new paths that contain values of known fields. They must not be classified as safe."""
     return frozenset(
         finding.moved_to.removesuffix("[]")
-        for finding in drift.standing(work.tx)
+        for finding in drift.active(work.tx)
         if finding.moved_to and _belongs_to(finding, where)
     )
 
 
-def _belongs_to(finding: Drifted, where: SideKind) -> bool:
+def _belongs_to(finding: DriftRow, where: SideKind) -> bool:
     return (finding.system, finding.kind) == (where[0].value, where[1])
 
 
@@ -516,7 +516,7 @@ def _release_returned_fields(work: UnitOfWork, where: SideKind, page: list[Mappe
     (side, kind), watch = where, work.context.watch
     for name in sorted(watch.held.get(where, ())):
         rule, streak = _rule(work, kind, name), watch.back.setdefault((side, kind, name), set())
-        findings = [finding for finding in drift.standing(work.tx) if _is_for_field(finding, where, name)]
+        findings = [finding for finding in drift.active(work.tx) if _is_for_field(finding, where, name)]
         path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(
             rule, side
         )
@@ -545,5 +545,5 @@ def _main_path(rule: FieldRule, side: Side) -> str:
     return "" if place is None else place.at
 
 
-def _is_for_field(finding: Drifted, where: SideKind, field: str) -> bool:
+def _is_for_field(finding: DriftRow, where: SideKind, field: str) -> bool:
     return (finding.system, finding.kind, finding.field) == (where[0].value, where[1], field)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from medmost.store import erasure
 from medmost.store.records import erased_records, links, patients
-from medmost.store.records.erased_records import RecordId
+from medmost.store.records.erased_records import ErasedRecordId
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -34,6 +34,6 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     elif not number_erased:
         return False
     erased_records.add(
-        tx, cipher, patient, [RecordId(observation.kind, observation.side.value, observation.ref)]
+        tx, cipher, patient, [ErasedRecordId(observation.kind, observation.side.value, observation.ref)]
     )
     return True

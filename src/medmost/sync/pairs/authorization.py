@@ -15,7 +15,7 @@ from medmost.domain.identity import Person, compare_with_consenter, person_of, s
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, patients
-from medmost.store.records.links import Link
+from medmost.store.records.links import StoredLink
 
 if TYPE_CHECKING:
     from medmost.sync.pairs.working_set import WorkingSet
@@ -100,7 +100,7 @@ def _access_by_link(work: WorkingSet, patient: bytes | None, viewer: Person | No
     return Access.ALLOWED
 
 
-def expiry_of(link: Link, limits: AgeLimits, now: float) -> Suspension | None:
+def expiry_of(link: StoredLink, limits: AgeLimits, now: float) -> Suspension | None:
     """Return why the patient's age invalidates the consent of a link, or None."""
     if link.holder is None or link.holder.birth_date is None:
         return None

@@ -26,7 +26,7 @@ from medmost.domain.states import Hold
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store import settings
 from medmost.store.records import links, pairs, patients
-from medmost.store.records.links import Link
+from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs import reused_numbers
@@ -129,7 +129,7 @@ def confirm_link(tx: Transaction, context: Context, link_id: int, actor: str) ->
     return review.dropped
 
 
-def _load(tx: Transaction, context: Context, ids: Iterable[int]) -> list[Link]:
+def _load(tx: Transaction, context: Context, ids: Iterable[int]) -> list[StoredLink]:
     found = (links.by_id(tx, context.cipher, id_) for id_ in sorted(ids))
     return [link for link in found if link is not None and link.state == "active"]
 
@@ -147,7 +147,7 @@ class LinkReview:
     dropped: list[PairRow] = field(default_factory=list)
     _ended: set[int] = field(default_factory=set)
 
-    def run(self, stored: list[Link], reuses: Iterable[reused_numbers.Reuse] = ()) -> None:
+    def run(self, stored: list[StoredLink], reuses: Iterable[reused_numbers.Reuse] = ()) -> None:
         work, reviewed = self.work, deepcopy(stored)
         groups = {link.id: work.group(self._index(link)) for link in stored}
         covered = {link.id: self._covered_policies(link) for link in reviewed}
@@ -170,7 +170,7 @@ class LinkReview:
             work.context.watch.to_read.update(Side)
         work.commit()
 
-    def _report(self, old: Link, new: Link) -> None:
+    def _report(self, old: StoredLink, new: StoredLink) -> None:
         result = (
             "ended" if new.id in self._ended else new.suspension or ("resumed" if old.suspension else "moved")
         )
@@ -179,19 +179,19 @@ class LinkReview:
             code = NEEDS_CONSENT if new.suspension in AGE_SUSPENSIONS else SUSPENDED
             self.work.emit_event("link", "", POLICY, code)
 
-    def _index(self, link: Link) -> bytes:
+    def _index(self, link: StoredLink) -> bytes:
         return links.patient_index(self.work.context.cipher, link.policy_number)
 
     def _policies(self, ids: list[int]) -> list[PairRow]:
         self.work.load(ids)
         return [self.work.rows[id_] for id_ in ids if id_ in self.work.rows]
 
-    def _with_number(self, link: Link) -> list[PairRow]:
+    def _with_number(self, link: StoredLink) -> list[PairRow]:
         """Return the policies that currently have the link's number, including deleted ones."""
         return self._policies(pairs.ids_of_patient(self.work.tx, self._index(link), [POLICY]))
 
     # ------------------------------------------------------------ the policies of a link
-    def _covered_policies(self, link: Link) -> list[PairRow]:
+    def _covered_policies(self, link: StoredLink) -> list[PairRow]:
         """Return the policy that the consent was given for, followed by the holder's other policies."""
         work, inherited = self.work, link.holder is None
         primary = next(iter(self._policies([link.policy_pair])), None) if link.policy_pair else None
@@ -216,7 +216,7 @@ class LinkReview:
             *(row for row in self._policies(others) if self._keeps(link, row, inherited=inherited)),
         ]
 
-    def _find_primary(self, link: Link) -> PairRow | None:
+    def _find_primary(self, link: StoredLink) -> PairRow | None:
         """Find the policy of a new link, or of a link that an earlier release stored only by its number."""
         work = self.work
         current = max(
@@ -242,7 +242,7 @@ class LinkReview:
                 reused_numbers.hold_records(work, [self._index(link)])
         return current
 
-    def _store_holder(self, link: Link, primary: PairRow, *, accept: bool) -> None:
+    def _store_holder(self, link: StoredLink, primary: PairRow, *, accept: bool) -> None:
         person = person_on(self.work.context, primary)
         if accept:
             link.holder, link.confirmed, link.suspension = person or link.holder, {}, None
@@ -253,7 +253,7 @@ class LinkReview:
         if link.holder and person and compare_with_consenter(link.holder, person).answer == "same":
             link.holder = completed(link.holder, person)
 
-    def _keeps(self, link: Link, row: PairRow, *, inherited: bool) -> bool:
+    def _keeps(self, link: StoredLink, row: PairRow, *, inherited: bool) -> bool:
         """Return whether the link still covers an additional policy. If not, separate the policy from it.
 
         `inherited` is true at the first review. An earlier release did not record who confirmed a policy.
@@ -276,7 +276,7 @@ class LinkReview:
         work.emit_event("link", "", POLICY, POLICY_DROPPED)
         return False
 
-    def _compare(self, link: Link, row: PairRow) -> Same:
+    def _compare(self, link: StoredLink, row: PairRow) -> Same:
         """Compare a policy with the holder. In Gosuslugi, a small difference is only a field conflict."""
         expected = link.confirmed.get(row.pair.id) or link.holder
         context = self.work.context
@@ -289,10 +289,10 @@ class LinkReview:
         return "same" if person is None else compare_with_consenter(expected, person).answer
 
     # ------------------------------------------------------------ the number of a link
-    def _move(self, reviewed: list[Link], covered: Mapping[int, list[PairRow]]) -> None:
+    def _move(self, reviewed: list[StoredLink], covered: Mapping[int, list[PairRow]]) -> None:
         """Move each link to the current number of its policy, unless another link stays on that number."""
         work, cipher = self.work, self.work.context.cipher
-        targets: dict[str, Link] = {}
+        targets: dict[str, StoredLink] = {}
         for link in reviewed:
             row = next(
                 (row for row in covered[link.id] if not is_deleted(row)), next(iter(covered[link.id]), None)
@@ -326,7 +326,7 @@ class LinkReview:
             link.policy_number = number
 
     # ------------------------------------------------------------ the state of a link
-    def _set_suspension(self, link: Link, covered: list[PairRow]) -> None:
+    def _set_suspension(self, link: StoredLink, covered: list[PairRow]) -> None:
         work = self.work
         if self.confirmed and link.suspension == Suspension.DECEASED:
             link.death_dismissed, link.suspension = True, None
@@ -351,7 +351,7 @@ class LinkReview:
             )
             link.suspension = next((suspension for applies, suspension in causes if applies), None)
 
-    def _store_age(self, link: Link, live: list[PairRow]) -> None:
+    def _store_age(self, link: StoredLink, live: list[PairRow]) -> None:
         """Store the birth date for the age limits. If it was corrected, the earlier date applies."""
         if link.holder is None or link.holder.birth_date is None:
             return

@@ -14,9 +14,9 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.record import BOTH
 from medmost.store import settings
 from medmost.store.channels import citizen_reports
-from medmost.store.channels.citizen_reports import Contents, Report, Topic
+from medmost.store.channels.citizen_reports import Report, ReportContents, Topic
 from medmost.store.records.pairs import PairRow
-from medmost.store.recovery_files import Dispute
+from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import Transaction
 
 PREFIX: Final = "recovery.report."
@@ -24,10 +24,10 @@ Waiting = dict[tuple[str, str, str], list[float]]
 """The creation times of the waiting reports, by kind, side and ref."""
 
 
-def log_entry(report: Report, row: PairRow) -> Dispute:
+def log_entry(report: Report, row: PairRow) -> DisputeEntry:
     """Return the recovery log entry for the current state of a report."""
     refs = {side.value: ref for side in BOTH if (ref := row.pair.side(side).ref) is not None}
-    return Dispute(report.kind, refs, report.created_at, report.blocks_record)
+    return DisputeEntry(report.kind, refs, report.created_at, report.blocks_record)
 
 
 def set_waiting(tx: Transaction, key: tuple[str, str, str], created_at: float, *, waits: bool) -> None:
@@ -67,7 +67,7 @@ def attach(tx: Transaction, cipher: Cipher, row: PairRow, reports: Waiting) -> N
                 citizen_reports.add(
                     tx,
                     cipher,
-                    Contents(holder="", text=""),
+                    ReportContents(holder="", text=""),
                     pair=pair.id,
                     link=0,
                     kind=pair.kind,

@@ -318,9 +318,9 @@ class DescribedSystem:
         await self._http.call(call)
 
     async def probe(self) -> Health:
-        return await self._health_view.after(self._look())
+        return await self._health_view.after(self._probe_request())
 
-    async def _look(self) -> None:
+    async def _probe_request(self) -> None:
         """Make one authenticated request, which also records the server time."""
         collections = self._settings.collections
         now = self._form.time.write(_whole_second(self._http.clock.now()))

@@ -140,7 +140,7 @@ class FhirSystem(DescribedSystem):
         """Return None, because a record cannot be normalized without reading what it refers to."""
         return None
 
-    async def _look(self) -> None:
+    async def _probe_request(self) -> None:
         type_ = self._types.get("policy") or next(iter(self._types.values()))
         query = self._query(self._system.list.ask, self._http.clock.now().replace(microsecond=0))
         await self._client.page(f"/{type_}", {**query, "_count": 1}, self._end())

@@ -283,7 +283,7 @@ async def test_rolled_back_cancellations_are_not_schema_drift(tmp_path: Path) ->
         )
         for booking in booked:
             assert (await hub.cancel(booking)).code != "SUCCESS"
-        assert await env.database.read(drift.standing) == []
+        assert await env.database.read(drift.active) == []
         for booking in booked:
             observation = await at_gosuslugi(env, booking)
             assert observation is not None, "the visit must be readable from the local database"

@@ -45,7 +45,7 @@ async def synced_policies(env: MemoryEnv, count: int) -> list[str]:
 
 
 async def active_stops(env: MemoryEnv) -> list[tuple[str, str, str, str]]:
-    stops = await env.database.read(brakes.standing)
+    stops = await env.database.read(brakes.active)
     return [(stop.code, stop.system, stop.kind, stop.detail) for stop in stops]
 
 
@@ -59,7 +59,7 @@ def write_count(env: MemoryEnv) -> int:
 
 async def release_all(env: MemoryEnv) -> None:
     def release(tx: sqlite3.Connection) -> None:
-        brake_checks.release(tx, env.context, brakes.standing(tx), "anna")
+        brake_checks.release(tx, env.context, brakes.active(tx), "anna")
 
     await env.database.write(release)
 

@@ -38,7 +38,7 @@ async def stop_with_changes(
     for ref in refs[changed:]:
         env.backend.emias.remove("policy", ref)
     await env.backend.synchronize()
-    (stop,) = await env.backend.database.read(brakes.standing)
+    (stop,) = await env.backend.database.read(brakes.active)
     return stop.id, refs
 
 
@@ -93,7 +93,7 @@ async def test_change_is_sent_only_after_every_stop_releases_it(env: ConsoleEnv)
     await env.operate("brakes.release", ids=[stop], only=[selected])
     await env.backend.synchronize()
     assert phones(env) == set()
-    (other,) = [active.id for active in await env.backend.database.read(brakes.standing) if active.id != stop]
+    (other,) = [active.id for active in await env.backend.database.read(brakes.active) if active.id != stop]
     await env.operate("brakes.release", ids=[other], only=[selected])
     await env.backend.synchronize()
     assert phones(env) == {"+79160000000"}
@@ -175,12 +175,12 @@ async def test_releasing_deletes_needs_a_second_user(env: ConsoleEnv) -> None:
         assert len(proposal["lines"]) == 2
         # Changing the stage does not release the stop either.
         await senior.request("PUT", "/api/v1/stages/policy", {"stage": "full"})
-        assert await env.backend.database.read(brakes.standing)
+        assert await env.backend.database.read(brakes.active)
         status, result = await senior.request("POST", f"/api/v1/bulk/{response['proposal']}/approve")
         assert (status, result["result"]) == (200, {"done": 2, "skipped": []})
     await env.backend.synchronize()
     assert len(env.backend.gosuslugi.refs("policy")) == 1
-    assert await env.backend.database.read(brakes.standing) == []
+    assert await env.backend.database.read(brakes.active) == []
     entry = (await env.operate("journal.page", act="brakes.release"))[1]["rows"][0]
     assert (entry["actor"], entry["reason"]) == ("senior", REASON)
 
@@ -202,10 +202,10 @@ async def test_release_form_requires_a_reason(env: ConsoleEnv) -> None:
         form = {"_csrf": client.csrf_token, "scope": "all", "reason": " "}
         async with client.session.post(f"/brakes/{stop}", data=form) as response:
             assert (response.status, "MM-BRAKE-WHY" in await response.text()) == (400, True)
-        assert await env.backend.database.read(brakes.standing)
+        assert await env.backend.database.read(brakes.active)
         async with client.session.post(f"/brakes/{stop}", data=form | {"reason": REASON}) as response:
             assert response.url.path == "/brakes"
-    assert await env.backend.database.read(brakes.standing) == []
+    assert await env.backend.database.read(brakes.active) == []
 
 
 @pytest.mark.parametrize(("role", "sees_values"), [("viewer", False), ("operator", True)])

@@ -27,7 +27,7 @@ from medmost.mapping.formats import LENSES
 from medmost.store import erasure
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import bulk_proposals
-from medmost.store.controls.bulk_proposals import Bulk
+from medmost.store.controls.bulk_proposals import BulkProposal
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import links
@@ -146,7 +146,7 @@ async def populate_patients(env: MemoryEnv) -> None:
         """Propose a bulk action whose reason contains one patient's name."""
         ids = [row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
         params = {"reason": f"Так просит {NAMES[ANNA]}"}
-        bulk = Bulk(
+        bulk = BulkProposal(
             act="pairs.release", number=2, proposed_by="o", proposed_at=1.0, items=ids, how=params, sums={}
         )
         bulk_proposals.propose(tx, env.context.cipher, bulk)

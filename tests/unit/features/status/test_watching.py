@@ -53,9 +53,9 @@ async def test_synchronized_records_are_charted_per_interval(tmp_path: Path) -> 
     async with memory_env(tmp_path) as env:
         now, counter = env.context.clock.now(), Throughput()
         for seconds in (0.05, 0.4, 0.4, 7.0):
-            counter.carried("emias", now, seconds)
+            counter.record_write("emias", now, seconds)
         await env.database.write(lambda tx: throughput.add(tx, counter.take()))
-        counter.carried("emias", now, 0.4)  # simulates a second process
+        counter.record_write("emias", now, 0.4)  # simulates a second process
         await env.database.write(lambda tx: throughput.add(tx, counter.take()))
         _, chart = await operate(make_app(env), "traffic", {"span": "hour"})
         assert len(chart["at"]) == 60

@@ -16,7 +16,7 @@ from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.store import erasure
 from medmost.store.records import links
-from medmost.store.recovery_files import RecoveryFiles, Withdrawal
+from medmost.store.recovery_files import RecoveryFiles, WithdrawalEntry
 from medmost.sync.engine.recovery import check_for_rollback, recover, withdraw_durably
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.patients import (
@@ -130,7 +130,7 @@ async def test_withdrawal_survives_rollback(machine: Machine) -> None:
     await machine.prepare()
     async with machine.run() as env:
         assert await withdraw_durably(env.context, env.database, 3, "citizen")
-    machine.files.append(Withdrawal(2, "", 1.0))  # an earlier link that had the same ID
+    machine.files.append(WithdrawalEntry(2, "", 1.0))  # an earlier link that had the same ID
     with (machine.folder / "state.db.withdrawals").open("ab") as log:
         log.write(b'\n{"type":"withdr\xff')  # cut off by a crash
     machine.restore_file()

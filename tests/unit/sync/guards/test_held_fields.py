@@ -13,7 +13,7 @@ import pytest
 from medmost.domain.record import Observation, Problem, Reading, Sent
 from medmost.mapping.drift.classify import Finding
 from medmost.store.controls import drift
-from medmost.store.controls.drift import Drifted
+from medmost.store.controls.drift import DriftRow
 from medmost.store.history import events as event_log
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
@@ -65,8 +65,8 @@ def record_findings(bench: Bench, *found: Finding) -> None:
         in_unit_of_work(bench, lambda work, item=item: record_finding(work, POLICY, item))
 
 
-def open_findings(bench: Bench) -> list[Drifted]:
-    return bench.database.read_sync(drift.standing)
+def open_findings(bench: Bench) -> list[DriftRow]:
+    return bench.database.read_sync(drift.active)
 
 
 def events(bench: Bench) -> list[tuple[str, str]]:
@@ -328,7 +328,7 @@ def started_runs(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Any, ...]]:
 
 
 def release_all(bench: Bench) -> None:
-    in_unit_of_work(bench, lambda work: release_fields(work, drift.standing(work.tx), "ivanov"))
+    in_unit_of_work(bench, lambda work: release_fields(work, drift.active(work.tx), "ivanov"))
 
 
 def test_release_is_reported_and_records_are_merged_again(
@@ -352,7 +352,7 @@ def test_hold_released_within_its_page_raises_no_alert(
 
     def action(work: UnitOfWork) -> None:
         record_finding(work, POLICY, LOST)
-        release_fields(work, drift.standing(work.tx), "back")
+        release_fields(work, drift.active(work.tx), "back")
 
     in_unit_of_work(bench, action)
     assert events(bench) == []
@@ -364,7 +364,7 @@ def store_finding(
     bench: Bench, field: str, *, kind: str = "policy", risk: str = "breaking", place: str = ""
 ) -> None:
     """Store a finding as if another process, or an earlier run, had recorded it."""
-    item = Drifted(
+    item = DriftRow(
         id=0,
         system="emias",
         kind=kind,

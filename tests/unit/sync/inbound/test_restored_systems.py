@@ -128,9 +128,7 @@ async def test_edits_that_reuse_a_version_are_propagated(env: MemoryEnv, lost_ed
     assert [fields["conclusion"] for fields in records(env, G, "result")] == ["отрицательно"]
     assert visits(env, G) == [(ANNA, 9, "cancelled")]
     assert [fields["comment"] for fields in records(env, E, "visit")] == ["натощак"]
-    assert [
-        finding for finding in await env.database.read(drift.standing) if finding.risk == "breaking"
-    ] == []
+    assert [finding for finding in await env.database.read(drift.active) if finding.risk == "breaking"] == []
 
 
 async def test_write_to_reverted_record_repeats_lost_updates(env: MemoryEnv) -> None:

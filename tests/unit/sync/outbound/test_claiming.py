@@ -18,7 +18,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
 from medmost.store import settings
 from medmost.store.controls import brakes, held_changes, stages
-from medmost.store.controls.brakes import Brake
+from medmost.store.controls.brakes import BrakeRow
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
 from medmost.store.records import cursors
@@ -198,12 +198,12 @@ def test_field_changed_alternately_by_both_systems_causes_conflict(bench: Bench)
 
 
 # ---------------------------------------------------------------- changes approved during a safety stop
-def stopped(bench: Bench, kind: str = "policy") -> Brake:
+def stopped(bench: Bench, kind: str = "policy") -> BrakeRow:
     bench.database.write_sync(lambda tx: brakes.hold(tx, "MM-BRAKE-RULES", kind=kind, at=bench.clock.at))
-    return bench.database.read_sync(brakes.standing)[-1]
+    return bench.database.read_sync(brakes.active)[-1]
 
 
-def let_through(bench: Bench, stop: Brake, delivery: str, *, deletes: bool = False) -> None:
+def let_through(bench: Bench, stop: BrakeRow, delivery: str, *, deletes: bool = False) -> None:
     bench.database.write_sync(lambda tx: held_changes.let_through(tx, stop, [delivery], deletes=deletes))
 
 
@@ -223,7 +223,7 @@ def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
     """The visit was approved during a stop that has since ended."""
     visits(due, 1)
     let_through(due, stopped(due, "visit"), "2.emias")
-    due.database.write_sync(lambda tx: brakes.release(tx, brakes.standing(tx), "", due.clock.at))
+    due.database.write_sync(lambda tx: brakes.release(tx, brakes.active(tx), "", due.clock.at))
     stopped(due)
     assert [claimed.kind for claimed in claims(due)] == ["visit"]
 

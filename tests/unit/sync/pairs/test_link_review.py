@@ -95,7 +95,7 @@ class Clinic:
     def has_sent(self, name: str) -> bool:
         return name in dict(results(self.env, Side.GOSUSLUGI))
 
-    async def stored(self, link: int = 1) -> links.Link:
+    async def stored(self, link: int = 1) -> links.StoredLink:
         result = await self.env.database.read(lambda tx: links.by_id(tx, self.env.context.cipher, link))
         assert result is not None
         return result

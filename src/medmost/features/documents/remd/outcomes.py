@@ -111,7 +111,7 @@ def _transition(
     context: Context,
     document: StoredDocument,
     state: DocumentState,
-    contents: documents.Contents,
+    contents: documents.DocumentContents,
 ) -> StoredDocument:
     now = context.clock.now()
     updated = msgspec.structs.replace(document, state=state, contents=contents, changed_at=now)

@@ -224,7 +224,7 @@ async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedK
     full = [kind for kind in kinds if stages[kind].stage == Stage.FULL]
     if not full:
         return None
-    await app.database.forget_pages()
+    await app.database.release_cache()
     report = await audit_in_full(app, full, run, min_memory_mb=0)  # every record has a pair by now
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 

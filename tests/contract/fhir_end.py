@@ -16,7 +16,7 @@ from contract.system_ends import MemoryVault
 from medmost.domain.record import Doc, Observation, Side
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
@@ -98,7 +98,7 @@ class FhirHarness:
         return await self._transact([("POST", RESOURCES[kind], record) for record in records])
 
     # The adapter.
-    def adapter(self, **changes: Any) -> DescribedSystem:
+    def adapter(self, **changes: Any) -> DeclarativeSystem:
         """Return a new adapter whose settings are overridden by `changes`."""
         empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
         settings = EmiasSettings(

@@ -16,7 +16,7 @@ import orjson
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Doc, Observation, Side
 from medmost.systems.adapter.definition.load import load_system
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias, connect_gosuslugi
 from medmost.systems.contract import KnownRecords, Page, System, Write, no_records
@@ -271,7 +271,7 @@ async def read_all(pages: AsyncIterator[Page]) -> tuple[dict[str, int], Page]:
     return latest_versions, last
 
 
-def connected(folder: Path, text: str, transport: Transport, **settings: Any) -> DescribedSystem:
+def connected(folder: Path, text: str, transport: Transport, **settings: Any) -> DeclarativeSystem:
     """Return a connector for the system file `text` that uses the transport `transport`.
 
     Credentials are empty unless `settings` overrides them.

@@ -16,7 +16,7 @@ from medmost.features.acceptance.system_probe import FEW, SystemTrial
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
@@ -30,7 +30,7 @@ OMS = "https://fhir.ru/ig/core/systems/oms"
 PATIENT = {"resourceType": "Patient", "identifier": [{"system": OMS, "value": "7756410834123459"}]}
 
 
-def connect(server: FhirServer, page_size: int = 1000, system: SystemFile = FHIR) -> DescribedSystem:
+def connect(server: FhirServer, page_size: int = 1000, system: SystemFile = FHIR) -> DeclarativeSystem:
     settings = EmiasSettings(
         base_url=BASE,
         webhook_secret="whsec_x",

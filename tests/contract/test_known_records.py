@@ -10,7 +10,7 @@ import pytest
 from contract.test_list_habits import RECORDS, Lister, connected
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
-from medmost.systems.adapter.record_headers import only_heads_of
+from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page
 
 FULL_RECORDS = [{**record, "email": f"{record['id']}@post.example"} for record in RECORDS]
@@ -50,7 +50,7 @@ async def list_records(
         queried.update(versions)
         return known & versions.keys()
 
-    with only_heads_of(among):
+    with headers_only_for(among):
         pages = await fetch_pages(keywords, respond)
     return (
         [observation for page in pages for observation in page.observations],

@@ -14,7 +14,7 @@ import pytest
 from contract.system_ends import MemoryVault, read_all
 from medmost.domain.errors import Transient
 from medmost.systems.adapter.definition.load import SHIPPED, load_system, shipped
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.http.transport import HttpRequest, HttpResponse
@@ -50,7 +50,7 @@ class Lister:
 
 def connected(
     lister: Lister, page_size: int = 1000, file: dict[str, Any] | None = None, **keywords: Any
-) -> DescribedSystem:
+) -> DeclarativeSystem:
     """Return a connector for `file`, or for EMIAS without a login and with these list keywords."""
     if file is None:
         file = msgspec.to_builtins(shipped("emias"))

@@ -13,7 +13,7 @@ from medmost.domain.record import Observation
 from medmost.features.acceptance.system_probe import SystemTrial
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.load import load_system
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
@@ -25,7 +25,7 @@ CLINICS = {"register": Register, "cabinet": Cabinet, "journal": Journal, "archiv
 ALL = 18
 
 
-def connect(name: str, address: str, **changes: object) -> DescribedSystem:
+def connect(name: str, address: str, **changes: object) -> DeclarativeSystem:
     system = load_system(FILES / f"{name}.yaml")
     settings = {
         "base_url": address,
@@ -150,7 +150,7 @@ async def test_write_with_failed_read_back_counts_as_arrived(create: bool) -> No
     assert [row["lastName"] for row in clinic.rows.values()][-1] == "Петрова"
 
 
-async def changed_name(system: DescribedSystem, name: str) -> Observation:
+async def changed_name(system: DeclarativeSystem, name: str) -> Observation:
     observation = await system.read("policy", "1001")
     assert observation is not None
     assert observation.doc is not None

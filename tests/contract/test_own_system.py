@@ -13,7 +13,7 @@ from medmost.domain.record import Side
 from medmost.features.acceptance.system_probe import SystemTrial
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.load import load_system
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.settings import EmiasSettings
@@ -24,7 +24,7 @@ DOCS = ROOT / "docs"
 SYSTEM, KIND = re.findall(r"```yaml\n(.*?)```", (DOCS / "en" / "systems.md").read_text("utf-8"), re.DOTALL)
 
 
-def connect(directory: Path, address: str) -> DescribedSystem:
+def connect(directory: Path, address: str) -> DeclarativeSystem:
     file = directory / "clinic.yaml"
     file.write_text(SYSTEM, encoding="utf-8")
     settings = {

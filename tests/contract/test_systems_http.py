@@ -19,18 +19,18 @@ from medmost.domain.rate_limits import BreakerRules
 from medmost.domain.record import Side
 from medmost.systems import error_mapping
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.system import DescribedSystem
-from medmost.systems.gosuslugi.orders import Orders
+from medmost.systems.adapter.system import DeclarativeSystem
+from medmost.systems.gosuslugi.orders import OrdersClient
 from medmost.systems.http.aiohttp_transport import AiohttpTransport
 from medmost.systems.http.client import Call, HttpClient, SystemResponse
 from medmost.systems.http.limits import CallLimits, request_deadline, request_purpose
-from medmost.systems.http.tokens import Grant, TokenManager
+from medmost.systems.http.tokens import IssuedToken, TokenManager
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import GosuslugiSettings
 
 COMPLAIN = {
-    Side.GOSUSLUGI: shipped("gosuslugi").errors.complaint,
-    Side.EMIAS: shipped("emias").errors.complaint,
+    Side.GOSUSLUGI: shipped("gosuslugi").errors.parse_rejection,
+    Side.EMIAS: shipped("emias").errors.parse_rejection,
 }
 
 
@@ -229,9 +229,9 @@ class Tokens:
         self.issued = 0
         self.keeper = TokenManager(self.obtain, self.load, self.save, clock)
 
-    async def obtain(self) -> Grant:
+    async def obtain(self) -> IssuedToken:
         self.issued += 1
-        return Grant(f"t{self.issued}", 3600)
+        return IssuedToken(f"t{self.issued}", 3600)
 
     async def load(self) -> bytes | None:
         return None
@@ -276,7 +276,7 @@ async def test_concurrent_token_rejections_renew_once(side) -> None:
 async def test_lost_token_response_is_not_lost_write(side) -> None:
     http = system(side, Script(make_response()))
 
-    async def lost() -> Grant:
+    async def lost() -> IssuedToken:
         raise error_mapping.lost_response_error(side, "x")
 
     async def no_op(*_: bytes | None) -> None:
@@ -358,7 +358,7 @@ async def test_order_list_longer_than_rate_limit_completes() -> None:
     settings = GosuslugiSettings(
         base_url="http://127.0.0.1:1", webhook_secret="", api_key="", certificate="", orders_in_flight=1
     )
-    orders = Orders(http, cast(DescribedSystem, None), settings)
+    orders = OrdersClient(http, cast(DeclarativeSystem, None), settings)
     rows = await orders.completed([{"id": str(number)} for number in range(7)])
     assert [row["order"] for row in rows] == [{}] * 7
     assert 180 <= clock.seconds <= 190
@@ -496,7 +496,12 @@ async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.Monk
     transport, clock = AiohttpTransport(connections=1, connect=3), HandClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
     http = HttpClient(
-        Side.EMIAS, f"http://127.0.0.1:{port}", transport, gate, clock, shipped("emias").errors.complaint
+        Side.EMIAS,
+        f"http://127.0.0.1:{port}",
+        transport,
+        gate,
+        clock,
+        shipped("emias").errors.parse_rejection,
     )
     with pytest.raises(Transient, match=r"too large .* the limit is 32 MB") as caught:
         await http.call(call(method="PUT", body=b"{}"))
@@ -521,7 +526,12 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, expected: str 
     transport, clock = AiohttpTransport(connections=1, connect=3), HandClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
     http = HttpClient(
-        Side.EMIAS, f"http://127.0.0.1:{port}", transport, gate, clock, shipped("emias").errors.complaint
+        Side.EMIAS,
+        f"http://127.0.0.1:{port}",
+        transport,
+        gate,
+        clock,
+        shipped("emias").errors.parse_rejection,
     )
     await http.call(call(method="POST", body=body))
     await http.close()

@@ -337,9 +337,9 @@ MISTAKES: tuple[Mistake, ...] = (
         "cursor",
         "pagination uses only page numbers",
         "systems/adapter/paging/offset_scan.py",
-        "    if first != last:\n        return Position(border=last, started=started)\n",
+        "    if first != last:\n        return ScanPosition(border=last, started=started)\n",
         "    if first != last:\n"
-        "        return Position(border=position.border, started=started, page=position.page + 1, row=row, size=listing.size)\n",
+        "        return ScanPosition(border=position.border, started=started, page=position.page + 1, row=row, size=listing.size)\n",
     ),
     Mistake(
         "cursor",
@@ -376,8 +376,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems",
         "rows that shift between pages are missed",
         "systems/adapter/paging/offset_scan.py",
-        "            in_place = not position.page or await _in_place(fetch, position, listing.size)\n",
-        "            in_place = True\n",
+        "            position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)\n",
+        "            position_valid = True\n",
     ),
     Mistake(
         "systems",
@@ -601,7 +601,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "store",
         "bodies are not encrypted with the patient's key",
         "crypto/cipher.py",
-        "        if patient is None or self.people is None:\n",
+        "        if patient is None or self.patient_key_file is None:\n",
         "        if True:\n",
     ),
     Mistake(
@@ -615,7 +615,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "store",
         "baselines are not stored",
         "store/records/pairs.py",
-        "pack_side(g, whole=whole), pack_side(e, whole=whole)",
+        "pack_side(g, uncompacted=uncompacted), pack_side(e, uncompacted=uncompacted)",
         "*(_pack(msgspec.structs.replace(one, settled={})) for one in (g, e))",
     ),
     Mistake(
@@ -643,7 +643,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "store",
         "sent requests are not stored",
         "store/records/pairs.py",
-        "pack_side(g, whole=whole), pack_side(e, whole=whole)",
+        "pack_side(g, uncompacted=uncompacted), pack_side(e, uncompacted=uncompacted)",
         "*(_pack(msgspec.structs.replace(one, sent=None)) for one in (g, e))",
     ),
     Mistake(

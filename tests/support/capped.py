@@ -20,7 +20,7 @@ from medmost.domain.errors import MedmostError
 from medmost.features.documents.dictionaries.readers import read_dictionaries
 from medmost.features.links.consent_file import read_consents
 from medmost.files.yaml_source import YamlSource
-from medmost.systems.http.record_filter import CHUNK_BYTES, RecordFilter
+from medmost.systems.http.record_filter import CHUNK_BYTES, StreamingRecordFilter
 from medmost.systems.soap.envelope import InvalidEnvelope, read_message
 from support.paths import ROOT
 
@@ -34,7 +34,7 @@ def _toml(file: Path) -> None:
 
 
 def _page(file: Path) -> str:
-    records = RecordFilter(record_depth=1)
+    records = StreamingRecordFilter(record_depth=1)
     with file.open("rb") as stream:
         while chunk := stream.read(CHUNK_BYTES):
             records.feed(chunk.replace(b"\0", b"x"))  # the holes of a sparse file

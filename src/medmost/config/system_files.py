@@ -18,7 +18,7 @@ from medmost.mapping.language import DataClass
 from medmost.mapping.load import KindFolders
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import SHIPPED, find_system, shipped
-from medmost.systems.adapter.record import ADDED, own_places
+from medmost.systems.adapter.record import ADDED, metadata_paths
 from medmost.systems.adapter.templates import names_in
 from medmost.systems.channels import EXCHANGE, ON_REQUEST_CHANNELS, SINGLE_WRITER_CHANNELS
 from medmost.systems.settings import Channel
@@ -91,7 +91,7 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
         of_systems=tuple(directory for directory in directories if directory.is_dir()),
         kept=reduce(frozenset.__and__, supported) if supported else None,
         own_places={
-            side: own_places(system.record)
+            side: metadata_paths(system.record)
             for side, system in systems.items()
             if system.record != shipped(side.value).record
         },

@@ -25,7 +25,7 @@ class RemoteClock:
         # Remote time minus local time. It is displayed to users and used by the `latest` ownership rule.
         self.skew_seconds: float | None = None
 
-    def heard(self, remote_time: datetime) -> None:
+    def observe(self, remote_time: datetime) -> None:
         """Update the skew from a timestamp that the system just returned."""
         self.skew_seconds = round((remote_time - self._clock.now()).total_seconds(), 1)
 

@@ -12,14 +12,14 @@ from medmost.systems.adapter.auth import (
     constant_header,
     is_placed,
     obtain_for,
-    places_session,
     token_header,
+    uses_session,
 )
 from medmost.systems.adapter.body_errors import envelope_of
 from medmost.systems.adapter.custom_class import connect_by_class
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.adapter.templates import filled_all
 from medmost.systems.adapter.url_overrides import with_set_paths
 from medmost.systems.clock import Clock, MachineClock
@@ -154,7 +154,7 @@ def connect_gosuslugi(
 
     if renewals is not None:
         renewals.append(renew)
-    exchange = DescribedSystem(http, system, settings, tokens, signer)
+    exchange = DeclarativeSystem(http, system, settings, tokens, signer)
     return Gosuslugi(http, settings, exchange, known, events) if system.wrapped else exchange
 
 
@@ -165,19 +165,24 @@ def connect_emias(
     transport: Transport | None = None,
     among: ProcessCount = single_process,
     system: SystemFile | None = None,
-    kept: int = 0,
+    reserved_slots: int = 0,
     renewals: list[SecretsCallback] | None = None,
-) -> DescribedSystem:
+) -> DeclarativeSystem:
     """Create the client for the EMIAS side.
 
     Args:
         system: The definition of the system on this side. The default is the built-in EMIAS definition.
-        kept: The number of request slots reserved for interactive calls. See `CallLimits`.
+        reserved_slots: The number of request slots reserved for interactive calls. See `CallLimits`.
     """
     side = Side.EMIAS
     system = with_set_paths(system or shipped("emias"), settings)
     limits = CallLimits(
-        side, clock, per_minute=settings.per_minute, in_flight=settings.in_flight, among=among, kept=kept
+        side,
+        clock,
+        per_minute=settings.per_minute,
+        in_flight=settings.in_flight,
+        among=among,
+        reserved_slots=reserved_slots,
     )
     headers = _default_headers(system, settings, settings.client_id) | _login_header(system, settings)
     http = _create_client(side, system, settings, transport, limits, clock, headers)
@@ -186,7 +191,7 @@ def connect_emias(
     obtain = obtain_for(system, http, settings)
     tokens = None if obtain is None else _create_token_keeper(side, obtain, vault, clock)
     if tokens is not None:
-        http.set_token_source(tokens, token_header(system.login), placed=places_session(system))
+        http.set_token_source(tokens, token_header(system.login), placed=uses_session(system))
 
     def renew(_: GosuslugiSettings, new_settings: EmiasSettings) -> None:
         http.set_headers(
@@ -200,7 +205,7 @@ def connect_emias(
     if renewals is not None:
         renewals.append(renew)
     if system.fhir is None and system.system != "fhir-r4":  # copies of the earlier file have no `fhir`
-        return DescribedSystem(http, system, settings, tokens)
+        return DeclarativeSystem(http, system, settings, tokens)
     from medmost.systems.fhir.system import FhirSystem  # only needed for FHIR servers
 
     return FhirSystem(http, system, settings, tokens)
@@ -232,7 +237,7 @@ def _create_client(
     clock: Clock,
     headers: dict[str, str],
 ) -> HttpClient:
-    parse_error, env, envelope = system.errors.complaint, settings.environment, envelope_of(system)
+    parse_error, env, envelope = system.errors.parse_rejection, settings.environment, envelope_of(system)
     http_transport = transport or create_transport(settings)
     return HttpClient(
         side, settings.base_url, http_transport, limits, clock, parse_error, headers, env, envelope

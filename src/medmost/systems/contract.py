@@ -90,12 +90,12 @@ class HandsOverDocuments(Protocol):
         ...
 
 
-async def whole(system: System, seen: Observation) -> Observation | None:
+async def complete_record(system: System, observation: Observation) -> Observation | None:
     """Return the complete record for a list entry.
 
     A list can omit the details of a version that is already stored. In that case, the record is fetched.
     """
-    return await system.read(seen.kind, seen.ref) if seen.known else seen
+    return await system.read(observation.kind, observation.ref) if observation.known else observation
 
 
 class Health(msgspec.Struct, frozen=True, kw_only=True):

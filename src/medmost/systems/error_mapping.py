@@ -85,8 +85,8 @@ def stale_error(side: Side) -> Stale:
 
 def is_rejection(error: MedmostError) -> bool:
     """Return whether the system rejected this specific request, regardless of the HTTP status."""
-    refusal = error.refusal if isinstance(error, Transient) else None
-    return refusal is not None or isinstance(error, Refused | Stale) or error.code == "MM-SYS-DENIED"
+    rejection = error.refusal if isinstance(error, Transient) else None
+    return rejection is not None or isinstance(error, Refused | Stale) or error.code == "MM-SYS-DENIED"
 
 
 def rejection_error(side: Side, complaint: RemoteError) -> Refused:

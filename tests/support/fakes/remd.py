@@ -20,7 +20,7 @@ from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.client import SoapClient
 from medmost.systems.soap.envelope import (
     IncomingCall,
-    Message,
+    SoapMessage,
     Templates,
     build_envelope,
     fault,
@@ -44,7 +44,7 @@ class Register:
 
     def __init__(self) -> None:
         # Accepted requests that have no result yet: localUid -> (MessageID, request).
-        self.cards: dict[str, tuple[str, Message]] = {}
+        self.cards: dict[str, tuple[str, SoapMessage]] = {}
         self.received: list[str] = []
         self.registered: dict[str, bytes] = {}
         self.searched, self.searches, self.returns_numbers = 0, True, False
@@ -106,7 +106,7 @@ class Register:
         body = f'<e:registerDocumentResponse xmlns:e="{SERVICE}">{response}</e:registerDocumentResponse>'
         return HttpResponse(200, {}, build_envelope(body, "1.2"))
 
-    def _search(self, message: Message) -> HttpResponse:
+    def _search(self, message: SoapMessage) -> HttpResponse:
         """Return the matching documents. As in the real registry, they have no registry number by default."""
         self.searched += 1
         if self.searches is False:
@@ -208,7 +208,7 @@ def _version(file: bytes) -> tuple[str, int]:
     return root.find("{*}setId").get("extension"), int(root.find("{*}versionNumber").get("value"))
 
 
-def _patient(card: Message) -> tuple[str, ...]:
+def _patient(card: SoapMessage) -> tuple[str, ...]:
     return tuple(
         card.text(f"patient/{name}") for name in ("surname", "name", "patrName", "birthDate", "snils")
     )

@@ -94,7 +94,7 @@ async def test_messages_match_official_schema(tmp_path: Path) -> None:
         accepted_response(),
     )
     sender = events(tmp_path, transport, mnemonic="CLINIC")
-    await sender.tell(ORDER, ROW)
+    await sender.send_status(ORDER, ROW)
     assert await sender.next_response() is None
     await sender.acknowledge(Smev3Response("1a77671a-bcc2-11e8-bb3a-6149e818f8fe", ""))
     schema = etree.XMLSchema(etree.parse(FOLDER / "smev-message-exchange-types-1.3.xsd"))
@@ -104,7 +104,7 @@ async def test_messages_match_official_schema(tmp_path: Path) -> None:
 
 async def test_event_contains_request_status(tmp_path: Path) -> None:
     transport = FakeTransport(accepted_response())
-    await events(tmp_path, transport).tell(ORDER, ROW)
+    await events(tmp_path, transport).send_status(ORDER, ROW)
     event = next(transport.sent[0].iter("{*}eventServiceRequest"))
     values = {etree.QName(element).localname: element.text for element in event.iter() if not len(element)}
     assert values == {
@@ -120,7 +120,7 @@ async def test_event_contains_request_status(tmp_path: Path) -> None:
 
 async def test_signature_covers_signed_content(tmp_path: Path) -> None:
     transport = FakeTransport(accepted_response())
-    await events(tmp_path, transport).tell(ORDER, ROW)
+    await events(tmp_path, transport).send_status(ORDER, ROW)
     (message,) = transport.sent
     signed_element = next(element for element in message.iter() if element.get("Id") == "SIGNED")
     digest = base64.b64decode(next(message.iter(f"{DS}DigestValue")).text)
@@ -157,23 +157,23 @@ def test_message_id_encodes_order_number(order: str) -> None:
 async def test_resent_event_keeps_its_id(tmp_path: Path) -> None:
     transport = FakeTransport(accepted_response(), fault("MessageIsAlreadySent"))
     sender = events(tmp_path, transport)
-    await sender.tell(ORDER, ROW)
-    await sender.tell(ORDER, ROW)
+    await sender.send_status(ORDER, ROW)
+    await sender.send_status(ORDER, ROW)
     assert len({name_in(sent_message) for sent_message in transport.sent}) == 1
 
 
 async def test_rejected_event_is_resent_with_new_id(tmp_path: Path) -> None:
     rejected, transport = set[str](), FakeTransport(accepted_response(), accepted_response())
     sender = events(tmp_path, transport, rejected)
-    await sender.tell(ORDER, ROW)
+    await sender.send_status(ORDER, ROW)
     rejected.add(name_in(transport.sent[0]))
-    await sender.tell(ORDER, ROW)
+    await sender.send_status(ORDER, ROW)
     assert len({name_in(sent_message) for sent_message in transport.sent}) == 2
 
 
 async def test_old_status_gets_current_message_id(tmp_path: Path) -> None:
     transport = FakeTransport(fault("StaleMessageId"), accepted_response())
-    await events(tmp_path, transport).tell(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
+    await events(tmp_path, transport).send_status(ORDER, ROW | {"at": "2026-01-10T10:00:00.000+0300"})
     first, second = (UUID(name_in(sent_message)).time // 10_000_000 for sent_message in transport.sent)
     assert second - first > 300 * 86_400
 
@@ -189,13 +189,13 @@ async def test_old_status_gets_current_message_id(tmp_path: Path) -> None:
 )
 async def test_faults_are_classified(tmp_path: Path, name: str, error: type, code: str) -> None:
     with pytest.raises(error) as raised:
-        await events(tmp_path, FakeTransport(fault(name))).tell(ORDER, ROW)
+        await events(tmp_path, FakeTransport(fault(name))).send_status(ORDER, ROW)
     assert raised.value.code == code
 
 
 async def test_status_without_code_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Refused, match="MM-SMEV-STATUS"):
-        await events(tmp_path, FakeTransport()).tell(ORDER, ROW | {"statusId": 99})
+        await events(tmp_path, FakeTransport()).send_status(ORDER, ROW | {"statusId": 99})
 
 
 def response(content: str) -> bytes:

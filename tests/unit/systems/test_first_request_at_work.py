@@ -24,7 +24,10 @@ def fail_as_in_progress(env: MemoryEnv, times: int) -> None:
         if times > 1:
             fail_as_in_progress(env, times - 1)
         raise error_for_status(
-            E, 409, shipped("emias").errors.complaint(409, {"error": {"code": "REQUEST_IN_PROGRESS"}}), None
+            E,
+            409,
+            shipped("emias").errors.parse_rejection(409, {"error": {"code": "REQUEST_IN_PROGRESS"}}),
+            None,
         )
 
     env.emias.before_call("write", fail)
@@ -32,7 +35,9 @@ def fail_as_in_progress(env: MemoryEnv, times: int) -> None:
 
 @pytest.mark.parametrize("side", [G, E])
 def test_locked_record_is_transient_error(side: Side) -> None:
-    error = error_for_status(side, 423, shipped(side.value).errors.complaint(423, {"code": "OPEN"}), 60.0)
+    error = error_for_status(
+        side, 423, shipped(side.value).errors.parse_rejection(423, {"code": "OPEN"}), 60.0
+    )
     assert isinstance(error, Transient)
     assert (error.code, error.retry_after) == ("MM-SYS-WAIT", 60.0)
 

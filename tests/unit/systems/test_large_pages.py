@@ -20,11 +20,11 @@ from medmost.domain.errors import Transient
 from medmost.domain.held_records import HELD
 from medmost.domain.record import Observation, Side
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.record_headers import only_heads_of
+from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import System, no_records
-from medmost.systems.http.record_filter import RecordFilter
+from medmost.systems.http.record_filter import StreamingRecordFilter
 from medmost.systems.http.transport import HttpRequest, HttpResponse, ResponseTooLarge
 from medmost.systems.settings import EmiasSettings
 from support.memory.fhir_clinic import MAPPINGS, Clinic, directory
@@ -90,7 +90,7 @@ async def serving(style: str, extras: list[bytes], *, endless: bool = False) -> 
 
 
 async def list_records(system: System, kind: str = "policy") -> dict[str, Observation]:
-    with only_heads_of(no_records):
+    with headers_only_for(no_records):
         return {
             observation.ref: observation
             async for page in system.changes(kind, None)
@@ -146,7 +146,10 @@ VALUES = st.recursive(
 
 @given(VALUES, st.integers(0, 3), st.integers(1, 7))
 def test_filter_preserves_valid_json_in_any_chunks(value: Any, depth: int, step: int) -> None:
-    text, records = orjson.dumps(value, option=orjson.OPT_INDENT_2), RecordFilter(depth, validate=True)
+    text, records = (
+        orjson.dumps(value, option=orjson.OPT_INDENT_2),
+        StreamingRecordFilter(depth, validate=True),
+    )
     for start in range(0, len(text), step):
         records.feed(text[start : start + step])
     assert records.result() == text

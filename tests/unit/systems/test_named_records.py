@@ -12,7 +12,7 @@ import pytest
 from contract.system_ends import connected
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 
@@ -92,12 +92,12 @@ def calendar() -> Calendar:
 
 
 @pytest.fixture
-def system(tmp_path: Path, calendar: Calendar) -> DescribedSystem:
+def system(tmp_path: Path, calendar: Calendar) -> DeclarativeSystem:
     return connected(tmp_path, SYSTEM, calendar)
 
 
 async def test_lists_and_reads_resolve_reference_to_policy_number(
-    system: DescribedSystem, calendar: Calendar
+    system: DeclarativeSystem, calendar: Calendar
 ) -> None:
     pages = [page async for page in system.changes("visit", None)]
     observation = await system.read("visit", "7")
@@ -108,7 +108,9 @@ async def test_lists_and_reads_resolve_reference_to_policy_number(
     assert calendar.calls.count("GET /patients/1") == 1
 
 
-async def test_new_record_gets_id_for_its_policy_number(system: DescribedSystem, calendar: Calendar) -> None:
+async def test_new_record_gets_id_for_its_policy_number(
+    system: DeclarativeSystem, calendar: Calendar
+) -> None:
     created = await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
     assert calendar.tables["visits"]["8"] == {"patient_id": "2", "at": "11:00"}
     assert isinstance(created, Observation)
@@ -116,7 +118,9 @@ async def test_new_record_gets_id_for_its_policy_number(system: DescribedSystem,
     assert created.doc["medmost"] == {"patient": "7701"}
 
 
-async def test_reassigned_number_resolves_to_new_record(system: DescribedSystem, calendar: Calendar) -> None:
+async def test_reassigned_number_resolves_to_new_record(
+    system: DeclarativeSystem, calendar: Calendar
+) -> None:
     await system.write(visit({"medmost": {"patient": "7701"}, "at": "11:00"}))
     patients = calendar.tables["patients"]
     patients["2"], patients["3"] = {"policy": "7799"}, {"policy": "7701"}
@@ -125,7 +129,7 @@ async def test_reassigned_number_resolves_to_new_record(system: DescribedSystem,
     assert calendar.tables["visits"]["8"]["patient_id"] == "3"
 
 
-async def test_missing_referenced_record_is_unknown_parent(system: DescribedSystem) -> None:
+async def test_missing_referenced_record_is_unknown_parent(system: DeclarativeSystem) -> None:
     with pytest.raises(Refused) as caught:
         await system.write(visit({"medmost": {"patient": "7702"}, "at": "11:00"}))
     assert caught.value.means == "unknown_parent"
@@ -133,7 +137,7 @@ async def test_missing_referenced_record_is_unknown_parent(system: DescribedSyst
 
 
 async def test_failed_list_does_not_mark_record_as_missing(
-    system: DescribedSystem, calendar: Calendar
+    system: DeclarativeSystem, calendar: Calendar
 ) -> None:
     calendar.busy = 1
     write = visit({"medmost": {"patient": "7701"}, "at": "11:00"})
@@ -143,7 +147,7 @@ async def test_failed_list_does_not_mark_record_as_missing(
     assert calendar.tables["visits"]["8"]["patient_id"] == "2"
 
 
-async def test_update_leaves_reference_unchanged(system: DescribedSystem, calendar: Calendar) -> None:
+async def test_update_leaves_reference_unchanged(system: DeclarativeSystem, calendar: Calendar) -> None:
     observation = await system.read("visit", "7")
     assert observation is not None
     assert observation.doc is not None
@@ -154,7 +158,7 @@ async def test_update_leaves_reference_unchanged(system: DescribedSystem, calend
     assert "GET /patients" not in calendar.calls
 
 
-async def test_search_by_get_uses_id(system: DescribedSystem) -> None:
+async def test_search_by_get_uses_id(system: DeclarativeSystem) -> None:
     matches = await system.find("visit", natural={"medmost": {"patient": "7700"}})
     assert [match.ref for match in matches] == ["7"]
     assert await system.find("visit", natural={"medmost": {"patient": "7701"}}) == []

@@ -9,9 +9,9 @@ import pytest
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Side
 from medmost.systems.adapter.definition.load import shipped
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.error_mapping import error_for_status, lost_response_error, unreachable_error
-from medmost.systems.gosuslugi.orders import MAX_MISSING_ORDERS, Orders, without_order
+from medmost.systems.gosuslugi.orders import MAX_MISSING_ORDERS, OrdersClient, without_order
 from medmost.systems.http.client import Call, HttpClient, SystemResponse
 from medmost.systems.settings import GosuslugiSettings
 
@@ -34,8 +34,8 @@ class OrderApi:
         return SystemResponse(G, 200, {"Content-Type": "application/json"}, b'{"code": "OK", "order": "{}"}')
 
 
-def orders(errors: dict[int, MedmostError]) -> Orders:
-    return Orders(cast(HttpClient, OrderApi(errors)), cast(DescribedSystem, None), SETTINGS)
+def orders(errors: dict[int, MedmostError]) -> OrdersClient:
+    return OrdersClient(cast(HttpClient, OrderApi(errors)), cast(DeclarativeSystem, None), SETTINGS)
 
 
 def rows(number: int) -> list[dict[str, Any]]:
@@ -43,7 +43,9 @@ def rows(number: int) -> list[dict[str, Any]]:
 
 
 def error_for(status: int, code: str) -> MedmostError:
-    return error_for_status(G, status, shipped("gosuslugi").errors.complaint(status, {"code": code}), None)
+    return error_for_status(
+        G, status, shipped("gosuslugi").errors.parse_rejection(status, {"code": code}), None
+    )
 
 
 ERRORS = [
@@ -87,7 +89,10 @@ async def test_order_api_outage_stops_polling_cycle(error: MedmostError) -> None
 def test_rate_limit_response_is_transient() -> None:
     for status in (400, 403, 409):
         error = error_for_status(
-            G, status, shipped("gosuslugi").errors.complaint(status, {"code": "limitation_exception"}), 30.0
+            G,
+            status,
+            shipped("gosuslugi").errors.parse_rejection(status, {"code": "limitation_exception"}),
+            30.0,
         )
         assert isinstance(error, Transient)
         assert (error.code, error.retry_after, error.arrived) == ("MM-SYS-WAIT", 30.0, False)

@@ -141,12 +141,12 @@ def errors(**means: Any) -> Errors:
 
 def test_first_present_path_provides_error_code() -> None:
     definition = errors()
-    assert definition.complaint(400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}) == RemoteError(
-        "7", "Нет", "phone"
-    )
-    assert definition.complaint(400, {"error": "invalid_client"}) == RemoteError("invalid_client", "")
+    assert definition.parse_rejection(
+        400, {"issue": {"code": 7, "text": "Нет", "at": "phone"}}
+    ) == RemoteError("7", "Нет", "phone")
+    assert definition.parse_rejection(400, {"error": "invalid_client"}) == RemoteError("invalid_client", "")
     for body in (None, [], "x", {"issue": []}, {"error": {"deep": 1}}):
-        assert definition.complaint(418, body) == RemoteError("HTTP 418", "")
+        assert definition.parse_rejection(418, body) == RemoteError("HTTP 418", "")
 
 
 def test_code_takes_precedence_over_message_and_status() -> None:
@@ -169,7 +169,9 @@ def test_code_takes_precedence_over_message_and_status() -> None:
     ],
 )
 def test_rejection_includes_its_meaning(side: Side, status: int, body: Any, meaning: str | None) -> None:
-    complain = shipped("emias").errors.complaint if side is E else shipped("gosuslugi").errors.complaint
+    complain = (
+        shipped("emias").errors.parse_rejection if side is E else shipped("gosuslugi").errors.parse_rejection
+    )
     error: MedmostError = error_for_status(side, status, complain(status, body), None)
     assert isinstance(error, Refused)
     assert error.means == meaning

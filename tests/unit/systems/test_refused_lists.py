@@ -16,8 +16,8 @@ from contract.system_ends import MemoryVault
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.store.history import events as event_log
-from medmost.systems.adapter.paging.offset_scan import Listing, Position, walk
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.paging.offset_scan import ListResponse, ScanPosition, walk
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.http.transport import HttpRequest, HttpResponse
@@ -126,7 +126,7 @@ class Pages:
         return HttpResponse(200, {"Content-Type": "application/json"}, orjson.dumps(body))
 
 
-def emias(pages: Pages) -> DescribedSystem:
+def emias(pages: Pages) -> DeclarativeSystem:
     settings = EmiasSettings(
         base_url="http://emias.invalid",
         webhook_secret="whsec_x",
@@ -208,13 +208,13 @@ async def test_cyclic_pagination_raises_error() -> None:
 async def test_rejected_page_number_restarts_from_first_page() -> None:
     requested_pages: list[int] = []
 
-    async def fetch(since: datetime | None, page: int, size: int) -> Listing:
+    async def fetch(since: datetime | None, page: int, size: int) -> ListResponse:
         requested_pages.append(page)
         if page:
             raise rejection("page_out_of_range", "Нет такой страницы")
-        return Listing([(NOW, "p-1", 1, {"id": "p-1"})], size, None, NOW)
+        return ListResponse([(NOW, "p-1", 1, {"id": "p-1"})], size, None, NOW)
 
-    stored_cursor = Position(border=NOW, started=NOW, page=3, row="p-9", size=5)
+    stored_cursor = ScanPosition(border=NOW, started=NOW, page=3, row="p-9", size=5)
     listed_refs = [
         doc["id"] async for docs, _, _ in walk(fetch, stored_cursor, 5, chase=False) for doc in docs
     ]

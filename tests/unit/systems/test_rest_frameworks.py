@@ -19,7 +19,7 @@ from medmost.features.acceptance.system_probe import SystemTrial
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.sync.guards.environment import verify_rules
 from medmost.systems.adapter.definition.load import load_system
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
@@ -98,7 +98,7 @@ class RestServer:
         return HttpResponse(status, {"Date": "Mon, 23 Nov 2026 07:00:30 GMT"}, orjson.dumps(body))
 
 
-def connect(directory: Path, server: RestServer, text: str = FILE) -> DescribedSystem:
+def connect(directory: Path, server: RestServer, text: str = FILE) -> DeclarativeSystem:
     (directory / "clinic.yaml").write_text(text, encoding="utf-8")
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
     settings = EmiasSettings(base_url="http://clinic.invalid", collections={"policy": "policies"}, **empty)  # type: ignore[arg-type]  # all are strings

@@ -105,7 +105,7 @@ async def test_failing_command_raises_error(ecdsa, command) -> None:
 
 
 async def test_hanging_command_times_out(ecdsa, monkeypatch) -> None:
-    monkeypatch.setattr(signing, "PATIENCE", 0.2)
+    monkeypatch.setattr(signing, "TIMEOUT_SECONDS", 0.2)
     command = [sys.executable, "-c", "import time; time.sleep(60)"]
     with pytest.raises(Exception, match="timed out"):
         await make_signer("command", "", str(ecdsa[1]), command).sign_cms(MESSAGE)

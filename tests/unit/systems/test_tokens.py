@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from medmost.domain.errors import Fatal, Transient
-from medmost.systems.http.tokens import Grant, TokenLease, TokenManager, renewal_margin
+from medmost.systems.http.tokens import IssuedToken, TokenLease, TokenManager, renewal_margin
 
 
 class ManualClock:
@@ -34,7 +34,7 @@ class Issuer:
         self.failure: Exception | None = None
         self.gate: asyncio.Event | None = None
 
-    async def obtain(self) -> Grant:
+    async def obtain(self) -> IssuedToken:
         self.running += 1
         self.max_concurrent = max(self.max_concurrent, self.running)
         try:
@@ -42,7 +42,7 @@ class Issuer:
             if self.failure:
                 raise self.failure
             self.issued += 1
-            return Grant(f"t{self.issued}", self.life)
+            return IssuedToken(f"t{self.issued}", self.life)
         finally:
             self.running -= 1
 

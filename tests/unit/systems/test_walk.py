@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from medmost.domain.errors import Transient
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.systems.adapter.paging.offset_scan import Listing, Position, walk
+from medmost.systems.adapter.paging.offset_scan import ListResponse, ScanPosition, walk
 
 START = datetime(2026, 11, 23, 10, tzinfo=MOSCOW)
 
@@ -29,7 +29,7 @@ class ShiftingList:
     def touch(self, ref: str) -> None:
         self.rows[ref] = (self.now, self.rows.get(ref, (0, 0))[1] + 1)
 
-    async def fetch(self, since: datetime | None, page: int, size: int) -> Listing:
+    async def fetch(self, since: datetime | None, page: int, size: int) -> ListResponse:
         self.calls += 1
         size = min(size, self.most)
         names = sorted(self.rows)
@@ -41,14 +41,14 @@ class ShiftingList:
         )
         cut = listed[page * size : (page + 1) * size]
         rows = [(START + timedelta(seconds=stamp), ref, version, {"id": ref}) for stamp, ref, version in cut]
-        return Listing(rows, size, len(listed), START + timedelta(seconds=self.now))
+        return ListResponse(rows, size, len(listed), START + timedelta(seconds=self.now))
 
 
 async def run_walk(
-    source: ShiftingList, size: int, start: Position | None = None, chase: bool = False
+    source: ShiftingList, size: int, start: ScanPosition | None = None, chase: bool = False
 ) -> list[str]:
     received: list[str] = []
-    async for docs, _, _ in walk(source.fetch, start or Position(border=None), size, chase=chase):
+    async for docs, _, _ in walk(source.fetch, start or ScanPosition(border=None), size, chase=chase):
         received += [doc["id"] for doc in docs]
     return received
 
@@ -81,7 +81,7 @@ async def test_all_existing_records_are_returned(stamps, size, between, chase) -
 )
 async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
     source = ShiftingList(stamps, now=10, between=between)
-    before, received, position = set(source.rows), set(), Position(border=None)
+    before, received, position = set(source.rows), set(), ScanPosition(border=None)
     async for docs, after, _ in walk(source.fetch, position, size, chase=True):
         received |= {doc["id"] for doc in docs}
         position = after
@@ -96,7 +96,7 @@ async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
 async def test_changed_row_returning_to_its_position_hides_no_rows() -> None:
     """r002 ends the first page. It changes, then the rows before it change, so it is third again."""
     source = ShiftingList([1] * 5, now=10)
-    pages = walk(source.fetch, Position(border=None), 3, chase=True)
+    pages = walk(source.fetch, ScanPosition(border=None), 3, chase=True)
     listed_refs = {doc["id"] for doc in (await anext(pages))[0]}
     for ref in ("r002", "r000", "r001"):
         source.touch(ref)
@@ -108,7 +108,7 @@ async def test_changed_row_returning_to_its_position_hides_no_rows() -> None:
 
 async def test_short_list_takes_one_request() -> None:
     source = ShiftingList([1, 2, 3], now=10)
-    await run_walk(source, 500, Position(border=START))
+    await run_walk(source, 500, ScanPosition(border=START))
     assert source.calls == 1
 
 
@@ -132,10 +132,10 @@ async def test_busy_list_does_not_prolong_walk() -> None:
 
 @pytest.mark.parametrize("fault", ["order", "total", "before"])
 async def test_inconsistent_page_stops_walk(fault: str) -> None:
-    async def fetch(since: datetime | None, page: int, size: int) -> Listing:
+    async def fetch(since: datetime | None, page: int, size: int) -> ListResponse:
         rows = [(START + timedelta(seconds=n), f"r{n}", 1, {}) for n in (3, 2 if fault == "order" else 4)]
-        return Listing(rows, size, 9 if fault == "total" else 2, START)
+        return ListResponse(rows, size, 9 if fault == "total" else 2, START)
 
-    start = Position(border=START + timedelta(seconds=5 if fault == "before" else 0))
+    start = ScanPosition(border=START + timedelta(seconds=5 if fault == "before" else 0))
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
         await anext(walk(fetch, start, 10, chase=False))

@@ -16,7 +16,7 @@ from medmost.features.acceptance.sandbox import LONGEST, WHOLE, Workbench
 from medmost.features.checks.connectivity import check
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.logging import correlation
-from medmost.systems.contract import whole
+from medmost.systems.contract import complete_record
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
@@ -98,7 +98,7 @@ async def _requests(rig: Workbench) -> list[Message]:
     mapping, failures = rig.context.mappings["request"], []
     for side in BOTH:
         async for page in rig.ends[side].everything("request"):
-            listed = [await whole(rig.ends[side], record) for record in page.observations]
+            listed = [await complete_record(rig.ends[side], record) for record in page.observations]
             bodies = [record.doc for record in listed if record is not None and record.doc is not None]
             readings = [(body, mapping.read(side, body)) for body in bodies]
             bad = [reading for __, reading in readings if reading.problems]

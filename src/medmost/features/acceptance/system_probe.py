@@ -17,7 +17,7 @@ from medmost.domain.record import Fields, Observation
 from medmost.features.acceptance.sample_records import CHANGES, TestRecords
 from medmost.features.acceptance.schemas import Step
 from medmost.mapping.compiler import KindMapping
-from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, shows_deletes
+from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.contract import Cursor, System, Write
 from medmost.systems.fhir.system import FhirSystem
@@ -215,7 +215,7 @@ class SystemTrial:
             lambda: system.read(self._kind, made.ref),
             lambda shown: shown is None or (isinstance(shown, Observation) and shown.gone),
         )
-        promised = self._file is None or shows_deletes(self._file)
+        promised = self._file is None or reports_deletes(self._file)
         await self._lists(made.ref, _("the list shows the delete"), gone=True, promised=promised)
 
     async def _put(self, onto: Observation, change: Fields, name: str) -> Any:

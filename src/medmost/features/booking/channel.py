@@ -13,7 +13,7 @@ from medmost.features.booking.codes import Codes
 from medmost.systems.contract import Accepted, Cursor, Page, Write
 from medmost.systems.error_mapping import stale_error
 from medmost.systems.soap.client import SoapClient
-from medmost.systems.soap.envelope import Message, Templates, build_envelope
+from medmost.systems.soap.envelope import SoapMessage, Templates, build_envelope
 from medmost.translation import gettext as _
 
 G = Side.GOSUSLUGI
@@ -49,7 +49,7 @@ class Hub:
             await self._client.close()
 
 
-def _error_in(response: Message) -> Refused | None:
+def _error_in(response: SoapMessage) -> Refused | None:
     """Return the service error or SOAP fault in a response, or None if it succeeded."""
     code, text = ("".join(response.all(name)[:1]) for name in ("errorCode", "errorMessage"))
     if response.name == "Fault":

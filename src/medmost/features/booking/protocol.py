@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.features.booking.codes import Codes, Reason
-from medmost.systems.soap.envelope import Message, SoapResponse, Templates, build_envelope
+from medmost.systems.soap.envelope import SoapMessage, SoapResponse, Templates, build_envelope
 
 VERSION_1: Final = "http://www.rt-eu.ru/med/er/"
 VERSION_2: Final = "http://www.rt-eu.ru/med/er/v2_0"
@@ -27,7 +27,7 @@ MAX_METHOD_LENGTH: Final = 200
 class HubRequest(msgspec.Struct, frozen=True):
     """A request from the hub."""
 
-    message: Message
+    message: SoapMessage
 
     @property
     def method(self) -> str:

@@ -22,7 +22,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.systems.http.transport import HttpResponse
-from medmost.systems.soap.envelope import InvalidEnvelope, Message, read_message, text_of
+from medmost.systems.soap.envelope import InvalidEnvelope, SoapMessage, read_message, text_of
 
 SESSION_TTL_SECONDS: Final = 15 * 60.0
 MAX_SESSIONS, MAX_SLOTS_PER_SESSION = 10_000, 2000
@@ -98,7 +98,7 @@ class ProxiedCallObserver:
             self._visits.change(tx, row, status="cancelled")
 
 
-def _parse_slots(question: HubRequest, response: Message) -> dict[str, tuple[str, str, int]]:
+def _parse_slots(question: HubRequest, response: SoapMessage) -> dict[str, tuple[str, str, int]]:
     """Return the slots of one doctor from a response, by slot ID."""
     clinic, doctor, slots = question.text("MO_OID"), question.text("Specialist_SNILS"), {}
     for slot in response.element.iter("{*}Slots"):

@@ -23,7 +23,7 @@ from medmost.features.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.checks.schemas import Severity
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
-from medmost.systems.contract import Health, Page, System, whole
+from medmost.systems.contract import Health, Page, System, complete_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -182,7 +182,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     try:
         page = await _first_page(system.everything(kind.name))
         observations = (
-            [await whole(system, observation) for observation in page.observations]
+            [await complete_record(system, observation) for observation in page.observations]
             if page is not None
             else []
         )

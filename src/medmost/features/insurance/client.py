@@ -21,7 +21,7 @@ from medmost.systems.settings import FerzlSettings
 from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
     InvalidEnvelope,
-    Message,
+    SoapMessage,
     Templates,
     build_envelope,
     read_message,
@@ -105,7 +105,7 @@ class FerzlClient:
             raise _invalid_response(_("the response is for a different request"))
         return read_person(message, self._statuses)
 
-    async def _send(self, body: bytes, action: str) -> Message:
+    async def _send(self, body: bytes, action: str) -> SoapMessage:
         headers = {"Content-Type": CONTENT_TYPES["1.1"], "SOAPAction": f'"{ACTION}{action}"'}
         if self._settings.token:
             headers["X-Auth-Token"] = self._settings.token
@@ -132,7 +132,7 @@ class FerzlClient:
             ) from None
 
 
-def read_person(message: Message, statuses: Statuses) -> RegisteredPerson | DeferredResponse:
+def read_person(message: SoapMessage, statuses: Statuses) -> RegisteredPerson | DeferredResponse:
     """Parse a response. A response without a person means that the registry found no match.
 
     Raises:

@@ -32,7 +32,7 @@ from medmost.sync.inbound.ingest import (
 )
 from medmost.sync.pairs.context import Context
 from medmost.systems.adapter.paging.guards import EmptyPages
-from medmost.systems.adapter.record_headers import only_heads_of
+from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page, System
 
 READ_BATCH_SIZE, MAX_CONCURRENT_READS = 200, 16
@@ -148,7 +148,7 @@ class Poller:
         )
         correlation = self.context.new_correlation_id()
         pages = self.system.changes(kind, position) if how == "changes" else self.system.everything(kind)
-        with only_heads_of(self._unchanged):
+        with headers_only_for(self._unchanged):
             await self._ingest_pages(
                 kind,
                 pages,

@@ -15,7 +15,7 @@ from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import filled_all, filled_body
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse, encode_json
-from medmost.systems.http.tokens import Grant
+from medmost.systems.http.tokens import IssuedToken
 from medmost.systems.settings import EmiasSettings
 from medmost.translation import gettext as _
 
@@ -24,7 +24,7 @@ UNKNOWN_LIFE = 300.0
 
 `expires_in` is only recommended (RFC 6749 §5.1), and EMIAS portal tokens last about five minutes.
 """
-Obtain = Callable[[], Awaitable[Grant]]
+Obtain = Callable[[], Awaitable[IssuedToken]]
 
 
 def constant_header(login: Login, settings: EmiasSettings) -> dict[str, str]:
@@ -51,15 +51,15 @@ def obtain_for(system: SystemFile, http: HttpClient, settings: EmiasSettings) ->
     if not is_placed(system):
         return obtain_by_call(system.login, http, settings)
 
-    async def obtain() -> Grant:
-        return Grant(settings.client_secret, UNKNOWN_LIFE)
+    async def obtain() -> IssuedToken:
+        return IssuedToken(settings.client_secret, UNKNOWN_LIFE)
 
     return obtain
 
 
 def is_placed(system: SystemFile) -> bool:
     """Return whether the request templates include the fixed token as {session}."""
-    return system.login.by == "fixed token" and places_session(system)
+    return system.login.by == "fixed token" and uses_session(system)
 
 
 def obtain_by_call(login: Login, http: HttpClient, settings: EmiasSettings) -> Obtain | None:
@@ -97,7 +97,7 @@ def obtain_by_call(login: Login, http: HttpClient, settings: EmiasSettings) -> O
         )
         return urlencode({"grant_type": "client_credentials", **signed, **form}).encode()
 
-    async def obtain() -> Grant:
+    async def obtain() -> IssuedToken:
         response = await http.call(
             Call(
                 operation="auth",
@@ -129,7 +129,7 @@ def token_header(login: Login) -> str | None:
     return login.header or ("Authorization" if login.scheme is not None else None)
 
 
-def places_session(system: SystemFile) -> bool:
+def uses_session(system: SystemFile) -> bool:
     """Return whether the definition uses the {session} placeholder."""
     return b"{session}" in msgspec.json.encode(system)
 
@@ -144,7 +144,7 @@ def _cookie(name: str, headers: Mapping[str, str]) -> str | None:
     return None
 
 
-def _grant(login: Login, response: SystemResponse, token: Any) -> Grant:
+def _grant(login: Login, response: SystemResponse, token: Any) -> IssuedToken:
     """Return the token and its lifetime, using the default if the response does not specify one."""
     lifetime_path = login.seconds if login.by == "session" else "expires_in"
     seconds = None if lifetime_path is None else path_reader(lifetime_path)(response.object())
@@ -153,4 +153,4 @@ def _grant(login: Login, response: SystemResponse, token: Any) -> Grant:
         raise invalid_response_error(response.side, _("the token response has no token"))
     value = f"{login.scheme} {value}" if login.scheme is not None else value
     known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0
-    return Grant(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known` implies a number
+    return IssuedToken(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known` implies a number

@@ -23,7 +23,7 @@ class EnvelopeRules:
         return bool(fails is not None and fails(body)) or (succeeds is not None and not succeeds(body))
 
     def session_over(self, status: int, body: Any) -> bool:
-        return bool(self._expired) and self._errors.complaint(status, body).code in self._expired
+        return bool(self._expired) and self._errors.parse_rejection(status, body).code in self._expired
 
 
 def envelope_of(system: SystemFile) -> EnvelopeRules | None:

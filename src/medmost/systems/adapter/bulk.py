@@ -30,14 +30,14 @@ class _Batch:
     def __init__(self) -> None:
         self.writes: list[Any] = []
         self.until: list[float] = []
-        self.answers: asyncio.Task[tuple[Call, list[SystemResponse]] | None] | None = None
+        self.responses: asyncio.Task[tuple[Call, list[SystemResponse]] | None] | None = None
 
 
 class BulkWrites:
     """The write batcher for one system."""
 
-    def __init__(self, http: HttpClient, requests: Requests, words: Bulk) -> None:
-        self._http, self._requests, self._config = http, requests, words
+    def __init__(self, http: HttpClient, requests: Requests, definition: Bulk) -> None:
+        self._http, self._requests, self._config = http, requests, definition
         self._batches: dict[str, _Batch] = {}
         self._paused_until: dict[str, float] = {}
 
@@ -55,18 +55,18 @@ class BulkWrites:
         batch = self._batches.get(kind)
         if batch is None:
             batch = self._batches[kind] = _Batch()
-            batch.answers = asyncio.create_task(self._send(kind, batch))
+            batch.responses = asyncio.create_task(self._send(kind, batch))
         index = len(batch.writes)
         batch.writes.append(filled_body(template, {**values, "record": record}))
         batch.until.append(until)
         if len(batch.writes) == self._config.most:
             del self._batches[kind]
-        assert batch.answers is not None
-        result = await asyncio.shield(batch.answers)
+        assert batch.responses is not None
+        result = await asyncio.shield(batch.responses)
         if result is None:
             return None
         call, responses = result
-        return self._http.judged(msgspec.structs.replace(call, ok=ok), responses[index])
+        return self._http.check_response(msgspec.structs.replace(call, ok=ok), responses[index])
 
     async def _send(self, kind: str, batch: _Batch) -> tuple[Call, list[SystemResponse]] | None:
         """Send the batch, which contains every write that was ready when this task started."""

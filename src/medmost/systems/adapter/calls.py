@@ -62,8 +62,8 @@ class Requests:
         skip = system.list.skip
         self._skipped = sign_reader(skip) if skip is not None else None
         pages = system.list.pages
-        places = (pages.at, pages.total, pages.size, pages.count, pages.more, system.list.clock)
-        self._headers = [place for place in places if isinstance(place, str) and place.startswith(HEADER)]
+        paths = (pages.at, pages.total, pages.size, pages.count, pages.more, system.list.clock)
+        self._headers = [path for path in paths if isinstance(path, str) and path.startswith(HEADER)]
 
     # Single records
     async def on_record(
@@ -111,11 +111,11 @@ class Requests:
         )
 
     async def in_bulk(
-        self, words: Bulk, kind: str, writes: list[Any], until: float
+        self, definition: Bulk, kind: str, writes: list[Any], until: float
     ) -> tuple[Call, list[SystemResponse]]:
         """Send several writes in one request. Return the request and the response to each write."""
-        route = self._route(words.at, kind)
-        body = filled_body(words.body, self._known(kind, {"writes": writes}))
+        route = self._route(definition.at, kind)
+        body = filled_body(definition.body, self._known(kind, {"writes": writes}))
         call = Call(
             operation="write",
             method="POST",
@@ -126,10 +126,10 @@ class Requests:
             content_type=self._system.accepts,
             ok=(200, 207),
         )
-        results = path_reader(words.answers)((await self._http.call(call)).object())
+        results = path_reader(definition.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
             raise invalid_response_error(self.side, _("the response has no result for some writes"))
-        return call, [self._bulk_item_response(words, item) for item in results]
+        return call, [self._bulk_item_response(definition, item) for item in results]
 
     def _bulk_item_response(self, config: Bulk, item: Any) -> SystemResponse:
         """Convert one item of a bulk response to the response of an individual write."""
@@ -142,10 +142,10 @@ class Requests:
             body = item if config.refusal is None else path_reader(config.refusal)(item)
         return SystemResponse(self.side, status, {}, b"" if body is None else encode_json(body))
 
-    def record_of(self, kind: str, answer: SystemResponse) -> Any:
+    def record_of(self, kind: str, response: SystemResponse) -> Any:
         """Return the record in a response, or None if it contains none."""
         record = self._system.answer.record
-        return answer.object() if record is None else self._reader(kind, record)(answer.object())
+        return response.object() if record is None else self._reader(kind, record)(response.object())
 
     # Lists
     async def search(
@@ -155,7 +155,7 @@ class Requests:
         *,
         at: str = "{records}",
         method: Method = "GET",
-        ask: Body | None = None,
+        parameters: Body | None = None,
         values: Values | None = None,
         ref: str | None = None,
         path: str | None = None,
@@ -170,22 +170,28 @@ class Requests:
             known = self._known(kind, values or {})
             path = route if ref is None else route.replace("{id}", segment(ref))
             if method == "GET":
-                path += query(filled_all(ask or {}, known))
+                path += query(filled_all(parameters or {}, known))
             else:
-                body = self._encoded(filled_body(ask or {}, known))
+                body = self._encoded(filled_body(parameters or {}, known))
         return await self._read(method, route, path, until, body, self._system.accepts)
 
-    async def find_by_key(self, kind: str, words: FindByKey, natural: Doc, until: float) -> SystemResponse:
+    async def find_by_key(
+        self, kind: str, definition: FindByKey, natural: Doc, until: float
+    ) -> SystemResponse:
         """Search by natural key, in the format that the definition specifies for the kind."""
-        route = self._route(words.at, kind)
-        if kind in words.form:
-            return await self.post_form(route, _key_members(words.form[kind], natural), until)
-        if words.method == "GET":
-            return await self.search(kind, until, at=words.at, ask=_key_members(words.fields[kind], natural))
-        key: Any = _key_members(words.fields[kind], natural) if kind in words.fields else natural
-        if isinstance(words.body, dict):
-            key = filled_body(words.body, self._known(kind, {"key": key}))
-        return await self._read(words.method, route, route, until, self._encoded(key), self._system.accepts)
+        route = self._route(definition.at, kind)
+        if kind in definition.form:
+            return await self.post_form(route, _key_members(definition.form[kind], natural), until)
+        if definition.method == "GET":
+            return await self.search(
+                kind, until, at=definition.at, parameters=_key_members(definition.fields[kind], natural)
+            )
+        key: Any = _key_members(definition.fields[kind], natural) if kind in definition.fields else natural
+        if isinstance(definition.body, dict):
+            key = filled_body(definition.body, self._known(kind, {"key": key}))
+        return await self._read(
+            definition.method, route, route, until, self._encoded(key), self._system.accepts
+        )
 
     async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> SystemResponse:
         return await self._read("POST", path, path, until, urlencode(form).encode(), FORM_CONTENT_TYPE)
@@ -211,16 +217,16 @@ class Requests:
                 raise
             return SystemResponse(self.side, NO_CONTENT, {}, b"")
 
-    def page_of(self, answer: SystemResponse) -> Doc:
+    def page_of(self, response: SystemResponse) -> Doc:
         """Return the response body with the configured headers. A bare list is stored under `ROOT_PATH`."""
-        found_nothing = answer.status != 200  # the status is listed in `list.empty`
-        data = [] if found_nothing else answer.object_or_list()
-        return self.with_headers({ROOT_PATH: data} if isinstance(data, list) else data, answer)
+        found_nothing = response.status != 200  # the status is listed in `list.empty`
+        data = [] if found_nothing else response.object_or_list()
+        return self.with_headers({ROOT_PATH: data} if isinstance(data, list) else data, response)
 
-    def with_headers(self, page: Doc, answer: SystemResponse) -> Doc:
+    def with_headers(self, page: Doc, response: SystemResponse) -> Doc:
         """Return the page with the headers that the definition refers to added as members."""
-        for place in self._headers:
-            page = {**page, place: answer.headers.get(place.removeprefix(HEADER))}
+        for path in self._headers:
+            page = {**page, path: response.headers.get(path.removeprefix(HEADER))}
         return page
 
     def rows(self, kind: str, page: Doc, items: str, record: str | None) -> list[Any]:
@@ -281,13 +287,13 @@ class Requests:
         """Return `values` together with the placeholders that are available in every request."""
         return {**values, "collection": self._names[kind], "session": TOKEN_PLACEHOLDER}
 
-    def _reader(self, kind: str, place: str) -> Any:
-        return path_reader(place.replace("{collection}", self._names[kind]))
+    def _reader(self, kind: str, path: str) -> Any:
+        return path_reader(path.replace("{collection}", self._names[kind]))
 
 
-def _depth_of(place: str | None) -> int:
+def _depth_of(path: str | None) -> int:
     """Return the number of objects and arrays that enclose the value at a path."""
-    return 0 if place is None or place == ROOT_PATH else len(keys_at(place.replace("{collection}", "any")))
+    return 0 if path is None or path == ROOT_PATH else len(keys_at(path.replace("{collection}", "any")))
 
 
 def _form_fields(name: str, value: Any) -> Iterator[tuple[str, str]]:

@@ -23,7 +23,7 @@ class CompositeFields:
         self._times, self._signs = system.times, system.signs
         self.names = (*self._times, *self._signs)
 
-    def shown(self, doc: Doc) -> Iterator[tuple[str, str]]:
+    def values_in(self, doc: Doc) -> Iterator[tuple[str, str]]:
         """Yield the name and value of each composite field in a document."""
         for name, config in self._times.items():
             if moment := _join_time(config, doc):

@@ -12,17 +12,17 @@ from medmost.systems.settings import SystemSettings
 from medmost.translation import gettext as _
 
 
-def find_class(place: str) -> Any:
+def find_class(class_path: str) -> Any:
     """Import the class `package.module:Class`.
 
     Raises Fatal MM-SYSTEM-RULE if it does not exist or does not implement `System`.
     """
-    module, __, name = place.partition(":")
+    module, __, name = class_path.partition(":")
     try:
         connector_class = getattr(import_module(module), name)
     except (ImportError, AttributeError, ValueError) as error:
         raise Fatal(
-            "MM-SYSTEM-RULE", _("there is no class {place} ({error})").format(place=place, error=error)
+            "MM-SYSTEM-RULE", _("there is no class {place} ({error})").format(place=class_path, error=error)
         ) from None
     required = [method for method in vars(System) if not method.startswith("_")]
     if missing := ", ".join(
@@ -30,12 +30,12 @@ def find_class(place: str) -> Any:
     ):
         raise Fatal(
             "MM-SYSTEM-RULE",
-            _("the class {place} is missing the methods {missing}").format(place=place, missing=missing),
+            _("the class {place} is missing the methods {missing}").format(place=class_path, missing=missing),
         )
     return connector_class
 
 
-def connect_by_class(place: str, settings: SystemSettings, clock: Clock) -> System:
+def connect_by_class(class_path: str, settings: SystemSettings, clock: Clock) -> System:
     """Instantiate the connector class with the side's settings and a clock."""
-    system: System = find_class(place)(settings, clock)
+    system: System = find_class(class_path)(settings, clock)
     return system

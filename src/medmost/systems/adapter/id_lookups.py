@@ -21,7 +21,7 @@ from medmost.systems.contract import Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.translation import gettext as _
 
-REMEMBERED = 3600.0
+CACHE_SECONDS = 3600.0
 """The cache lifetime of a number, in seconds. A write always verifies the number."""
 BETWEEN_LISTS = 60.0
 """The minimum interval, in seconds, between full scans of a collection for an unknown number."""
@@ -42,26 +42,26 @@ class _NumberCache:
 
 
 class NamedRecords:
-    """A resolver for references by ID. `words` maps each name under `medmost` to its definition."""
+    """A resolver for references by ID. `definition` maps each name under `medmost` to its definition."""
 
     def __init__(
         self,
         requests: Requests,
-        words: Mapping[str, NamedRecord],
+        definition: Mapping[str, NamedRecord],
         form: RecordForm,
         list_all: ListAll,
         read: ReadRecord,
         now: Callable[[], float],
-        made: CompositeFields,
+        composites: CompositeFields,
     ) -> None:
-        """Initialize the resolver. `now` is monotonic. `made` provides the composite fields."""
-        self.kept = bool(words or made.names)
-        self._composites = made
-        self._requests, self._configs, self._form = requests, words, form
+        """Initialize the resolver. `now` is monotonic. `composites` provides the composite fields."""
+        self.enabled = bool(definition or composites.names)
+        self._composites = composites
+        self._requests, self._configs, self._form = requests, definition, form
         self._list_all, self._read, self._now = list_all, read, now
-        self._known = {name: _NumberCache() for name in words}
+        self._known = {name: _NumberCache() for name in definition}
 
-    async def shown(self, docs: list[Any], until: float) -> list[Any]:
+    async def expand(self, docs: list[Any], until: float) -> list[Any]:
         """Add the numbers of the referenced records to the documents, and return the documents."""
         for name, config in self._configs.items():
             reader = path_reader(config.id)
@@ -73,7 +73,7 @@ class NamedRecords:
                 if ref is not None and numbers[ref] is not None:
                     doc[ADDED] = {**doc.get(ADDED, {}), name: numbers[ref]}
         for doc in docs if self._composites.names else ():
-            if isinstance(doc, dict) and (members := dict(self._composites.shown(doc))):
+            if isinstance(doc, dict) and (members := dict(self._composites.values_in(doc))):
                 doc[ADDED] = {**doc.get(ADDED, {}), **members}
         return docs
 
@@ -111,7 +111,7 @@ class NamedRecords:
 
     async def _number(self, name: str, ref: str, until: float) -> str | None:
         number, cached_at = self._known[name].numbers.get(ref, (None, None))
-        if cached_at is not None and self._now() - cached_at < REMEMBERED:
+        if cached_at is not None and self._now() - cached_at < CACHE_SECONDS:
             return number
         return await self._fetch_number(name, ref, until)
 
@@ -130,7 +130,7 @@ class NamedRecords:
         async with known.listing:  # concurrent callers share one scan
             if known.listed is None or self._now() - known.listed >= BETWEEN_LISTS:
                 async for page in self._list_all(self._configs[name].of):
-                    self.seen(self._configs[name].of, page.observations)
+                    self.cache_numbers(self._configs[name].of, page.observations)
                 known.listed = self._now()
         return await self._find_known(name, number, until)
 
@@ -141,7 +141,7 @@ class NamedRecords:
                 return ref
         return None
 
-    def seen(self, collection: str, observations: Iterable[Observation]) -> None:
+    def cache_numbers(self, collection: str, observations: Iterable[Observation]) -> None:
         """Cache the numbers of the records that a list returned in full."""
         for name, config in self._configs.items():
             if config.of == collection:

@@ -17,15 +17,15 @@ ReaderAt = Callable[[str], Callable[[Any], Any]]
 
 
 @cache
-def keys_at(place: str) -> Keys:
+def keys_at(path: str) -> Keys:
     """Return the keys of a path that was validated when its file was loaded."""
-    return path_writer.keys_of(paths.parse(place) or ())
+    return path_writer.keys_of(paths.parse(path) or ())
 
 
 @cache
-def path_reader(place: str) -> Callable[[Any], Any]:
+def path_reader(path: str) -> Callable[[Any], Any]:
     """Return a function that reads a path from a document, or returns None if it is missing."""
-    keys = keys_at(place)
+    keys = keys_at(path)
     if len(keys) == 1 and isinstance(keys[0], str):
         name = keys[0]
         return lambda doc: doc.get(name) if doc.__class__ is dict else None
@@ -57,8 +57,8 @@ def _read_dotted_keys(doc: Any, names: tuple[str, ...]) -> Any:
 def holds(doc: Any, values: Values, reader_at: ReaderAt = path_reader) -> bool:
     """Return whether the document has all of the expected values."""
     return all(
-        reader_at(place)(doc) in (value if isinstance(value, tuple) else (value,))
-        for place, value in values.items()
+        reader_at(path)(doc) in (value if isinstance(value, tuple) else (value,))
+        for path, value in values.items()
     )
 
 

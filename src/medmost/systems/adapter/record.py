@@ -8,14 +8,14 @@ from typing import Any, NamedTuple
 from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.values import path_writer
-from medmost.systems.adapter.definition.language import OwnWord, Record
+from medmost.systems.adapter.definition.language import MetadataKey, Record
 from medmost.systems.adapter.paths import ReaderAt, keys_at, path_reader, sign_reader
 from medmost.systems.adapter.times import BEGINNING, time_form
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.translation import gettext as _
 
 _MICROSECOND = timedelta(microseconds=1)
-LONGEST_AUTHOR = 200
+MAX_AUTHOR_LENGTH = 200
 ADDED = "medmost"
 """The member that contains the values medmost adds to a record (`NamedRecords`). It is never sent."""
 LAST_VERSION = 2**53 - 1
@@ -24,16 +24,16 @@ LAST_VERSION = 2**53 - 1
 
 def own_members(record: Record) -> frozenset[str]:
     """Return the top-level members that contain system metadata."""
-    keys = [keys_at(path)[0] for path in own_places(record)]
+    keys = [keys_at(path)[0] for path in metadata_paths(record)]
     return frozenset(key for key in keys if isinstance(key, str))
 
 
-def own_places(record: Record) -> frozenset[str]:
+def metadata_paths(record: Record) -> frozenset[str]:
     """Return the paths of the system's metadata, which cannot be mapped to fields.
 
     A status field is not metadata, even if one of its values marks the record as deleted.
     """
-    places = (
+    paths = (
         record.id_at,
         record.version.at,
         record.version.tag,
@@ -42,7 +42,7 @@ def own_places(record: Record) -> frozenset[str]:
         record.origin,
         _deleted_flag(record),
     )
-    return frozenset(path for path in places if path is not None)
+    return frozenset(path for path in paths if path is not None)
 
 
 def _deleted_flag(record: Record) -> str | None:
@@ -74,7 +74,7 @@ class RecordForm:
         tag = record.version.tag or (record.version.at if self._by_time else None)
         self.tagged = tag is not None  # preconditions need a value from the document
         self._tag = path_reader(tag) if tag is not None else _nothing
-        own: dict[OwnWord, str | None] = {
+        own: dict[MetadataKey, str | None] = {
             "id": record.id_at,
             "version": record.version.at,
             "origin": record.origin,
@@ -148,7 +148,7 @@ class RecordForm:
     def _author_of(self, row: Any) -> str:
         """Return the author of the last change, or an empty string if the row has none."""
         author = self._author(row) if self._author is not None else None
-        return author[:LONGEST_AUTHOR] if isinstance(author, str) else ""
+        return author[:MAX_AUTHOR_LENGTH] if isinstance(author, str) else ""
 
     def gone(self, kind: str, ref: str, row: Any) -> Observation:
         """Return a tombstone for a summary row. If the row has no version, the deletion is permanent."""
@@ -243,17 +243,17 @@ class _Paths(NamedTuple):
     deeper: tuple[path_writer.Keys, ...]
 
 
-def _split_paths(places: set[str | None]) -> _Paths:
-    keys = [keys_at(path) for path in places if path is not None]
+def _split_paths(paths: set[str | None]) -> _Paths:
+    keys = [keys_at(path) for path in paths if path is not None]
     names = frozenset(key[0] for key in keys if len(key) == 1 and isinstance(key[0], str))
     return _Paths(names, tuple(key for key in keys if key[0] not in names))
 
 
-def _without(doc: Doc, places: _Paths) -> Doc:
+def _without(doc: Doc, paths: _Paths) -> Doc:
     body = dict(doc)
-    for name in places.names:
+    for name in paths.names:
         body.pop(name, None)
-    for keys in places.deeper:
+    for keys in paths.deeper:
         if path_writer.value_at(body, keys) is not None:
             path_writer.drop(body, keys)
     return body

@@ -18,7 +18,7 @@ from medmost.domain.record import Doc
 from medmost.domain.values import path_writer
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import keys_at, sign_reader
-from medmost.systems.adapter.record import member_of, own_places
+from medmost.systems.adapter.record import member_of, metadata_paths
 from medmost.systems.contract import KnownRecords
 from medmost.systems.http.client import SystemResponse
 from medmost.systems.http.context_vars import set_temporarily
@@ -28,12 +28,12 @@ KNOWN: ContextVar[KnownRecords | None] = ContextVar("known", default=None)
 """The current task's lookup for already stored records. If it is None, every record is fully decoded."""
 
 
-def only_heads_of(known: KnownRecords) -> AbstractContextManager[None]:
+def headers_only_for(known: KnownRecords) -> AbstractContextManager[None]:
     """Return a context in which lists decode only the headers of the records that `known` reports."""
     return set_temporarily(KNOWN, known)
 
 
-class HeadReader:
+class RecordHeaderReader:
     """A header decoder for pages whose rows and records are at simple paths.
 
     Other pages are fully decoded.
@@ -45,34 +45,34 @@ class HeadReader:
         named = [self._items] if self._record is None else [self._items, self._record]
         self._supported = (
             config.rows == "whole"
-            and all(keys_at(place) == (place,) and "{" not in place for place in named)
+            and all(keys_at(path) == (path,) and "{" not in path for path in named)
             and (config.skip is None or self._record is not None)
         )
         self._skipped = sign_reader(config.skip) if config.skip is not None else None
-        header_paths = {*own_places(system.record), *(deleted if isinstance(deleted, dict) else ())}
+        header_paths = {*metadata_paths(system.record), *(deleted if isinstance(deleted, dict) else ())}
         self._names = {member: f"m{number}" for number, member in enumerate({*map(member_of, header_paths)})}
         members = [
             (name, Any, msgspec.field(name=member, default=None)) for member, name in self._names.items()
         ]
         self._head = msgspec.json.Decoder(msgspec.defstruct("Head", members, gc=False)).decode
-        metadata_paths = [pages.at, pages.total, pages.size, pages.count, config.clock]
-        metadata_paths += [pages.more] if isinstance(pages.more, str) else [*(pages.more or ())]
+        page_paths = [pages.at, pages.total, pages.size, pages.count, config.clock]
+        page_paths += [pages.more] if isinstance(pages.more, str) else [*(pages.more or ())]
         rows = list[msgspec.Raw] if self._record is None else list[dict[str, msgspec.Raw]]
-        page_members = {member_of(place): Any for place in metadata_paths if isinstance(place, str)}
+        page_members = {member_of(path): Any for path in page_paths if isinstance(path, str)}
         self._page = _reader_of({**page_members, self._items: rows})
 
-    def reader_at(self, place: str) -> Callable[[Any], Any]:
+    def reader_at(self, path: str) -> Callable[[Any], Any]:
         """Return a function that reads a path from a decoded header."""
-        keys, member = keys_at(place), member_of(place)
+        keys, member = keys_at(path), member_of(path)
         read = attrgetter(self._names[member])
         return read if keys == (member,) else lambda head: path_writer.value_at({member: read(head)}, keys)
 
-    def page(self, answer: SystemResponse) -> tuple[Doc, list[msgspec.Raw], list[Any]] | None:
+    def page(self, response: SystemResponse) -> tuple[Doc, list[msgspec.Raw], list[Any]] | None:
         """Return the page metadata, the raw records and their headers, or None if the page is unsupported."""
-        if not self._supported or answer.status != 200:
+        if not self._supported or response.status != 200:
             return None
         try:
-            page = self._page(answer.json())
+            page = self._page(response.json())
             rows = page.pop(self._items)
             records = rows if self._record is None else self._records(rows, self._record)
             return page, records, [*map(self._head, records)]

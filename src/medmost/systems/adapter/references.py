@@ -13,28 +13,31 @@ from medmost.domain.record import Doc
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition.language import Reference
 
-AT_ONCE = 50
+BATCH_SIZE = 50
 """The number of targets per request. Some servers do not return more rows than this."""
 
 
 class References:
-    """A FHIR reference resolver. `words` maps each resource to its identifier system and extra members."""
+    """A FHIR reference resolver. `definition` maps each resource to its identifier system and extra members."""
 
-    def __init__(self, requests: Requests, words: Mapping[str, str | Reference], records: str) -> None:
-        self.kept = bool(words)
+    def __init__(self, requests: Requests, definition: Mapping[str, str | Reference], records: str) -> None:
+        self.enabled = bool(definition)
         self._requests = requests
         self._identifiers = {
-            name: config if isinstance(config, str) else config.identifier for name, config in words.items()
+            name: config if isinstance(config, str) else config.identifier
+            for name, config in definition.items()
         }
-        self._members = {name: config.shows for name, config in words.items() if not isinstance(config, str)}
+        self._members = {
+            name: config.shows for name, config in definition.items() if not isinstance(config, str)
+        }
         self._records = records
 
-    async def shown(self, docs: list[Any], until: float) -> list[Any]:
+    async def expand(self, docs: list[Any], until: float) -> list[Any]:
         """Add the type and identifier to each reference in the documents, and return the documents.
 
         Results are not cached between calls because an identifier may change.
         """
-        if not self.kept:
+        if not self.enabled:
             return docs
         refs_by_resource: dict[str, set[str]] = {}
         for _, resource, ref in self._references(docs):
@@ -42,8 +45,8 @@ class References:
         known: dict[tuple[str, str], dict[str, Any]] = {}
         for resource, refs in refs_by_resource.items():
             listed = sorted(refs)
-            for start in range(0, len(listed), AT_ONCE):
-                known |= await self._read(resource, listed[start : start + AT_ONCE], until)
+            for start in range(0, len(listed), BATCH_SIZE):
+                known |= await self._read(resource, listed[start : start + BATCH_SIZE], until)
         for node, resource, ref in self._references(docs):
             node["type"] = resource
             node.update(known.get((resource, ref), {}))

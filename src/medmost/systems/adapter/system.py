@@ -18,8 +18,8 @@ from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition import language
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
-from medmost.systems.adapter.paging.by_timestamp import PagesByBorder
-from medmost.systems.adapter.paging.by_token import PagesByToken
+from medmost.systems.adapter.paging.by_timestamp import TimestampPaginator
+from medmost.systems.adapter.paging.by_token import TokenPaginator
 from medmost.systems.adapter.paging.lists import Lists
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
@@ -46,7 +46,7 @@ _METHODS: dict[bool, language.Method] = {True: "POST", False: "PUT"}
 """The default HTTP methods for a create (True) and an update (False)."""
 
 
-class DescribedSystem:
+class DeclarativeSystem:
     """A client for one system.
 
     Every call except a list finishes within `settings.deadline` seconds, including token renewal and waiting.
@@ -79,7 +79,7 @@ class DescribedSystem:
             http.clock.monotonic,
             CompositeFields(self.side, system),
         )
-        self._references = self._named if self._named.kept else references
+        self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
         self._health_view = HealthView(http, tokens, lists.their_time, signer)
@@ -91,7 +91,7 @@ class DescribedSystem:
     # Reading
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         async for page in self._pages.pages(kind, cursor):
-            self._named.seen(self._settings.collections[kind], page.observations)
+            self._named.cache_numbers(self._settings.collections[kind], page.observations)
             yield page
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -99,7 +99,7 @@ class DescribedSystem:
             yield page
 
     def position_at(self, at: datetime) -> Cursor:
-        return self._pages.position_at(_whole_second(at))
+        return self._pages.position_at(_truncate_to_second(at))
 
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
         until = until or self._end()
@@ -107,7 +107,7 @@ class DescribedSystem:
         values = {"id": self._form.id_value(ref)}
         try:
             response = await self._requests.on_record(
-                "read", "GET", config, kind, ref, until, values=values, ok=config.understood
+                "read", "GET", config, kind, ref, until, values=values, ok=config.expected_statuses
             )
         except Refused as refusal:  # a system may report this with an error code and any status
             if refusal.said in map(str, config.gone):
@@ -120,8 +120,8 @@ class DescribedSystem:
         record = None if response.status in config.missing else self._requests.record_of(kind, response)
         if record is None:
             return None
-        if self._references.kept:
-            await self._references.shown([record], until)
+        if self._references.enabled:
+            await self._references.expand([record], until)
         return self._form.observation(kind, record)
 
     async def _read_named(self, collection: str, ref: str, until: float) -> Doc | None:
@@ -130,7 +130,7 @@ class DescribedSystem:
         values = {"id": self._form.id_value(ref)}
         try:
             response = await self._requests.on_record(
-                "read", "GET", config, collection, ref, until, values=values, ok=config.understood
+                "read", "GET", config, collection, ref, until, values=values, ok=config.expected_statuses
             )
         except Refused as refusal:
             if refusal.said in map(str, (*config.missing, *config.gone)):
@@ -147,13 +147,13 @@ class DescribedSystem:
             return None
         values = {"id": self._form.id_value(ref)}
         response = await self._requests.on_record(
-            "read", "GET", config, kind, ref, self._end(), values=values, ok=config.understood
+            "read", "GET", config, kind, ref, self._end(), values=values, ok=config.expected_statuses
         )
         if response.status != OK:
             return None
         body = response.object()
         file, doctor, organization = (
-            _decoded(path_reader(place)(body)) for place in (config.file, config.doctor, config.organization)
+            _decoded(path_reader(path)(body)) for path in (config.file, config.doctor, config.organization)
         )
         if not file or not doctor:
             raise invalid_response_error(self.side, _("a document without a signature"))
@@ -163,7 +163,7 @@ class DescribedSystem:
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:
         find, until = self._system.find, self._end()
-        if natural and self._named.kept:
+        if natural and self._named.enabled:
             try:
                 natural = await self._named.written(natural, None, until)
             except Refused:  # the key refers to a missing record, so there can be no match
@@ -171,7 +171,7 @@ class DescribedSystem:
         if origin is not None and (config := find.origin) is not None:
             values = {"origin": origin}
             response = await self._requests.search(
-                kind, until, at=config.at, method=config.method, ask=config.ask, values=values
+                kind, until, at=config.at, method=config.method, parameters=config.ask, values=values
             )
             items = config.items
         elif natural and (by_key := find.key) is not None and by_key.finds(kind):
@@ -180,11 +180,11 @@ class DescribedSystem:
         else:
             return []
         body = self._requests.page_of(response)
-        rows = await self._references.shown(self._requests.found(kind, body, items), until)
+        rows = await self._references.expand(self._requests.found(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
             raise invalid_response_error(self.side, _("a search by medmost's marker is ignored"))
-        if self._lists.goes_on(body, len(rows)):
+        if self._lists.has_more(body, len(rows)):
             raise invalid_response_error(self.side, _("a search finds more than a page"))
         return found
 
@@ -213,7 +213,7 @@ class DescribedSystem:
     async def _write(self, write: Write, until: float) -> Observation | Accepted:
         doc, method = write.doc, _METHODS[write.ref is None]
         config: language.Write
-        if self._references.kept:
+        if self._references.enabled:
             doc = await self._references.written(doc, write.base, until)
         if write.ref is None:
             config = self._system.create
@@ -240,7 +240,9 @@ class DescribedSystem:
         }
         response, is_partial = None, write.ref is not None and write.base is None
         if self._bulk is not None and not is_partial:
-            response = await self._bulk.write(write.kind, write.ref, values, sent, until, config.understood)
+            response = await self._bulk.write(
+                write.kind, write.ref, values, sent, until, config.expected_statuses
+            )
         if response is None:
             response = await self._requests.on_record(
                 "write",
@@ -251,7 +253,7 @@ class DescribedSystem:
                 until,
                 values=values,
                 body=sent,
-                ok=config.understood,
+                ok=config.expected_statuses,
             )
         if response.status in config.missing:
             raise self._unknown()
@@ -265,8 +267,8 @@ class DescribedSystem:
                 is_partial or written.doc is None or _contains_sent_members(written.doc, body)
             ):
                 return await self._read_written(write, response, record, until)
-            if self._references.kept:
-                await self._references.shown([written.doc], until)
+            if self._references.enabled:
+                await self._references.expand([written.doc], until)
         return written
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
@@ -277,7 +279,14 @@ class DescribedSystem:
         version, tag = self._form.conditions(current_doc, expected)
         values = {"id": self._form.id_value(ref), "key": key, "version": version, "tag": tag}
         response = await self._requests.on_record(
-            "write", "DELETE", config, kind, ref, until, values=values, ok=(*config.understood, ACCEPTED)
+            "write",
+            "DELETE",
+            config,
+            kind,
+            ref,
+            until,
+            values=values,
+            ok=(*config.expected_statuses, ACCEPTED),
         )
         if response.status in config.missing:
             raise self._unknown()
@@ -299,7 +308,9 @@ class DescribedSystem:
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
         """Parse a webhook record. Return None if it must be fetched, for example to resolve references."""
         observation = self._form.observation_if_valid(kind, record)
-        return observation if observation is None or observation.gone or not self._references.kept else None
+        return (
+            observation if observation is None or observation.gone or not self._references.enabled else None
+        )
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
         webhooks = self._system.webhooks
@@ -323,7 +334,7 @@ class DescribedSystem:
     async def _probe_request(self) -> None:
         """Make one authenticated request, which also records the server time."""
         collections = self._settings.collections
-        now = self._form.time.write(_whole_second(self._http.clock.now()))
+        now = self._form.time.write(_truncate_to_second(self._http.clock.now()))
         first = self._system.list.pages.first
         values = {"since": now, "size": 1, "offset": first, "page": first}
         kind = "policy" if "policy" in collections else next(iter(collections))
@@ -418,13 +429,17 @@ class DescribedSystem:
         return self._http.clock.monotonic() + self._settings.deadline
 
 
-def _whole_second(at: datetime) -> datetime:
+def _truncate_to_second(at: datetime) -> datetime:
     """Truncate a time to the second, because some systems reject fractional seconds in a query."""
     return at.replace(microsecond=0)
 
 
-def _pages(lists: Lists) -> PagesByBorder | PagesByToken:
-    return PagesByBorder(lists) if lists.words.pages.by in ("border", "whole") else PagesByToken(lists)
+def _pages(lists: Lists) -> TimestampPaginator | TokenPaginator:
+    return (
+        TimestampPaginator(lists)
+        if lists.definition.pages.by in ("border", "whole")
+        else TokenPaginator(lists)
+    )
 
 
 def _contains_sent_members(record: Doc, body: Doc) -> bool:

@@ -288,7 +288,7 @@ class FhirClient:
             time = parsedate_to_datetime(response.headers.get("Date", ""))
         except ValueError:
             return self.server_time.now().replace(microsecond=0)
-        self.server_time.heard(time)
+        self.server_time.observe(time)
         self.last_date = time
         return time
 

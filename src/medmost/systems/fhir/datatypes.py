@@ -136,8 +136,8 @@ def quantity_text(quantity: Doc, path: str) -> str:
 def range_text(bounds: Doc, path: str) -> str:
     """Return a Range in words, with the unit of each bound, or "" if it has no bounds."""
     return " ".join(
-        f"{word} {quantity_text(element(bounds, name), f'{path}.{name}')}"
-        for word, name in (("от", "low"), ("до", "high"))
+        f"{prefix} {quantity_text(element(bounds, name), f'{path}.{name}')}"
+        for prefix, name in (("от", "low"), ("до", "high"))
         if element(bounds, name)
     )
 

@@ -47,7 +47,7 @@ class Graph:
     systems: Mapping[str, str]  # resource type -> the identifier system by which the mappings know it
     today: str
     bases: tuple[str, ...] = ()  # the base URLs of this server
-    shown_members: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    extra_members: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     ignored_modifiers: tuple[str, ...] = ()
     loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
     wanted: set[Lookup] = field(default_factory=set)

@@ -29,14 +29,14 @@ Query = Callable[[datetime | None], Parameters]
 
 
 @dataclass(frozen=True)
-class Batch:
+class ScanBatch:
     resources: list[Doc]
     checkpoint: datetime | None  # a scan that resumes from here misses nothing
     time: datetime  # the server's clock
     total: int | None
 
 
-class Listing:
+class ListScanner:
     """Scans of one server. `deadline` returns the monotonic deadline for a request that starts now."""
 
     def __init__(self, client: FhirClient, deadline: Callable[[], float]) -> None:
@@ -45,7 +45,7 @@ class Listing:
 
     async def scan(
         self, type_: str, parameters: Query, since: datetime | None, *, to_the_end: bool
-    ) -> AsyncIterator[Batch]:
+    ) -> AsyncIterator[ScanBatch]:
         """Yield at least one batch. Unless `to_the_end` is set, leave later changes to the next scan."""
         seen: dict[tuple[str, str], datetime] = {}
         started: datetime | None = None
@@ -61,7 +61,7 @@ class Listing:
                     fresh = [resource for resource in resources if _key(resource) not in seen]
                     seen |= zip(map(_key, resources), stamps, strict=True)
                     if fresh or pages + traversal == 1:
-                        yield Batch(fresh, since, bundle.time, None if since else bundle.total)
+                        yield ScanBatch(fresh, since, bundle.time, None if since else bundle.total)
                     advances = bool(first and stamps and stamps[-1] > max(first, since or first))
                     if has_more and advances and await self._is_sorted(type_, parameters(since), stamps):
                         border = stamps[-1]

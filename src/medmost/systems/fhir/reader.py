@@ -28,7 +28,7 @@ PART_TYPES = {"DiagnosticReport": "Observation", "Patient": "Coverage"}
 """Resource type -> the type whose changes are also changes to its records."""
 
 
-class Reader:
+class FhirReader:
     """`types` maps each kind to its resource type. `until` is a monotonic deadline."""
 
     def __init__(self, client: FhirClient, system: SystemFile, types: Mapping[str, str]) -> None:
@@ -44,12 +44,15 @@ class Reader:
         references = self._system.references
         return Graph(
             systems={
-                name: word if isinstance(word, str) else word.identifier for name, word in references.items()
+                name: reference if isinstance(reference, str) else reference.identifier
+                for name, reference in references.items()
             },
             today=self._client.server_time.now().astimezone(MOSCOW).date().isoformat(),
             bases=self._client.bases,
-            shown_members={
-                name: word.shows for name, word in references.items() if not isinstance(word, str)
+            extra_members={
+                name: reference.shows
+                for name, reference in references.items()
+                if not isinstance(reference, str)
             },
             ignored_modifiers=self._system.fhir.ignored_modifiers if self._system.fhir else (),
         )

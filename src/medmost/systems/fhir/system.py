@@ -17,7 +17,7 @@ from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.adapter.record_headers import KNOWN
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.adapter.templates import filled_all, names_in
 from medmost.systems.contract import Accepted, Cursor, Page, Write
 from medmost.systems.error_mapping import (
@@ -31,8 +31,8 @@ from medmost.systems.fhir.client import FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, instant
 from medmost.systems.fhir.graph import Lookup
 from medmost.systems.fhir.identifiers import search_token, value_of
-from medmost.systems.fhir.listing import Listing
-from medmost.systems.fhir.reader import PART_TYPES, Reader
+from medmost.systems.fhir.listing import ListScanner
+from medmost.systems.fhir.reader import PART_TYPES, FhirReader
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, Slots
 from medmost.systems.fhir.write_back import apply_profile, pruned, updated
 from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
@@ -45,7 +45,7 @@ log = structlog.get_logger()
 _ORGANIZATION_MEMBERS = ("managingOrganization", "partOf")
 
 
-class FhirSystem(DescribedSystem):
+class FhirSystem(DeclarativeSystem):
     """The system file provides the login, headers, filters and error codes. R4 defines the rest."""
 
     def __init__(
@@ -55,15 +55,15 @@ class FhirSystem(DescribedSystem):
         self._options = system.fhir or FhirOptions()
         self._types = settings.collections
         self._client = FhirClient(http, system, settings.base_url, self._lists.their_time)
-        self._listing = Listing(self._client, self._lists.end)
-        self._reader = Reader(self._client, system, self._types)
+        self._listing = ListScanner(self._client, self._lists.end)
+        self._reader = FhirReader(self._client, system, self._types)
         self._slots = Slots(self._client, self._update_slot)
 
     # ------------------------------------------------------------ reading
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         """Yield the changed records, then those whose parts changed, and finally the deleted ones.
 
-        The cursor has the same format as that of `PagesByBorder`.
+        The cursor has the same format as that of `TimestampPaginator`.
         """
         type_, lists, text = self._types[kind], self._lists, self._form.time.text
         began = self._http.clock.monotonic()
@@ -370,9 +370,17 @@ class FhirSystem(DescribedSystem):
     async def _send(self, write: Write, resource: Doc, stored: Doc, until: float) -> SystemResponse:
         if stored:
             return await self._conditional("PUT", write.kind, stored, resource, write.key, until)
-        words, values = self._system.create, {"key": write.key, "origin": write.origin}
+        definition, values = self._system.create, {"key": write.key, "origin": write.origin}
         return await self._requests.on_record(
-            "write", "POST", words, write.kind, None, until, values=values, body=resource, ok=words.understood
+            "write",
+            "POST",
+            definition,
+            write.kind,
+            None,
+            until,
+            values=values,
+            body=resource,
+            ok=definition.expected_statuses,
         )
 
     async def _conditional(
@@ -383,13 +391,13 @@ class FhirSystem(DescribedSystem):
             raise rejection_error(
                 self.side, RemoteError("too-costly", _("The resource exceeds medmost's limits").ru, None)
             )
-        words = self._system.delete if body is None else self._system.change
+        definition = self._system.delete if body is None else self._system.change
         ref, tag = str(stored["id"]), member(stored, "meta", "versionId")
         values = {"id": ref, "key": key, "version": tag, "tag": tag}
-        ok = (*words.understood, *((202,) if body is None else ()))
+        ok = (*definition.expected_statuses, *((202,) if body is None else ()))
         try:
             return await self._requests.on_record(
-                "write", method, words, kind, ref, until, values=values, body=body, ok=ok
+                "write", method, definition, kind, ref, until, values=values, body=body, ok=ok
             )
         except Refused:
             # Status 409 can mean a version conflict or a business rule. The current version shows which.

@@ -145,8 +145,8 @@ def _stored_actor(result: Doc, name: str, base: Doc) -> Callable[[str], Doc | No
     """Return a function that finds the stored entry behind the normalized entry of a type."""
 
     def find(type_: str) -> Doc | None:
-        shown = next((entry for entry in elements(base, name) if _actor_type(entry) == type_), {})
-        literal = (element(shown, "actor") or shown).get("reference")
+        remote_entry = next((entry for entry in elements(base, name) if _actor_type(entry) == type_), {})
+        literal = (element(remote_entry, "actor") or remote_entry).get("reference")
         for entry in elements(result, name):
             reference = (element(entry, "actor") or entry).get("reference")
             if reference == literal and (literal or _actor_type(entry) == type_):
@@ -158,11 +158,15 @@ def _stored_actor(result: Doc, name: str, base: Doc) -> Callable[[str], Doc | No
 
 def _identifier(result: Doc, base: Doc, system: str, graph: Graph) -> Doc | None:
     """Return the stored identifier that the mapping read in a system."""
-    shown = next((entry for entry in elements(base, "identifier") if entry.get("system") == system), None)
-    if shown is None or not value_of(shown):
+    remote_entry = next(
+        (entry for entry in elements(base, "identifier") if entry.get("system") == system), None
+    )
+    if remote_entry is None or not value_of(remote_entry):
         return current_identifier(result, system, graph.today)
     for entry in elements(result, "identifier"):
-        if belongs_to(entry, system) and value_of(entry).replace(":", "") == value_of(shown).replace(":", ""):
+        if belongs_to(entry, system) and value_of(entry).replace(":", "") == value_of(remote_entry).replace(
+            ":", ""
+        ):
             return entry
     raise UnreadableError("Coverage.identifier")
 

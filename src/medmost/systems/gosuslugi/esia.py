@@ -9,7 +9,7 @@ from medmost.domain.record import Side
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.gosuslugi.token_check import decode_jwt_part
 from medmost.systems.http.client import Call, HttpClient
-from medmost.systems.http.tokens import Grant
+from medmost.systems.http.tokens import IssuedToken
 from medmost.systems.http.urls import query, segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
@@ -32,7 +32,7 @@ class ExtAppToken:
         self._signer = signer
         self._path = path
 
-    async def obtain(self) -> Grant:
+    async def obtain(self) -> IssuedToken:
         """Request a new token.
 
         Raises:
@@ -50,7 +50,7 @@ class ExtAppToken:
         token = data.get("accessTkn")
         if not isinstance(token, str) or not token:
             raise invalid_response_error(Side.GOSUSLUGI, _("the token response has no accessTkn"))
-        return Grant(token, _token_lifetime(data, token))
+        return IssuedToken(token, _token_lifetime(data, token))
 
 
 def _token_lifetime(data: dict[str, Any], token: str) -> float:

@@ -55,13 +55,13 @@ class StatusEvents:
         exchange: Smev3,
         templates: Templates,
         codes: dict[str, EventCode],
-        refused: RejectionLookup,
+        find_rejection: RejectionLookup,
         now: Callable[[], float],
     ) -> None:
         self._settings, self._exchange, self._templates = settings, exchange, templates
-        self._codes, self._find_rejected, self._now = codes, refused, now
+        self._codes, self._find_rejected, self._now = codes, find_rejection, now
 
-    async def tell(self, order: str, row: Doc) -> None:
+    async def send_status(self, order: str, row: Doc) -> None:
         """Send a new history row of a request. Raise `Transient` or `Refused` if СМЭВ does not accept it."""
         status = str(row.get("statusId"))
         event_code = self._codes.get(status)

@@ -183,7 +183,7 @@ def login_error(description: str) -> Refused:
     )
 
 
-def unverified_account_error(said: str = "") -> Refused:
+def unverified_account_error(remote_code: str = "") -> Refused:
     """Return the error for a Gosuslugi account whose identity has not been verified."""
     return Refused(
         "MM-LINK-UNTRUSTED",
@@ -191,7 +191,7 @@ def unverified_account_error(said: str = "") -> Refused:
             "Your Gosuslugi account is not confirmed. Confirm it, online through a bank or at an MFC, and "
             "come back"
         ),
-        said=said,
+        said=remote_code,
         reason="",
     )
 

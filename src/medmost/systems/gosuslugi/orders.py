@@ -17,7 +17,7 @@ import orjson
 
 from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc, Observation, Side
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Accepted, Write
 from medmost.systems.error_mapping import (
     RemoteError,
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 SIDE = Side.GOSUSLUGI
 KIND = "request"
-PATIENCE: Final = 3600.0
+READ_BACK_DELAY_SECONDS: Final = 3600.0
 """The seconds before a request is read back, if no response to an event has arrived."""
 MAX_MISSING_ORDERS = 50
 """The maximum number of missing orders. A larger number is treated as a failure of the system."""
@@ -52,7 +52,7 @@ AMBIGUOUS_ERROR_CODES = (
 """Errors that can affect either one order or the entire API. The other orders' results determine which."""
 
 
-class Orders:
+class OrdersClient:
     """A client that adds order details to exchange rows and writes history rows.
 
     If `events` is set, it sends the new history rows instead of the exchange API.
@@ -61,7 +61,7 @@ class Orders:
     def __init__(
         self,
         http: HttpClient,
-        exchange: DescribedSystem,
+        exchange: DeclarativeSystem,
         settings: GosuslugiSettings,
         events: StatusEvents | None = None,
     ) -> None:
@@ -121,8 +121,8 @@ class Orders:
             raise unsupported_write_error(_("a request is submitted by a citizen only"))
         if self._events is not None and (rows := new_rows(write.doc)):
             for row in rows:
-                await self._events.tell(order_id_of(write.doc) or write.ref, row)
-            return Accepted(PATIENCE)
+                await self._events.send_status(order_id_of(write.doc) or write.ref, row)
+            return Accepted(READ_BACK_DELAY_SECONDS)
         version, read_back = write.expected, False
         for index, row in enumerate(new_rows(write.doc)):
             key = f"{write.key}/{row.get('originRowId') or index}"
@@ -155,7 +155,7 @@ class Orders:
             return row
         async with self._concurrency:
             if until is None:
-                await self._http.gate.room("orders")
+                await self._http.gate.wait_for_capacity("orders")
                 until = self._http.clock.monotonic() + self._settings.deadline
             doc = await self._fetch_order(str(order_id), until)
         if strict and doc is not None and "order" not in doc:  # an error with a success status

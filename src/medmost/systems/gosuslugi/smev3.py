@@ -19,7 +19,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.systems.settings import Smev3Settings
 from medmost.systems.signing.signer import Signer
 from medmost.systems.soap.client import SoapClient
-from medmost.systems.soap.envelope import Message, Templates, build_envelope, canonical, text_of
+from medmost.systems.soap.envelope import SoapMessage, Templates, build_envelope, canonical, text_of
 from medmost.translation import gettext as _
 
 TRANSIENT_FAULTS: Final = frozenset({"DestinationOverflow", "QuoteLimitExceeded", "SMEVFailure"})
@@ -100,7 +100,7 @@ class Smev3:
     async def close(self) -> None:
         await self._client.close()
 
-    async def _call(self, action: str, template: str, **values: Any) -> Message:
+    async def _call(self, action: str, template: str, **values: Any) -> SoapMessage:
         body = self._templates.fill(
             template,
             node=self._settings.mnemonic,
@@ -159,7 +159,7 @@ def _rejection_category(status: etree._Element) -> str:
     return category if "Rejected" in category else ""
 
 
-def _fault_name(message: Message) -> str:
+def _fault_name(message: SoapMessage) -> str:
     """Return the name of the SOAP fault in a response, or an empty string if there is no fault."""
     if message.name != "Fault":
         return ""

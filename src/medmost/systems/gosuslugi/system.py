@@ -9,13 +9,13 @@ import msgspec
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Doc, ListedVersions, Observation
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Accepted, Cursor, KnownRecords, Page, Write, no_records
 from medmost.systems.error_mapping import is_rejection
 from medmost.systems.gosuslugi.orders import KIND as REQUEST
 from medmost.systems.gosuslugi.orders import (
     MAX_MISSING_ORDERS,
-    Orders,
+    OrdersClient,
     order_id_of,
     unsupported_write_error,
     without_order,
@@ -44,7 +44,7 @@ class Gosuslugi(SystemProxy):
         self,
         http: HttpClient,
         settings: GosuslugiSettings,
-        exchange: DescribedSystem,
+        exchange: DeclarativeSystem,
         known: KnownRecords = no_records,
         events: StatusEvents | None = None,
     ) -> None:
@@ -52,7 +52,7 @@ class Gosuslugi(SystemProxy):
         self._clock = http.clock
         self._settings = settings
         self._exchange = exchange
-        self._orders = Orders(http, exchange, settings, events)
+        self._orders = OrdersClient(http, exchange, settings, events)
         self._known, self._events = known, events
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:

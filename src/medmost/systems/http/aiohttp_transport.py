@@ -12,7 +12,7 @@ from yarl import URL
 
 from medmost.domain.limits import MAX_RESPONSE_BYTES, MAX_SCANNED_BYTES
 from medmost.systems.http.network_errors import diagnose_connection
-from medmost.systems.http.record_filter import RecordFilter
+from medmost.systems.http.record_filter import StreamingRecordFilter
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, ResponseTooLarge
 from medmost.systems.signing.certificates import read_authorities
 
@@ -128,7 +128,7 @@ async def _filtered(
 
     `received` contains the chunks that were already read. It is emptied to release their memory.
     """
-    records, size = RecordFilter(record_depth), 0
+    records, size = StreamingRecordFilter(record_depth), 0
     received.reverse()
     try:
         while chunk := received.pop() if received else await response.content.readany():

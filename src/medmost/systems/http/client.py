@@ -125,13 +125,13 @@ class HttpClient:
         complain: ErrorParser,
         headers: Mapping[str, str] | None = None,
         environment: str | None = None,
-        answers: ResponseRules | None = None,
+        response_rules: ResponseRules | None = None,
     ) -> None:
         """Initialize the client.
 
         Args:
             environment: The configured environment. If the system reports a different one, calls fail.
-            answers: Rules for systems that report errors in responses with a success status.
+            response_rules: Rules for systems that report errors in responses with a success status.
         """
         self.side = side
         self.gate = gate
@@ -143,7 +143,7 @@ class HttpClient:
         self._base = base_url.rstrip("/")
         self._transport = transport
         self._parse_error = complain
-        self._response_rules = answers
+        self._response_rules = response_rules
         self.set_headers(headers or {})
         self._tokens: TokenManager | None = None
         self._token_header: str | None = None
@@ -181,13 +181,13 @@ class HttpClient:
         if call.until > (task_deadline := TASK_DEADLINE.get()):
             call = msgspec.structs.replace(call, until=task_deadline)
         if call.operation == "auth" or self._tokens is None:
-            return self.judged(call, await self._send(call, None))
+            return self.check_response(call, await self._send(call, None))
         token = self._tokens.ready() or await self._await_token(self._tokens.token(), call.until)
         response = await self._send(call, token)
         if response.status == 401 or self._is_session_expired(response):
             new_token = await self._await_token(self._tokens.replace(token), call.until)
             response = await self._send(call, new_token)
-        return self.judged(call, response)
+        return self.check_response(call, response)
 
     def _is_session_expired(self, response: SystemResponse) -> bool:
         return self._response_rules is not None and self._response_rules.session_over(
@@ -208,7 +208,7 @@ class HttpClient:
         await self._transport.close()
 
     async def _send(self, call: Call, token: str | None) -> SystemResponse:
-        breaker = await self.gate.enter(call.operation, call.until)
+        breaker = await self.gate.acquire(call.operation, call.until)
         try:
             started = self.clock.monotonic()
             # If this process was suspended while waiting, another process may have taken over the work.
@@ -236,7 +236,7 @@ class HttpClient:
                 self.side, response.status, response.headers, response.body, call.record_depth
             )
         finally:
-            self.gate.leave()
+            self.gate.release()
 
     def _build_request(self, call: Call, token: str | None, timeout: float) -> HttpRequest:
         headers, path, body = {**self._headers, **call.headers}, call.path, call.body
@@ -301,7 +301,7 @@ class HttpClient:
                     self.side, reported[:20], self._expected_environment
                 )
 
-    def judged(self, call: Call, response: SystemResponse) -> SystemResponse:
+    def check_response(self, call: Call, response: SystemResponse) -> SystemResponse:
         """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
         failed = self._response_rules is not None and self._response_rules.failed(
             _decode_json(response.body, response.record_depth)

@@ -54,8 +54,8 @@ class CallLimits:
     Args:
         per_operation: Additional per-minute limits for individual classes of requests.
         among: Returns the number of processes that share the rate limits. Each one uses an equal share.
-        kept: The number of `in_flight` slots reserved for interactive requests, so that a backlog of slow
-            requests does not delay users.
+        reserved_slots: The number of `in_flight` slots reserved for interactive requests, so that a backlog
+            of slow requests does not delay users.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class CallLimits:
         per_operation: Mapping[Operation, int] | None = None,
         rules: BreakerRules | None = None,
         among: Callable[[], int] = lambda: 1,
-        kept: int = 0,
+        reserved_slots: int = 0,
     ) -> None:
         self._side = side
         self._clock = clock
@@ -79,13 +79,15 @@ class CallLimits:
         self._per_operation = dict(per_operation or {})
         self._windows = {name: CallWindow(limit) for name, limit in self._per_operation.items()}
         self._slots = asyncio.Semaphore(in_flight)
-        self._background_slots = asyncio.Semaphore(max(1, in_flight - kept)) if kept else None
+        self._background_slots = (
+            asyncio.Semaphore(max(1, in_flight - reserved_slots)) if reserved_slots else None
+        )
         self._backoff_until: dict[Operation, float] = {}
 
-    async def enter(self, operation: Operation, until: float) -> Breaker:
+    async def acquire(self, operation: Operation, until: float) -> Breaker:
         """Wait until a request may be sent, and acquire a slot for it.
 
-        The caller must record the result on the returned circuit breaker and release the slot with `leave`.
+        The caller must record the result on the returned circuit breaker and release the slot with `release`.
 
         Raises:
             Transient: With `arrived=False`, if the request cannot be sent before the monotonic time `until`.
@@ -98,7 +100,7 @@ class CallLimits:
         if not breaker.allow(now):
             raise breaker_open_error(self._side, breaker.pause_left(now))
         try:
-            await self.room(operation, until)
+            await self.wait_for_capacity(operation, until)
             await self._acquire_slot(until)
             try:
                 await self._wait_for_rate_limit(operation, until)
@@ -106,14 +108,14 @@ class CallLimits:
                     operation
                 )  # the system may have returned 429 while this request was waiting
             except BaseException:
-                self.leave()
+                self.release()
                 raise
         except BaseException:
             breaker.forget()
             raise
         return breaker
 
-    async def room(self, operation: Operation, until: float = math.inf) -> None:
+    async def wait_for_capacity(self, operation: Operation, until: float = math.inf) -> None:
         """Wait until the operation's own rate limit allows another request.
 
         A request that waits here does not occupy a slot that other operations could use. Raise `Transient` if
@@ -131,8 +133,8 @@ class CallLimits:
             window.limit = max(1, self._per_operation[operation] // self._process_count())
         return window
 
-    def leave(self) -> None:
-        """Release the slot that `enter` acquired."""
+    def release(self) -> None:
+        """Release the slot that `acquire` acquired."""
         self._slots.release()
         if self._background_slots is not None and PURPOSE.get() != "interactive":
             self._background_slots.release()

@@ -69,7 +69,7 @@ class _Record:
         return b"{%b}" % b",".join([*self._members, *mark])
 
 
-class RecordFilter:
+class StreamingRecordFilter:
     """An incremental filter for one JSON document.
 
     Args:
@@ -168,6 +168,6 @@ def parse_records(body: bytes | memoryview, record_depth: int | None) -> object:
     except orjson.JSONDecodeError as error:
         if record_depth is None or not _RECORD_ERRORS.search(error.msg):
             raise
-    records = RecordFilter(record_depth, validate=True)
+    records = StreamingRecordFilter(record_depth, validate=True)
     records.feed(bytes(body))
     return orjson.loads(records.result())

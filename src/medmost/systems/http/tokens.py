@@ -35,7 +35,7 @@ class TokenVault(Protocol):
         ...
 
 
-class Grant(msgspec.Struct, frozen=True):
+class IssuedToken(msgspec.Struct, frozen=True):
     """A newly issued token and its lifetime in seconds."""
 
     value: str
@@ -76,7 +76,7 @@ class TokenManager:
 
     def __init__(
         self,
-        obtain: Callable[[], Awaitable[Grant]],
+        obtain: Callable[[], Awaitable[IssuedToken]],
         load: Callable[[], Awaitable[bytes | None]],
         save: Callable[[bytes | None], Awaitable[None]],
         clock: Clock,
@@ -92,7 +92,7 @@ class TokenManager:
         self._lock = asyncio.Lock()
         self._not_before = 0.0
 
-    def renew_secrets(self, obtain: Callable[[], Awaitable[Grant]]) -> None:
+    def renew_secrets(self, obtain: Callable[[], Awaitable[IssuedToken]]) -> None:
         """Use new credentials for the next token. The current token stays in use until it expires."""
         self._obtain = obtain
 

@@ -31,7 +31,7 @@ from medmost.translation import english_only
 from medmost.translation import gettext as _
 
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108  # only unnamed files are created there
-PATIENCE = 30.0
+TIMEOUT_SECONDS = 30.0
 """The timeout for a signing program, in seconds. A token with a PIN pad or a network HSM can be slow."""
 
 RAW_BYTES = 64
@@ -258,7 +258,7 @@ async def _run(
             _("cannot start the signing program{detail}").format(detail=english_only(f" ({error.strerror})"))
         ) from None
     try:
-        async with asyncio.timeout(PATIENCE):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             stdout, stderr = await process.communicate(data)
     except TimeoutError:
         raise Transient(

@@ -8,7 +8,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import SYSTEM_NAMES, Side
 from medmost.systems import error_mapping
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse, Transport
-from medmost.systems.soap.envelope import CONTENT_TYPES, InvalidEnvelope, Message, read_message
+from medmost.systems.soap.envelope import CONTENT_TYPES, InvalidEnvelope, SoapMessage, read_message
 from medmost.translation import gettext as _
 
 _ACCEPT = "text/xml, application/soap+xml, multipart/related"
@@ -36,7 +36,7 @@ class SoapClient:
     def __init__(self, side: Side, url: str, transport: Transport, deadline: float) -> None:
         self._side, self._url, self._transport, self._timeout_seconds = side, url, transport, deadline
 
-    async def call(self, envelope: bytes, action: str) -> Message:
+    async def call(self, envelope: bytes, action: str) -> SoapMessage:
         """Send a SOAP 1.1 envelope and parse the response. Raise Transient if there is no SOAP response."""
         response = await self.send(
             envelope, {"Content-Type": CONTENT_TYPES["1.1"], "SOAPAction": f'"{action}"'}

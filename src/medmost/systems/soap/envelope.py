@@ -51,7 +51,7 @@ class InvalidEnvelope(ValueError):
     """The input is not a SOAP message. The error text gives the reason and never quotes the input."""
 
 
-class Message(msgspec.Struct, frozen=True):
+class SoapMessage(msgspec.Struct, frozen=True):
     """A parsed SOAP message.
 
     Elements are looked up by local name, regardless of their prefix or namespace.
@@ -90,7 +90,7 @@ def text_of(element: etree._Element, path: str) -> str:
     return "" if match is None else (match.text or "").strip()
 
 
-def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> Message:
+def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> SoapMessage:
     """Parse an HTTP body as SOAP. Raise NoEnvelope if it is invalid or has a document type declaration.
 
     DTDs are rejected because they can reference local files and URLs (XXE) or expand without limit.
@@ -117,7 +117,7 @@ def read_message(raw: bytes, headers: Mapping[str, str] | None = None) -> Messag
         if root.tag == f"{{{namespace}}}Envelope":
             body = root.find(f"{{{namespace}}}Body")
             for element in () if body is None else body.iterchildren(etree.Element):
-                return Message(version, element)
+                return SoapMessage(version, element)
             raise InvalidEnvelope("the SOAP body is empty")
     raise InvalidEnvelope("the message is not a SOAP envelope")
 

@@ -22,7 +22,7 @@ from lxml import etree
 
 from medmost.systems.signing import gost
 from medmost.systems.signing.signer import RAW_BYTES
-from medmost.systems.soap.envelope import Message, text_of
+from medmost.systems.soap.envelope import SoapMessage, text_of
 
 _GOST: Final = "gostr34102012-gostr34112012-256", "gostr34112012-256"
 _CPXMLSEC: Final = "urn:ietf:params:xml:ns:cpxmlsec:algorithms:"
@@ -51,7 +51,7 @@ class SignatureError(ValueError):
     """The message has no valid signature from a trusted caller. The error text gives the reason."""
 
 
-def check_signature(message: Message, trusted: Sequence[bytes], now: datetime) -> None:
+def check_signature(message: SoapMessage, trusted: Sequence[bytes], now: datetime) -> None:
     """Verify that one of the trusted certificates (DER) signed the body.
 
     Verifying a GOST signature takes up to a second.

@@ -11,7 +11,7 @@ import pytest
 
 from contract.system_ends import connected, read_all
 from medmost.domain.record import Observation
-from medmost.systems.adapter.system import DescribedSystem
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
 from medmost.systems.http.transport import HttpRequest, HttpResponse
 
@@ -76,15 +76,15 @@ def desk() -> Desk:
 
 
 @pytest.fixture
-def system(tmp_path: Path, desk: Desk) -> DescribedSystem:
+def system(tmp_path: Path, desk: Desk) -> DeclarativeSystem:
     return connect(tmp_path, SYSTEM, desk)
 
 
-def connect(tmp_path: Path, text: str, desk: Desk) -> DescribedSystem:
+def connect(tmp_path: Path, text: str, desk: Desk) -> DeclarativeSystem:
     return connected(tmp_path, text, desk, client_secret=KEY, page_size=2)
 
 
-async def test_single_response_contains_entire_list(system: DescribedSystem, desk: Desk) -> None:
+async def test_single_response_contains_entire_list(system: DeclarativeSystem, desk: Desk) -> None:
     observed, last = await read_all(system.changes("policy", None))
     assert set(observed) == set(desk.patients)
     await read_all(system.changes("policy", last.cursor))
@@ -98,7 +98,7 @@ async def test_additional_filters_apply_to_first_poll(tmp_path: Path, desk: Desk
     assert desk.forms[0] == {"filter": "ward eq 7 and updated ge '01.01.1970 03:00:00'"}
 
 
-async def test_update_is_sent_as_form(system: DescribedSystem, desk: Desk) -> None:
+async def test_update_is_sent_as_form(system: DeclarativeSystem, desk: Desk) -> None:
     observed = await system.read("policy", "3")
     assert observed is not None
     assert observed.doc is not None

@@ -31,8 +31,8 @@ from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
     IncomingCall,
     InvalidEnvelope,
-    Message,
     NetworkAllowlist,
+    SoapMessage,
     SoapResponse,
     Templates,
     build_envelope,
@@ -112,7 +112,7 @@ class RemdEndpoint:
         response = build_envelope(body, message.version, relates_to=message.header("MessageID"))
         return SoapResponse(200, CONTENT_TYPES[message.version], response)
 
-    async def _handle_file_request(self, message: Message) -> str:
+    async def _handle_file_request(self, message: SoapMessage) -> str:
         """Respond with the file or the reason for withholding it.
 
         РЭМД reports both an unknown document and a withheld file as FILE_WAS_NOT_SENT.
@@ -129,7 +129,7 @@ class RemdEndpoint:
         file, reason = await self._database.read(load)
         return self._templates.fill("remd-file", namespace=message.namespace, file=file, why=reason)
 
-    async def _handle_result(self, message: Message) -> str:
+    async def _handle_result(self, message: SoapMessage) -> str:
         """Process a registration result. Acknowledge duplicates too, or РЭМД would keep resending them."""
         response = parse_response(message, self._advice)
         if response.what == "taken":  # a success callback always means that the document is registered

@@ -35,7 +35,7 @@ from medmost.systems.soap.envelope import (
     CONTENT_TYPES,
     Addressing,
     InvalidEnvelope,
-    Message,
+    SoapMessage,
     Templates,
     build_signed_envelope,
     read_message,
@@ -216,7 +216,7 @@ class RemdClient:
         message_id: str,
         now: float,
         max_wait_seconds: float = MAX_RATE_LIMIT_WAIT_SECONDS,
-    ) -> tuple[Message | None, int]:
+    ) -> tuple[SoapMessage | None, int]:
         """Send a signed request. Return the response (None if it is not SOAP) and its HTTP status."""
         await self._wait_for_rate_limit(max_wait_seconds)
         addressing = Addressing(
@@ -239,12 +239,12 @@ class RemdClient:
         await self._soap.close()
 
 
-def _matches(message: Message) -> list[etree._Element]:
+def _matches(message: SoapMessage) -> list[etree._Element]:
     """Return the result elements of a search response."""
     return list(message.element.iterfind("{*}matches/{*}item"))
 
 
-def parse_response(message: Message, advice: Mapping[str, ErrorAction]) -> RemdResponse:
+def parse_response(message: SoapMessage, advice: Mapping[str, ErrorAction]) -> RemdResponse:
     """Parse a synchronous response or a callback from РЭМД about a document."""
     number = next(iter(message.all("emdrId")), "")
     if message.text("status") == "success":

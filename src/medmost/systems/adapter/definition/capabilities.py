@@ -46,7 +46,7 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
             "The time of the change serves as version: two changes within one tick of the system's clock "
             "count as one until the next change or audit."
         )
-    if not shows_deletes(system):
+    if not reports_deletes(system):
         yield _(
             "The system does not report deletions: they are never transferred, and the audit lists the "
             "record as missing."
@@ -67,5 +67,5 @@ def repeats_creates_safely(system: SystemFile) -> bool:
     return any("{key}" in text or "{origin}" in text for text in texts)
 
 
-def shows_deletes(system: SystemFile) -> bool:
+def reports_deletes(system: SystemFile) -> bool:
     return system.tombstones is not None or system.record.deleted is not None or bool(system.read.gone)

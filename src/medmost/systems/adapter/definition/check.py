@@ -51,7 +51,7 @@ class _Validator:
         self._located = located
 
     def all(self) -> Iterator[_LineError]:
-        yield from self._places()
+        yield from self._check_paths()
         yield from self._addresses()
         yield from self._placeholders()
         yield from self._login()
@@ -74,13 +74,13 @@ class _Validator:
         return failure
 
     # Paths and URLs
-    def _places(self) -> Iterator[_LineError]:
-        for where, place in self._texts("place"):
-            whole = place == ROOT_PATH and where.endswith(".items")
-            if not whole and paths.parse(place) is None:
+    def _check_paths(self) -> Iterator[_LineError]:
+        for where, path in self._texts("place"):
+            is_root = path == ROOT_PATH and where.endswith(".items")
+            if not is_root and paths.parse(path) is None:
                 yield self._error(
                     where,
-                    _('"{place}" is not a path').format(place=place),
+                    _('"{place}" is not a path').format(place=path),
                     ("name", "section.name", "list[key=value].name", "list[0]"),
                 )
         if not _is_time_zone(self._system.record.changed.zone):
@@ -177,11 +177,16 @@ class _Validator:
         )
 
     def _parameters(
-        self, where: str, method: str, ask: Mapping[str, Any], allowed: Iterable[str], keyword: str = "ask"
+        self,
+        where: str,
+        method: str,
+        parameters: Mapping[str, Any],
+        allowed: Iterable[str],
+        keyword: str = "ask",
     ) -> Iterator[_LineError]:
         """Validate request parameters. A query string must be flat, but a body may be nested."""
-        yield from self._members(f"{where}.{keyword}", ask, (*allowed, *_COMMON_PLACEHOLDERS))
-        for name, member in ask.items():
+        yield from self._members(f"{where}.{keyword}", parameters, (*allowed, *_COMMON_PLACEHOLDERS))
+        for name, member in parameters.items():
             if method == "GET" and isinstance(member, dict | list | None):
                 yield self._error(
                     f"{where}.{keyword}.{name}",
@@ -194,22 +199,22 @@ class _Validator:
             body.items() if isinstance(body, dict) else enumerate(body) if isinstance(body, list) else ()
         )
         for name, member in members:
-            place = f"{where}.{name}" if isinstance(body, dict) else f"{where}[{name}]"
+            path = f"{where}.{name}" if isinstance(body, dict) else f"{where}[{name}]"
             if isinstance(member, str):
-                yield from self._names(place, member, allowed)
+                yield from self._names(path, member, allowed)
             else:
-                yield from self._members(place, member, allowed)
+                yield from self._members(path, member, allowed)
 
     def _headers(
         self,
         where: str,
         headers: Mapping[str, str],
         allowed: tuple[str, ...],
-        ours: Set[str] = _RESERVED_HEADERS,
+        reserved: Set[str] = _RESERVED_HEADERS,
     ) -> Iterator[_LineError]:
         yield from self._members(where, headers, allowed)
         for name, text in headers.items():
-            if name.lower() in ours:
+            if name.lower() in reserved:
                 yield self._error(
                     f"{where}.{name}", _("medmost itself writes the header {name}").format(name=name)
                 )
@@ -316,10 +321,10 @@ class _Validator:
         for keyword in ("form", "fields"):
             for kind, members in getattr(find.key, keyword).items():
                 for member, text in members.items():
-                    for place in names_in(text):
-                        if paths.parse(place) is None:
+                    for placeholder in names_in(text):
+                        if paths.parse(placeholder) is None:
                             where = f"$.find.key.{keyword}.{kind}.{member}"
-                            yield self._error(where, _('"{place}" is not a path').format(place=place))
+                            yield self._error(where, _('"{place}" is not a path').format(place=placeholder))
 
     def _deletes(self) -> Iterator[_LineError]:
         system = self._system
@@ -372,16 +377,16 @@ def _texts(value: Any, type_: Type, where: str, what: str) -> Iterator[tuple[str
                 yield where, value
             yield from _texts(value, plain, where, what)
         case UnionType(types=types):
-            for one in types:
-                yield from _texts(value, one, where, what)
+            for member_type in types:
+                yield from _texts(value, member_type, where, what)
         case StructType(cls=cls, fields=fields) if isinstance(value, cls):
             for field in fields:
                 yield from _texts(
                     getattr(value, field.name), field.type, f"{where}.{field.encode_name}", what
                 )
         case VarTupleType(item_type=item) if isinstance(value, tuple):
-            for index, one in enumerate(value):
-                yield from _texts(one, item, f"{where}[{index}]", what)
+            for index, member_type in enumerate(value):
+                yield from _texts(member_type, item, f"{where}[{index}]", what)
         case DictType(key_type=key) if isinstance(value, dict):
             for name in value:
                 yield from _texts(name, key, where, what)

@@ -33,7 +33,7 @@ Entry = int | str
 """An HTTP status, a system's error code, or a status and part of the reason, such as `409 HAPI-0989`."""
 Body = dict[str, Any]
 """A request template. A string that is a single placeholder preserves the type of its value."""
-OwnWord = Literal["id", "version", "origin"]
+MetadataKey = Literal["id", "version", "origin"]
 
 
 def _statuses_in(entries: tuple[Entry, ...]) -> tuple[int, ...]:
@@ -123,7 +123,7 @@ class Record(FileSection, frozen=True):
     changed: Changed
     origin: FieldPath | None = None  # the origin ID in records that medmost creates
     deleted: Sign | None = None
-    sent: tuple[OwnWord, ...] = ()  # metadata that an update must include
+    sent: tuple[MetadataKey, ...] = ()  # metadata that an update must include
 
     @property
     def id_at(self) -> str:
@@ -190,7 +190,7 @@ class Read(RequestTemplate, frozen=True):
     gone: tuple[Entry, ...] = ()  # the record was deleted
 
     @cached_property
-    def understood(self) -> tuple[int, ...]:
+    def expected_statuses(self) -> tuple[int, ...]:
         """The statuses that are not errors."""
         return (200, *_statuses_in((*self.missing, *self.gone)))
 
@@ -209,7 +209,7 @@ class Write(RequestTemplate, frozen=True):
     guard: Literal["read"] | None = None  # the system has no preconditions, so read before writing
 
     @cached_property
-    def understood(self) -> tuple[int, ...]:
+    def expected_statuses(self) -> tuple[int, ...]:
         """The statuses that are not errors."""
         return (200, 201, 204, *self.later, *_statuses_in(self.missing))
 
@@ -286,15 +286,15 @@ class Errors(FileSection, frozen=True):
     means: dict[Meaning, tuple[Entry, ...]] = {}
     field: FieldPath | None = None
 
-    def complaint(self, status: int, body: Any) -> RemoteError:
+    def parse_rejection(self, status: int, body: Any) -> RemoteError:
         """Return the code, reason and field of a rejection. `body` is None if it was not JSON.
 
         If no reason is found, the body is read as messages by field: `{"phone": ["Too long."]}`.
         """
-        codes = (path_reader(place)(body) for place in self.code)
+        codes = (path_reader(path)(body) for path in self.code)
         code = next((str(code)[:100] for code in codes if isinstance(code, str | int)), f"HTTP {status}")
-        places = (self.reason,) if isinstance(self.reason, str) else self.reason
-        messages = [message for place in places for message in _messages(path_reader(place)(body))]
+        paths = (self.reason,) if isinstance(self.reason, str) else self.reason
+        messages = [message for path in paths for message in _messages(path_reader(path)(body))]
         if not messages and isinstance(body, dict):
             messages = [
                 *_messages({name: v for name, v in body.items() if isinstance(v, list | dict)}, lists=True)

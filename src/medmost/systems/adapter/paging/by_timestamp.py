@@ -11,12 +11,12 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation
 from medmost.systems.adapter.paging.guards import halved
 from medmost.systems.adapter.paging.lists import ListPage, Lists, TimedRow, page_of
-from medmost.systems.adapter.paging.offset_scan import Fetch, Listing, Position, walk
+from medmost.systems.adapter.paging.offset_scan import Fetch, ListResponse, ScanPosition, walk
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.contract import Cursor, Page
 
 
-class PagesByBorder:
+class TimestampPaginator:
     """A paginator that resumes from the last timestamp.
 
     Between polling cycles, the cursor is `{"after", "number"}`: the server time at which the last cycle
@@ -41,7 +41,7 @@ class PagesByBorder:
         if position.started is None and position.border is not None:
             first, size = await _first_page(fetch, position.border, size)
             if clock_step := lists.their_time.backward_jump(kind, first.time):
-                position = Position(border=position.border - clock_step)
+                position = ScanPosition(border=position.border - clock_step)
                 deletes = position.border
             else:
                 fetch = _primed(first, fetch)
@@ -64,9 +64,9 @@ class PagesByBorder:
         An unsorted list is presented as if all rows had the same timestamp. The scan then uses page numbers
         and verifies after each page that the earlier rows have not shifted.
         """
-        lists, config = self._lists, self._lists.words
+        lists, config = self._lists, self._lists.definition
 
-        async def fetch(since: datetime | None, page: int, size: int) -> Listing:
+        async def fetch(since: datetime | None, page: int, size: int) -> ListResponse:
             fixed_size = isinstance(config.pages.size, int)
             one_row = page if size == 1 and fixed_size else None
             size = lists.page_size if fixed_size else size
@@ -89,16 +89,16 @@ class PagesByBorder:
                     for _, ref, version, observation in list_page.rows
                 ]
             if one_row is not None:
-                return Listing(rows[one_row % size :][:1], 1, None, list_page.time, more=False)
+                return ListResponse(rows[one_row % size :][:1], 1, None, list_page.time, more=False)
             return self._listing(list_page, rows, page, size)
 
         return fetch
 
-    def _listing(self, list_page: ListPage, rows: list[TimedRow], page: int, size: int) -> Listing:
+    def _listing(self, list_page: ListPage, rows: list[TimedRow], page: int, size: int) -> ListResponse:
         """Return the page with its effective size, because some systems return fewer rows than requested."""
-        lists, pages = self._lists, self._lists.words.pages
+        lists, pages = self._lists, self._lists.definition.pages
         total, count, page_size = (
-            lists.number(place, list_page.body) for place in (pages.total, pages.count, pages.size)
+            lists.number(path, list_page.body) for path in (pages.total, pages.count, pages.size)
         )
         more: bool | None = False if pages.by == "whole" else None
         if count is not None:
@@ -110,9 +110,9 @@ class PagesByBorder:
             full = page_size
         elif pages.size is None and 0 < len(rows) < size and (more or (total or 0) > page * size + len(rows)):
             full = len(rows)
-        return Listing(rows, full, total, list_page.time, more)
+        return ListResponse(rows, full, total, list_page.time, more)
 
-    def _cursor(self, position: Position, number: int, deletes: datetime | None) -> Cursor:
+    def _cursor(self, position: ScanPosition, number: int, deletes: datetime | None) -> Cursor:
         text = self._lists.form.text
         border = text(position.border) if position.border is not None else ""
         if position.done or position.started is None:
@@ -123,29 +123,31 @@ class PagesByBorder:
         )
         return {"from": border, "started": text(position.started), **offsets, "number": number, **extra}
 
-    def _position(self, cursor: Cursor | None) -> tuple[Position, int, datetime | None]:
+    def _position(self, cursor: Cursor | None) -> tuple[ScanPosition, int, datetime | None]:
         """Return the cycle's start position, its number and the time since which to request deletions.
 
         An invalid cursor restarts from the beginning, which is slow but loses no data.
         """
         if cursor is None:
-            return Position(border=None), 1, None
+            return ScanPosition(border=None), 1, None
         read = self._lists.form.read
         try:
             if "after" in cursor:
                 idle = msgspec.convert(cursor, _Idle)
                 border = read(idle.after) - self._lists.overlap
-                return Position(border=border), idle.number + 1, border
+                return ScanPosition(border=border), idle.number + 1, border
             saved = msgspec.convert(cursor, _InProgress)
             border, started = read(saved.border), read(saved.started)
             deletes = read(saved.deletes) if saved.deletes is not None else None
         except (ValueError, msgspec.ValidationError):
-            return Position(border=None), 1, None
-        position = Position(border=border, started=started, page=saved.page, row=saved.row, size=saved.size)
+            return ScanPosition(border=None), 1, None
+        position = ScanPosition(
+            border=border, started=started, page=saved.page, row=saved.row, size=saved.size
+        )
         return position, saved.number, deletes
 
 
-async def _first_page(fetch: Fetch, since: datetime, size: int) -> tuple[Listing, int]:
+async def _first_page(fetch: Fetch, since: datetime, size: int) -> tuple[ListResponse, int]:
     """Return the first page, and the largest page size at which it is not too large."""
     while True:
         try:
@@ -156,11 +158,11 @@ async def _first_page(fetch: Fetch, since: datetime, size: int) -> tuple[Listing
             size = smaller
 
 
-def _primed(first: Listing, fetch: Fetch) -> Fetch:
+def _primed(first: ListResponse, fetch: Fetch) -> Fetch:
     """Return a fetch function whose first call returns the page that was already fetched."""
     waiting = [first]
 
-    async def primed(since: datetime | None, page: int, size: int) -> Listing:
+    async def primed(since: datetime | None, page: int, size: int) -> ListResponse:
         return waiting.pop() if waiting else await fetch(since, page, size)
 
     return primed

@@ -43,14 +43,16 @@ class _TokenCursor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     size: int | None = None  # the page size that `token` belongs to, if it was reduced
 
 
-class PagesByToken:
+class TokenPaginator:
     """A paginator that yields the pages of a polling cycle, each with the cursor that follows it."""
 
     def __init__(self, lists: Lists) -> None:
         self._lists = lists
-        self._token = path_reader(lists.words.pages.at or "")
+        self._token = path_reader(lists.definition.pages.at or "")
         # Whether the request for the next page has a size. Otherwise, the first request determines it.
-        self._resizable = lists.words.pages.by != "link" and "size" in names_in_body(lists.words.next)
+        self._resizable = lists.definition.pages.by != "link" and "size" in names_in_body(
+            lists.definition.next
+        )
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
 
@@ -108,7 +110,7 @@ class PagesByToken:
 
     def _is_past(self, page: ListPage, started: datetime) -> bool:
         """Return whether the page extends past the cycle's start time. Always False for an unsorted list."""
-        in_order = self._lists.words.order == "changed"
+        in_order = self._lists.definition.order == "changed"
         return in_order and any(stamp > started for stamp, *__ in self._lists.timed(page.rows[-1:]))
 
     def _always_fails(self, kind: str, token: str, error: MedmostError) -> bool:
@@ -140,7 +142,7 @@ class PagesByToken:
         return page, since
 
     async def _page(self, kind: str, since: datetime | None, token: str | None, size: int) -> ListPage:
-        lists, config = self._lists, self._lists.words
+        lists, config = self._lists, self._lists.definition
         values = {
             "since": lists.form.write(since) if since is not None else None,
             "size": size,
@@ -155,7 +157,7 @@ class PagesByToken:
     def _after(self, page: ListPage, token: str | None) -> str | None:
         """Return the token or URL of the next page, or None after the last page."""
         after: Any = self._token(page.body)
-        if isinstance(after, str) and self._lists.words.pages.by == "link" and after.startswith("<"):
+        if isinstance(after, str) and self._lists.definition.pages.by == "link" and after.startswith("<"):
             link = _NEXT.search(after)
             after = link[1] if link is not None else None
         if after in (None, "") or (self._lists.more is not None and not self._lists.more(page.body)):

@@ -14,10 +14,10 @@ from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
 from medmost.systems.adapter.calls import Requests
 from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
-from medmost.systems.adapter.paging.tombstones import Tombstones
+from medmost.systems.adapter.paging.tombstones import TombstoneReader
 from medmost.systems.adapter.paths import path_reader, sign_reader
 from medmost.systems.adapter.record import RecordForm, Row
-from medmost.systems.adapter.record_headers import KNOWN, HeadReader, decoded
+from medmost.systems.adapter.record_headers import KNOWN, RecordHeaderReader, decoded
 from medmost.systems.adapter.references import References
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock import Clock
@@ -59,7 +59,7 @@ class Lists:
     ) -> None:
         """Initialize the reader. `read` fetches the full record if the list contains only summaries."""
         self.side = requests.side
-        self.words = system.list
+        self.definition = system.list
         self.form = form.time
         self.clock = clock
         self.their_time = RemoteClock(clock)
@@ -70,13 +70,13 @@ class Lists:
         self.tombstones = (
             None
             if system.tombstones is None
-            else Tombstones(requests, system.tombstones, form, self.page_size, system.list.pages.first)
+            else TombstoneReader(requests, system.tombstones, form, self.page_size, system.list.pages.first)
         )
         self._requests = requests
         self._record = form
         self._references = references
-        self._heads = HeadReader(system)
-        self._head_form = RecordForm(self.side, system.record, self._heads.reader_at)
+        self._header_reader = RecordHeaderReader(system)
+        self._head_form = RecordForm(self.side, system.record, self._header_reader.reader_at)
         self._seconds = settings.list_deadline
         self._read = read
         self._time = path_reader(system.list.clock) if system.list.clock is not None else None
@@ -88,21 +88,21 @@ class Lists:
         return self.clock.monotonic() + self._seconds
 
     async def page(
-        self, kind: str, ask: Body, values: Mapping[str, Any], until: float, *, path: str | None = None
+        self, kind: str, parameters: Body, values: Mapping[str, Any], until: float, *, path: str | None = None
     ) -> ListPage:
         """Fetch one page. `path` is the page's path, if the system provided it."""
-        requests, config = self._requests, self.words
+        requests, config = self._requests, self.definition
         if config.since is not None and values.get("since") is None:
             values = {**values, "since": self.form.write(BEGINNING)}
         response = await requests.search(
-            kind, until, at=config.at, method=config.method, ask=ask, values=values, path=path
+            kind, until, at=config.at, method=config.method, parameters=parameters, values=values, path=path
         )
         known = KNOWN.get()
-        page = None if known is None else self._heads.page(response)
+        page = None if known is None else self._header_reader.page(response)
         if known is not None and page is not None:
-            body, records, heads = page
+            body, records, headers = page
             body = requests.with_headers(body, response)
-            listed = await self._read_new(kind, records, heads, known, until)
+            listed = await self._read_new(kind, records, headers, known, until)
         else:
             body = requests.page_of(response)
             rows = requests.rows(kind, body, config.items, config.record)
@@ -114,24 +114,25 @@ class Lists:
             server_time = self._server_time(body, response.headers.get("Date"))
         except (TypeError, ValueError):
             raise self._missing_time_error() from None
-        self.their_time.heard(server_time)
+        self.their_time.observe(server_time)
         return ListPage(listed, body, server_time)
 
     async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
-        if self._references.kept:
-            rows = await self._references.shown(rows, until)
+        if self._references.enabled:
+            rows = await self._references.expand(rows, until)
         return [self._record.observation(kind, row) for row in rows]
 
     async def _read_new(
-        self, kind: str, records: list[msgspec.Raw], heads: list[Any], known: KnownRecords, until: float
+        self, kind: str, records: list[msgspec.Raw], headers: list[Any], known: KnownRecords, until: float
     ) -> list[Row]:
         """Return the rows of a page, fully decoding only the records whose version is not yet stored."""
         form = self._head_form
         rows: list[Row] = [
-            (form.moment(changed), ref, version, None) for changed, ref, version, __ in map(form.head, heads)
+            (form.moment(changed), ref, version, None)
+            for changed, ref, version, __ in map(form.head, headers)
         ]
         versions = ListedVersions()
-        for (stamp, ref, version, __), head in zip(rows, heads, strict=True):
+        for (stamp, ref, version, __), head in zip(rows, headers, strict=True):
             if not form.is_deleted(head):
                 versions.add(ref, version, epoch_ms(stamp))
         stored = await known(kind, versions)
@@ -166,16 +167,16 @@ class Lists:
         """Return the deletions since a time (all, if None), if the system has a separate list of them."""
         return [] if self.tombstones is None else await self.tombstones.since(kind, since, self.end())
 
-    def goes_on(self, body: Doc, rows: int) -> bool:
+    def has_more(self, body: Doc, rows: int) -> bool:
         """Return whether the response indicates more results than it contains."""
-        total = self.number(self.words.pages.total, body)
+        total = self.number(self.definition.pages.total, body)
         return (total is not None and total > rows) or bool(self.more is not None and self.more(body))
 
-    def number(self, place: str | int | None, body: Doc) -> int | None:
+    def number(self, path: str | int | None, body: Doc) -> int | None:
         """Return a pagination number from the response, or the constant that the definition specifies."""
-        if not isinstance(place, str):
-            return place
-        value = path_reader(place)(body)
+        if not isinstance(path, str):
+            return path
+        value = path_reader(path)(body)
         return int(value) if isinstance(value, int) or (isinstance(value, str) and value.isdigit()) else None
 
     def timed(self, rows: Sequence[Row]) -> list[TimedRow]:

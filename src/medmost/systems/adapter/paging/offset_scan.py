@@ -27,13 +27,13 @@ from medmost.systems.adapter.paging.guards import halved
 from medmost.systems.error_mapping import invalid_response_error, is_rejection
 from medmost.translation import gettext as _
 
-MOST_RESTARTS = 100
+MAX_RESTARTS = 100
 """The maximum number of restarts in one scan. More restarts mean that the list never stabilizes."""
 PAGES_BEFORE_GROWTH = 8
 """The number of consecutive pages after which a reduced page size is doubled."""
 
 
-class Listing(msgspec.Struct, frozen=True):
+class ListResponse(msgspec.Struct, frozen=True):
     """One list response. The rows are (timestamp, ID, version, record), sorted by timestamp."""
 
     rows: list[tuple[datetime, str, int, Any]]
@@ -48,7 +48,7 @@ class Listing(msgspec.Struct, frozen=True):
         return len(self.rows) < self.size if self.more is None else not self.more
 
 
-class Position(msgspec.Struct, frozen=True, kw_only=True):
+class ScanPosition(msgspec.Struct, frozen=True, kw_only=True):
     """A scan position. After the first page, `row` is the ID of the previous page's last row."""
 
     border: datetime | None
@@ -59,13 +59,13 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
     done: bool = False
 
 
-Fetch = Callable[[datetime | None, int, int], Awaitable[Listing]]
+Fetch = Callable[[datetime | None, int, int], Awaitable[ListResponse]]
 """A function that fetches the rows changed at or after a time, given the page number and size."""
 
 
 async def walk(
-    fetch: Fetch, position: Position, size: int, *, chase: bool, side: Side = Side.GOSUSLUGI
-) -> AsyncIterator[tuple[list[Any], Position, int | None]]:
+    fetch: Fetch, position: ScanPosition, size: int, *, chase: bool, side: Side = Side.GOSUSLUGI
+) -> AsyncIterator[tuple[list[Any], ScanPosition, int | None]]:
     """Yield pages of records, each with the position that follows it. The last position is `done`.
 
     With `chase`, the scan continues to the end of the list. Otherwise it stops after passing its own start
@@ -83,7 +83,7 @@ async def walk(
         page_size = min(position.size or size, size) if position.page else size
         try:
             listing = await fetch(position.border, position.page, page_size)
-            in_place = not position.page or await _in_place(fetch, position, listing.size)
+            position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)
         except MedmostError as error:
             if smaller := halved(page_size, error):
                 size, pages_read = smaller, 0
@@ -92,9 +92,9 @@ async def walk(
                 raise
             page_rejected, position = True, msgspec.structs.replace(position, page=0, row=None)
             continue
-        if not in_place:
+        if not position_valid:
             restarts += 1
-            if restarts > MOST_RESTARTS:
+            if restarts > MAX_RESTARTS:
                 raise invalid_response_error(side, _("the list keeps changing while it is read"))
             position = msgspec.structs.replace(position, page=0, row=None)
             continue
@@ -113,7 +113,7 @@ async def walk(
             size = min(2 * size, full_size)
 
 
-async def _in_place(fetch: Fetch, position: Position, size: int) -> bool:
+async def _is_position_valid(fetch: Fetch, position: ScanPosition, size: int) -> bool:
     if position.size != size:
         return False
     rows = (await fetch(position.border, position.page * size - 1, 1)).rows
@@ -121,19 +121,19 @@ async def _in_place(fetch: Fetch, position: Position, size: int) -> bool:
     return bool(rows) and rows[0][:2] == (position.border, position.row)
 
 
-def _after(listing: Listing, position: Position, started: datetime, *, chase: bool) -> Position:
+def _after(listing: ListResponse, position: ScanPosition, started: datetime, *, chase: bool) -> ScanPosition:
     rows = listing.rows
     if listing.ends or (not chase and rows[-1][0] > started):
-        return Position(border=started, started=started, done=True)
+        return ScanPosition(border=started, started=started, done=True)
     first, last, row = rows[0][0], rows[-1][0], rows[-1][1]
     if first != last:
-        return Position(border=last, started=started)
+        return ScanPosition(border=last, started=started)
     if position.page and position.border != last:  # the previous timestamp ended at a page boundary
-        return Position(border=last, started=started)
-    return Position(border=last, started=started, page=position.page + 1, row=row, size=listing.size)
+        return ScanPosition(border=last, started=started)
+    return ScanPosition(border=last, started=started, page=position.page + 1, row=row, size=listing.size)
 
 
-def _check(listing: Listing, position: Position, side: Side) -> None:
+def _check(listing: ListResponse, position: ScanPosition, side: Side) -> None:
     stamps = [row[0] for row in listing.rows]
     if stamps != sorted(stamps) or (stamps and position.border is not None and stamps[0] < position.border):
         raise invalid_response_error(side, _("the list is not in order"))

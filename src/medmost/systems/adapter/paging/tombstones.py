@@ -20,19 +20,19 @@ from medmost.translation import gettext as _
 _TAG = re.compile(r'(?:W/)?"(.*)"')
 
 
-class Tombstones:
+class TombstoneReader:
     """A reader that scans the entire deletion list and returns the latest deletion of each record."""
 
     def __init__(
-        self, requests: Requests, words: language.Tombstones, form: RecordForm, size: int, first: int
+        self, requests: Requests, definition: language.Tombstones, form: RecordForm, size: int, first: int
     ) -> None:
         """Initialize the reader. `size` is the page size, and `first` is the number of the first page."""
         self._requests = requests
-        self._config = words
+        self._config = definition
         self._form = form
         self._size = size
         self._first = first
-        self._by_number = not {"page", "offset"}.isdisjoint(names_in_body(words.ask))
+        self._by_number = not {"page", "offset"}.isdisjoint(names_in_body(definition.ask))
 
     async def since(self, kind: str, since: datetime | None, until: float) -> list[Observation]:
         """Return the records deleted since a time, or all deleted records if it is None.
@@ -65,7 +65,14 @@ class Tombstones:
         while True:
             values = {**values, "page": page + self._first, "offset": read + self._first}
             response = await requests.search(
-                kind, until, at=at, method=config.method, ask=config.ask, values=values, path=path, ref=ref
+                kind,
+                until,
+                at=at,
+                method=config.method,
+                parameters=config.ask,
+                values=values,
+                path=path,
+                ref=ref,
             )
             body = requests.page_of(response)
             rows = requests.rows(kind, body, config.items, None)

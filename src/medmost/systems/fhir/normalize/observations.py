@@ -77,7 +77,7 @@ _CONSUMED = ("component", "hasMember", "dataAbsentReason", "referenceRange", "in
 
 
 @dataclass
-class Row:
+class ResultRow:
     doc: Doc
     name: str
     value: str = ""
@@ -85,7 +85,7 @@ class Row:
     remarks: list[str] = field(default_factory=list)
 
 
-def row_of(observation: Doc, path: str, status: Any, *, is_group: bool = False) -> Row:
+def row_of(observation: Doc, path: str, status: Any, *, is_group: bool = False) -> ResultRow:
     """Return the row for an Observation or a component. A group does not need a value of its own."""
     if not isinstance(status, str) or status not in _STATUS_REMARKS:
         raise UnreadableError(f"{path}.status")
@@ -95,7 +95,7 @@ def row_of(observation: Doc, path: str, status: Any, *, is_group: bool = False) 
         for member, value in observation.items()
         if member not in _CONSUMED and not member.startswith("value")
     }
-    row = Row(doc, name)
+    row = ResultRow(doc, name)
     if status != "cancelled":
         _read_value(row, observation, path)
         _read_ranges(row, observation, path)
@@ -135,7 +135,7 @@ def value_text(observation: Doc, path: str) -> tuple[str, str]:
                 return date_text(value), ""
             case "valuePeriod", dict() if value.keys() & {"start", "end"}:
                 bounds = (("с", string(value, "start")), ("по", string(value, "end")))
-                return " ".join(f"{word} {date_text(text)}" for word, text in bounds if text), ""
+                return " ".join(f"{prefix} {date_text(text)}" for prefix, text in bounds if text), ""
             case "valueRange", dict() if value.keys() & {"low", "high"}:
                 return _range_value(value, path)
             case "valueRatio", dict():
@@ -153,7 +153,7 @@ def _range_value(bounds: Doc, path: str) -> tuple[str, str]:
     return range_text(bounds, path), ""
 
 
-def _read_value(row: Row, observation: Doc, path: str) -> None:
+def _read_value(row: ResultRow, observation: Doc, path: str) -> None:
     row.value, unit = value_text(observation, path)
     quantity = copied(element(observation, "valueQuantity"))
     if quantity and not quantity.pop("comparator", None):
@@ -163,7 +163,7 @@ def _read_value(row: Row, observation: Doc, path: str) -> None:
         row.doc |= {"valueString": row.value, "valueQuantity": quantity | {"unit": unit}}
 
 
-def _read_ranges(row: Row, observation: Doc, path: str) -> None:
+def _read_ranges(row: ResultRow, observation: Doc, path: str) -> None:
     """Use the only normal range for the bounds. Any other range becomes a remark with its conditions."""
     ranges = elements(observation, "referenceRange")
     normal = [entry for entry in ranges if _is_normal_range(entry)]
@@ -176,8 +176,8 @@ def _read_ranges(row: Row, observation: Doc, path: str) -> None:
         if not _is_normal_range(entry):
             concept = entry["type"]
             conditions.insert(0, label(concept) or ", ".join(code for _, code in codes(concept)))
-        fits = bool(bounds) and all(_is_comparable(bound, row) for bound in bounds.values())
-        if fits and normal == [entry] and not conditions:
+        comparable = bool(bounds) and all(_is_comparable(bound, row) for bound in bounds.values())
+        if comparable and normal == [entry] and not conditions:
             row.doc["referenceRange"] = [copied(entry)]
             texts = [string(entry, "text")] if any(c.isalpha() for c in string(entry, "text")) else []
         else:
@@ -192,7 +192,7 @@ def _is_normal_range(entry: Doc) -> bool:
     return not concept or any(code == "normal" for _, code in codes(concept))
 
 
-def _is_comparable(bound: Doc, row: Row) -> bool:
+def _is_comparable(bound: Doc, row: ResultRow) -> bool:
     """Return whether a bound is a plain number in the unit of the row's value."""
     quantity = element(row.doc, "valueQuantity")
     same_code = bool(bound.get("code")) and bound.get("code") == quantity.get("code")
@@ -200,7 +200,7 @@ def _is_comparable(bound: Doc, row: Row) -> bool:
     return same_unit and "value" in bound and "comparator" not in bound
 
 
-def _read_interpretations(row: Row, observation: Doc, path: str) -> None:
+def _read_interpretations(row: ResultRow, observation: Doc, path: str) -> None:
     flags: dict[str, Doc] = {}
     for index, concept in enumerate(elements(observation, "interpretation")):
         standard = [code for system, code in codes(concept) if system in _INTERPRETATION_SYSTEMS]

@@ -48,7 +48,7 @@ def identify(reference: Doc, container: Doc, graph: Graph, expected_type: str = 
         return
     reference["type"] = type_
     stated = value_of(identifier) if _is_business_identifier(identifier, type_, system) else ""
-    needs_target = "reference" in reference or not stated or bool(graph.shown_members.get(type_))
+    needs_target = "reference" in reference or not stated or bool(graph.extra_members.get(type_))
     target = graph.resolve(reference, container, type_) if needs_target else None
     value = (business_identifier(target, graph) if target else "") or stated
     if value:
@@ -57,7 +57,7 @@ def identify(reference: Doc, container: Doc, graph: Graph, expected_type: str = 
         reference.pop("identifier", None)
     if target is not None:
         reference |= {
-            name: copied(target[name]) for name in graph.shown_members.get(type_, ()) if name in target
+            name: copied(target[name]) for name in graph.extra_members.get(type_, ()) if name in target
         }
         if type_ == "Practitioner" and "name" in reference:
             family, given = name_parts(current_name(target, graph.today) or {})

@@ -25,7 +25,7 @@ from medmost.systems.fhir.datatypes import (
 )
 from medmost.systems.fhir.graph import Graph, Lookup, Normalized
 from medmost.systems.fhir.identifiers import current_identifier, put_first, value_of
-from medmost.systems.fhir.normalize.observations import Row, row_of
+from medmost.systems.fhir.normalize.observations import ResultRow, row_of
 from medmost.systems.fhir.normalize.references import identify
 
 DOCUMENT = "urn:medmost:document"
@@ -85,10 +85,10 @@ class _Collector:
 
     def __init__(self, record: Normalized, graph: Graph) -> None:
         self._record, self._graph = record, graph
-        self._rows: list[Row] = []
+        self._rows: list[ResultRow] = []
         self.observations: list[Doc] = []
 
-    def rows(self) -> list[Row]:
+    def rows(self) -> list[ResultRow]:
         report = self._record.doc
         references = {member.get("reference") for _, member in descendants(report) if "reference" in member}
         for index, reference in enumerate(elements(report, "result")):
@@ -100,7 +100,7 @@ class _Collector:
         self._disambiguate()
         return self._rows
 
-    def _visit(self, reference: Doc, container: Doc, path: str, parent: Row | None, depth: int) -> None:
+    def _visit(self, reference: Doc, container: Doc, path: str, parent: ResultRow | None, depth: int) -> None:
         """Add one referenced Observation. Continue after a problem, so that all of them are reported."""
         try:
             observation = self._load(reference, container, path)
@@ -131,7 +131,7 @@ class _Collector:
             raise UnreadableError(path)
         return observation
 
-    def _add(self, observation: Doc, container: Doc, path: str, parent: Row | None, depth: int) -> None:
+    def _add(self, observation: Doc, container: Doc, path: str, parent: ResultRow | None, depth: int) -> None:
         self.observations.append(observation)
         status = observation.get("status")
         if status == "entered-in-error":
@@ -210,7 +210,7 @@ def _set_category(doc: Doc, observations: list[Doc]) -> None:
     found = categories([doc])
     if not stated:
         evidence = {"LAB": doc.get("specimen"), "DIAG": doc.get("imagingStudy")}
-        found = categories(observations) | {category for category, shown in evidence.items() if shown}
+        found = categories(observations) | {category for category, present in evidence.items() if present}
     if len(found) == 1:
         doc["category"] = [{"coding": [{"code": found.pop()}]}, *stated]
     elif found:

@@ -90,7 +90,7 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
         own=custom if custom.is_dir() else None,
         of_systems=tuple(directory for directory in directories if directory.is_dir()),
         kept=reduce(frozenset.__and__, supported) if supported else None,
-        own_places={
+        metadata_paths={
             side: metadata_paths(system.record)
             for side, system in systems.items()
             if system.record != shipped(side.value).record

@@ -146,7 +146,7 @@ def validate_file(located: YamlSource, root: type[T]) -> T:
     except msgspec.ValidationError as error:
         errors = [_to_error(located, misfit) for misfit in find_violations(located.plain, root)]
         message = _library_error(error)
-        raise combine_errors(errors or [located.wrong(located.codes.rule, 1, "", message)]) from None
+        raise combine_errors(errors or [located.error(located.codes.rule, 1, "", message)]) from None
 
 
 def _library_error(error: msgspec.ValidationError) -> Message:
@@ -164,7 +164,7 @@ def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
     if misfit.what == "unknown":
         allowed = sorted(fields_of(misfit.kind))
         message = suggest_spelling(str(key), allowed)
-        return located.wrong(
+        return located.error(
             located.codes.word,
             located.line_of_key(_format_path(parent_path), str(key)),
             field,
@@ -174,9 +174,9 @@ def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
         )
     if misfit.what == "missing":
         message = _('the keyword "{key}" is missing').format(key=key)
-        return located.wrong(located.codes.rule, located.line(_format_path(parent_path)), field, message)
+        return located.error(located.codes.rule, located.line(_format_path(parent_path)), field, message)
     message = _explain_value(misfit)
-    return located.wrong(located.codes.rule, located.line(_format_path(misfit.path)), field, message)
+    return located.error(located.codes.rule, located.line(_format_path(misfit.path)), field, message)
 
 
 def _explain_value(misfit: SchemaViolation) -> Message:

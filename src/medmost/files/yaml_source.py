@@ -113,7 +113,7 @@ class YamlSource:
                     return SourceLine(key_node.start_mark.line + 1, self.path)
         return SourceLine(node.start_mark.line + 1, self.path)
 
-    def wrong(self, code: str, line: int, field: str, message: Message) -> Fatal:
+    def error(self, code: str, line: int, field: str, message: Message) -> Fatal:
         """Return an error whose message is prefixed with the file, line and field."""
         file = line.file if isinstance(line, SourceLine) else self.path
         field_text = _(", field {field}").format(field=field) if field else EMPTY
@@ -134,22 +134,22 @@ class YamlSource:
             mark = error.problem_mark or error.context_mark
             line = mark.line + 1 if mark else 1
             message = invalid_character_hint("\n".join(text.splitlines()[max(0, line - 2) : line]), tabs=True)
-            raise self.wrong(
+            raise self.error(
                 self.codes.syntax,
                 line,
                 "",
                 _("this is not YAML: {problem}{reason}").format(problem=error.problem, reason=message),
             ) from None
         except OSError as error:
-            raise self.wrong(self.codes.syntax, 1, "", reason(path, error, internal=True)) from None
+            raise self.error(self.codes.syntax, 1, "", reason(path, error, internal=True)) from None
         except (UnicodeDecodeError, YAMLError) as error:
             kind = type(error).__name__
-            raise self.wrong(
+            raise self.error(
                 self.codes.syntax, 1, "", _("the file cannot be read ({kind})").format(kind=kind)
             ) from None
         if not isinstance(node, MappingNode):
             message = self.codes.subject
-            raise self.wrong(
+            raise self.error(
                 self.codes.syntax, 1, "", _("the file describes no {reason}").format(reason=message)
             )
         return node
@@ -196,7 +196,7 @@ class YamlSource:
                 raise self._error_at(key_node, _("a key must be a scalar"))
             name = self._text(key_node)
             if name in plain:
-                raise self.wrong(
+                raise self.error(
                     self.codes.syntax,
                     key_node.start_mark.line + 1,
                     "",
@@ -231,7 +231,7 @@ class YamlSource:
         return text
 
     def _error_at(self, node: Node | yaml.Event, message: Message) -> Fatal:
-        return self.wrong(self.codes.syntax, node.start_mark.line + 1, "", message)
+        return self.error(self.codes.syntax, node.start_mark.line + 1, "", message)
 
 
 def _child_node(node: Node, key: str, index: str) -> Node | None:

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from typing import Any
 from weakref import WeakValueDictionary
 
-MOST = 50_000
+MAX_ENTRIES = 50_000
 """Maximum number of entries. A full cache is cleared. This is enough for all birth dates in a city."""
-LONGEST = 100
+MAX_KEY_LENGTH = 100
 """Maximum length of a cached string. Longer strings are free text and rarely repeat."""
 
 
-class Memory(dict[Any, Any]):
+class MemoDict(dict[Any, Any]):
     """A memoizing dictionary: `memory[value]` returns the cached result of `read(value)`.
 
     Exceptions are not cached. A list or an object is not hashable, so it raises TypeError.
@@ -23,20 +23,20 @@ class Memory(dict[Any, Any]):
         self._read = read
         _CACHES[id(self)] = self
 
-    def __missing__(self, shown: Any) -> Any:
-        value = self._read(shown)
+    def __missing__(self, wire: Any) -> Any:
+        value = self._read(wire)
         # Numbers are not cached because 1, 1.0 and True are equal as keys.
-        if shown is None or (shown.__class__ is str and len(shown) <= LONGEST):
-            if len(self) >= MOST:
+        if wire is None or (wire.__class__ is str and len(wire) <= MAX_KEY_LENGTH):
+            if len(self) >= MAX_ENTRIES:
                 self.clear()
-            self[shown] = value
+            self[wire] = value
         return value
 
 
-_CACHES: WeakValueDictionary[int, Memory] = WeakValueDictionary()
+_CACHES: WeakValueDictionary[int, MemoDict] = WeakValueDictionary()
 
 
-def forget() -> None:
+def clear_caches() -> None:
     """Clear every cache in this process so that it retains no personal data."""
     for cache in list(_CACHES.values()):
         cache.clear()

@@ -46,14 +46,14 @@ def fail_closed(read: Callable[[Doc], Reading], rule: KindRule, side: Side) -> C
     return read_strictly
 
 
-def with_system_members(rule: KindRule, system_places: dict[Side, frozenset[str]]) -> KindRule:
+def with_system_members(rule: KindRule, system_paths: dict[Side, frozenset[str]]) -> KindRule:
     """Return the rule with each system's own metadata (ID, version, timestamps) listed as ignored."""
     if not rule.clinical_parts:
         return rule
     declared = {side: dict(parts) for side, parts in rule.clinical_parts.items()}
     for side, parts in declared.items():
         if ROOT in parts:
-            members = {keys[0] for place in system_places[side] if (keys := _keys(place))}
+            members = {keys[0] for path in system_paths[side] if (keys := _keys(path))}
             parts[ROOT] = ClinicalPart(tuple(sorted({*parts[ROOT].ignore, *members})))
     return msgspec.structs.replace(rule, clinical_parts=declared)
 

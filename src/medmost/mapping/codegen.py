@@ -17,7 +17,7 @@ _NEXT = "\n" + " " * 12
 """The line break and indentation that continue a condition."""
 
 
-class Part(msgspec.Struct, frozen=True, kw_only=True):
+class FieldPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The information needed to generate code for one field on one side.
 
     `paths` contains the primary path, followed by the alternative paths to read.
@@ -42,13 +42,13 @@ class Part(msgspec.Struct, frozen=True, kw_only=True):
         return self.required and not self.fills
 
 
-def reader_source(parts: list[Part], absent: list[str], *, whole: bool) -> str:
+def reader_source(parts: list[FieldPlan], absent: list[str], *, is_record: bool) -> str:
     """Return the source of a reader for all fields. Fields in `absent` are None.
 
-    If `whole` is true, the function is ``read(doc) -> Reading`` for a record. Otherwise it is ``read(doc) ->
-    (fields, problems)`` for a list row.
+    If `is_record` is true, the function is ``read(doc) -> Reading`` for a record. Otherwise it is
+    ``read(doc) -> (fields, problems)`` for a list row.
 
-    The fast path reads all fields in one expression. If a value is invalid or missing, `one_by_one` reads the
+    The fast path reads all fields in one expression. If a value is invalid or missing, `slow_path` reads the
     fields separately and collects the errors.
     """
     sections: dict[Path, str] = {}
@@ -67,21 +67,21 @@ def reader_source(parts: list[Part], absent: list[str], *, whole: bool) -> str:
         *(f"        {name!r}: None," for name in absent),
         "    }",
         f"    if ({f'{_NEXT}and '.join(conditions) or True}):",
-        f"        return {'Reading(fields)' if whole else 'fields, []'}",
+        f"        return {'Reading(fields)' if is_record else 'fields, []'}",
         "except (BadValue, TypeError):",
         "    pass",
-        f"return one_by_one({fill(arguments, 90, subsequent_indent=' ' * 8)})",
+        f"return slow_path({fill(arguments, 90, subsequent_indent=' ' * 8)})",
     ]
     return "\n".join(["def read(doc):", *("    " + line for line in lines)])
 
 
-def _read(part: Part) -> str:
+def _read(part: FieldPlan) -> str:
     if part.rows:
         return f"read_list(doc, list_{part.number}, problems)"
     return f"read_{part.number}(found_{part.number})"
 
 
-def _find(part: Part, sections: dict[Path, str]) -> list[str]:
+def _find(part: FieldPlan, sections: dict[Path, str]) -> list[str]:
     """Return the statements that extract a value from the document."""
     found = f"found_{part.number}"
     lines = [*_sections(part.paths[0], sections), f"{found} = {_get(part.paths[0], sections)}"]
@@ -140,7 +140,7 @@ def _inline(path: Path) -> str:
     return _value(parent, path[-1])
 
 
-def writer_source(parts: list[Part], constants: Sequence[tuple[Keys, str | int | bool]]) -> str:
+def writer_source(parts: list[FieldPlan], constants: Sequence[tuple[Keys, str | int | bool]]) -> str:
     """Return the source of ``write(fields, onto) -> doc``.
 
     It changes only the specified fields, and only if `onto` has a different value. For a new document, it
@@ -156,7 +156,7 @@ def writer_source(parts: list[Part], constants: Sequence[tuple[Keys, str | int |
     return "\n".join([*lines, "    return doc", ""])
 
 
-def _make_part(part: Part) -> list[str]:
+def _make_part(part: FieldPlan) -> list[str]:
     """Return the statements that write a field to a new document."""
     if part.rows:
         return [f"if {part.name!r} in fields:", f"    {_write_rows(part)}"]
@@ -167,7 +167,7 @@ def _make_part(part: Part) -> list[str]:
     return [*test, *("    " + line for line in _put_all(part, _put(keys_of(part.paths[0]), _written(part))))]
 
 
-def _put_all(part: Part, statement: str) -> list[str]:
+def _put_all(part: FieldPlan, statement: str) -> list[str]:
     """Return the statement that writes a value, followed by the statements for its copies."""
     copies = enumerate(part.copies)
     return [
@@ -176,16 +176,16 @@ def _put_all(part: Part, statement: str) -> list[str]:
     ]
 
 
-def _write_rows(part: Part) -> str:
+def _write_rows(part: FieldPlan) -> str:
     verb = "append_rows" if part.grows else "replace_list"
     return f"{verb}(doc, list_{part.number}, fields[{part.name!r}] or [])"
 
 
-def _written(part: Part) -> str:
+def _written(part: FieldPlan) -> str:
     return "value" if part.plain else f"write_{part.number}(value)"
 
 
-def _write_part(part: Part) -> list[str]:
+def _write_part(part: FieldPlan) -> list[str]:
     """Return the statements that update a field if the document has a different value."""
     lines = [f"    if {part.name!r} in fields:"]
     if part.rows:
@@ -225,11 +225,11 @@ def _write_part(part: Part) -> list[str]:
     ]
 
 
-def _put_selected(places: Sequence[Keys], value: str) -> str:
+def _put_selected(paths: Sequence[Keys], value: str) -> str:
     """Return the statement that writes a field to the path selected by the generated `keys` variable."""
-    if len(places) == 1:
-        return _put(places[0], value)
-    plain = all(isinstance(key, str) for keys in places for key in keys)
+    if len(paths) == 1:
+        return _put(paths[0], value)
+    plain = all(isinstance(key, str) for keys in paths for key in keys)
     return f"put_plain(doc, keys, {value})" if plain else f"put(doc, keys, {value}, in_rows)"
 
 

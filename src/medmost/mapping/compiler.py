@@ -23,7 +23,7 @@ from medmost.domain.values import path_writer, paths
 from medmost.domain.values.normalize import amount
 from medmost.domain.values.parse import full_date
 from medmost.mapping.clinical_parts import fail_closed
-from medmost.mapping.codegen import Part, reader_source, writer_source
+from medmost.mapping.codegen import FieldPlan, reader_source, writer_source
 from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_text
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import Last, ListPlan, append_rows, read_list, replace_list
@@ -193,8 +193,10 @@ def kind_of(rule: KindRule) -> Kind:
         expires=rule.expires,
         moved_from=rule.moved_from,
         moved_to=rule.moved_to,
-        refusal=rule.written_on_refusal(),
-        refusal_at={refusal: Side(side) for refusal, side in rule.refused_at().items() if side is not None},
+        refusal=rule.written_on_rejection(),
+        refusal_at={
+            refusal: Side(side) for refusal, side in rule.rejecting_systems().items() if side is not None
+        },
     )
 
 
@@ -252,7 +254,7 @@ def _compile(
 ) -> tuple[Any, Any, str]:
     """Return the reader, the writer and their source for one side. If `key` is None, compile a list row."""
     namespace: dict[str, Any] = dict(_ROW_HELPERS)
-    parts: list[Part] = []
+    parts: list[FieldPlan] = []
     readers: list[tuple[str, FieldReader]] = []
     for index, field in enumerate(fields):
         place = field.place(side)
@@ -274,9 +276,9 @@ def _compile(
                 lens.write if copy.form is None else _format_of(copy.form, field.words, field.empty).write
             )
     absent = [field.name for field in fields if field.place(side) is None]
-    whole = key is not None
-    namespace["one_by_one"] = one_by_one(readers, absent, whole=whole)
-    reads = reader_source(parts, absent, whole=whole)
+    is_record = key is not None
+    namespace["slow_path"] = slow_path_reader(readers, absent, is_record=is_record)
+    reads = reader_source(parts, absent, is_record=is_record)
     side_constants = [
         (path_writer.keys_of(paths.parse(constant.at) or ()), constant.value)
         for constant in constants
@@ -290,9 +292,9 @@ def _compile(
     return namespace["read"], namespace["write"], source
 
 
-def _part(number: int, field: RowField, place: Place, side: Side, *, plain: bool = False) -> Part:
+def _part(number: int, field: RowField, place: Place, side: Side, *, plain: bool = False) -> FieldPlan:
     steps = [paths.parse(text) or () for text in (place.at, *place.also)]
-    return Part(
+    return FieldPlan(
         number=number,
         name=field.name,
         required=field.required,
@@ -308,7 +310,9 @@ def _part(number: int, field: RowField, place: Place, side: Side, *, plain: bool
     )
 
 
-def one_by_one(readers: Sequence[tuple[str, FieldReader]], absent: Sequence[str], *, whole: bool) -> Any:
+def slow_path_reader(
+    readers: Sequence[tuple[str, FieldReader]], absent: Sequence[str], *, is_record: bool
+) -> Any:
     """Return the slow-path function that parses each field's wire value separately.
 
     Its result has the same form as that of `codegen.reader_source`, and includes every validation error.
@@ -320,7 +324,7 @@ def one_by_one(readers: Sequence[tuple[str, FieldReader]], absent: Sequence[str]
             name: field(wire, problems) for (name, field), wire in zip(readers, wire_values, strict=True)
         }
         fields |= dict.fromkeys(absent)
-        return Reading(fields, tuple(problems)) if whole else (fields, problems)
+        return Reading(fields, tuple(problems)) if is_record else (fields, problems)
 
     return read
 

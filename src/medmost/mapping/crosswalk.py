@@ -25,7 +25,7 @@ from medmost.mapping.language import CodeRule, FieldRule, Forms, KindRule, RowFi
 from medmost.translation import EMPTY, Message, verbatim
 from medmost.translation import gettext as _
 
-OURS = Path(__file__).parent / "crosswalks"
+BUILTIN_DIR = Path(__file__).parent / "crosswalks"
 SIDES = ("gosuslugi", "emias")
 _EXCEL_LOCK_PREFIX = "~$"
 """The prefix of the lock file that Excel creates next to an open workbook."""
@@ -51,7 +51,7 @@ class Crosswalk(msgspec.Struct, frozen=True):
 
 def load_crosswalks(overlay: Path | None = None) -> dict[str, Crosswalk]:
     """Return all tables by name. Raises Fatal MM-MAP-CROSSWALK with the file, line and reason."""
-    files = {path.stem: path for path in sorted(OURS.glob("*.csv"))}
+    files = {path.stem: path for path in sorted(BUILTIN_DIR.glob("*.csv"))}
     if overlay is not None:
         own = [
             path
@@ -179,7 +179,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
         close = get_close_matches(name, tables, 1)
         guess = _(', perhaps "{close}"?').format(close=close[0]) if close else EMPTY
         available = ", ".join(tables)
-        raise located.wrong(
+        raise located.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
@@ -188,7 +188,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
             ),
         )
     if field.codes:
-        raise located.wrong(
+        raise located.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
@@ -196,7 +196,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
         )
     if not tables[name].codes:
         file = tables[name].file
-        raise located.wrong(
+        raise located.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,

@@ -15,11 +15,11 @@ from functools import partial
 from typing import Any
 
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.mapping.cache import Memory
+from medmost.mapping.cache import MemoDict
 from medmost.mapping.value_errors import BadValue
 
 MSK = timezone(timedelta(hours=3))
-SETTLED_YEAR = 2015
+FIXED_OFFSET_YEAR = 2015
 """The first full year at a fixed +03:00 (since 2014-10-26). Earlier times use the time zone database."""
 FIRST_DAY = date(1800, 1, 1)
 """The earliest valid date. An earlier date is a data entry error."""
@@ -173,21 +173,21 @@ def write_instant_epgu(value: str) -> str:
     return f"{value[:19]}.000{value[19:22]}{value[23:]}"
 
 
-def _read_iso(wire: Any, keep: int) -> str | None:
+def _read_iso(wire: Any, length: int) -> str | None:
     clean = _text(wire, "YYYY-MM-DDTHH:MM:SS+03:00")
     if clean is None:
         return None
-    day, clock = _FIXED_OFFSET_DAYS[clean[:10]], _CLOCKS[keep][clean[10:]]
+    day, clock = _FIXED_OFFSET_DAYS[clean[:10]], _CLOCKS[length][clean[10:]]
     if day is not None and clock is not None:
         return f"{day}{clock}"
     if not _TIME_ISO.fullmatch(clean):
         raise BadValue("format", "YYYY-MM-DDTHH:MM:SS+03:00")
-    return None if clean.startswith(_NO_DATES) else _canonical(clean, keep)
+    return None if clean.startswith(_NO_DATES) else _canonical(clean, length)
 
 
 def _fixed_offset_day(text: str) -> str | None:
     """Return the date if it is valid and in the fixed +03:00 period, or None otherwise."""
-    if not _DATE_ISO.fullmatch(text) or not SETTLED_YEAR <= int(text[:4]) < LAST_YEAR:
+    if not _DATE_ISO.fullmatch(text) or not FIXED_OFFSET_YEAR <= int(text[:4]) < LAST_YEAR:
         return None
     try:
         return date.fromisoformat(text).isoformat()
@@ -195,19 +195,19 @@ def _fixed_offset_day(text: str) -> str | None:
         return None
 
 
-def _clock(text: str, keep: int) -> str | None:
+def _clock(text: str, length: int) -> str | None:
     """Return the canonical time part for a fixed-offset date, or None if it may fall on another date."""
-    day = f"{SETTLED_YEAR}-06-15"
+    day = f"{FIXED_OFFSET_YEAR}-06-15"
     try:
-        time = _canonical(day + text, keep) if _TIME_ISO.fullmatch(day + text) else ""
+        time = _canonical(day + text, length) if _TIME_ISO.fullmatch(day + text) else ""
     except BadValue:
         return None
     return time[10:] if time.startswith(day) else None
 
 
 # Dates and times of day are cached separately because they repeat far more often than their combinations.
-_FIXED_OFFSET_DAYS = Memory(_fixed_offset_day)
-_CLOCKS = {keep: Memory(partial(_clock, keep=keep)) for keep in (16, 19)}
+_FIXED_OFFSET_DAYS = MemoDict(_fixed_offset_day)
+_CLOCKS = {length: MemoDict(partial(_clock, length=length)) for length in (16, 19)}
 
 
 def _text(wire: Any, allowed: str) -> str | None:
@@ -232,21 +232,21 @@ def _real_date(iso: str, allowed: str) -> str | None:
     return iso
 
 
-def _canonical(iso: str, keep: int) -> str:
+def _canonical(iso: str, length: int) -> str:
     try:
         moment = datetime.fromisoformat(iso)
-        if moment.year >= SETTLED_YEAR and moment.tzinfo in (None, MSK):
-            seconds = iso[16:keep] if len(iso) > 16 and iso[16] == ":" else ":00"[: keep - 16]
+        if moment.year >= FIXED_OFFSET_YEAR and moment.tzinfo in (None, MSK):
+            seconds = iso[16:length] if len(iso) > 16 and iso[16] == ":" else ":00"[: length - 16]
             return f"{iso[:10]}T{iso[11:16]}{seconds or ':00'}+03:00"
-        return _to_moscow_time(moment, keep)
+        return _to_moscow_time(moment, length)
     except (ValueError, OverflowError):
         raise BadValue("range", "a time of the calendar") from None
 
 
-def _to_moscow_time(moment: datetime, keep: int) -> str:
+def _to_moscow_time(moment: datetime, length: int) -> str:
     if not FIRST_YEAR <= moment.year < LAST_YEAR:
         raise BadValue("range", f"a time since {FIRST_YEAR}")
     if moment.tzinfo is None:  # a nonexistent local time is shifted to a valid one
         moment = moment.replace(tzinfo=MOSCOW).astimezone(UTC)
     local = moment.astimezone(MOSCOW).replace(microsecond=0, fold=0)
-    return (local if keep > 16 else local.replace(second=0)).isoformat()
+    return (local if length > 16 else local.replace(second=0)).isoformat()

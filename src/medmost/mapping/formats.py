@@ -17,7 +17,7 @@ import msgspec
 
 from medmost.domain.values import normalize
 from medmost.mapping import dates
-from medmost.mapping.cache import Memory
+from medmost.mapping.cache import MemoDict
 from medmost.mapping.value_errors import BadValue
 from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
@@ -25,10 +25,10 @@ from medmost.translation import gettext as _
 Read = Callable[[Any], Any]
 Write = Callable[[Any], Any]
 
-BIGGEST = 10**15
+MAX_MAGNITUDE = 10**15
 """The limit for integers. Larger values lose precision in a JSON parser that uses doubles."""
 _NUMBER = re.compile(r"-?[0-9]{1,15}(?:[.,][0-9]{1,12})?")
-_WHOLE = re.compile(r"-?[0-9]{1,15}")
+_INTEGER = re.compile(r"-?[0-9]{1,15}")
 _WRITTEN = re.compile(r"-?(?:0|[1-9][0-9]{0,14})(?:[.,][0-9]{1,12})?")
 """A number in ordinary notation. A value with leading zeros is a code or a typo."""
 
@@ -58,7 +58,7 @@ class Lens(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     def __post_init__(self) -> None:
-        quick = Memory(self.read).__getitem__ if self.repeats else self.read
+        quick = MemoDict(self.read).__getitem__ if self.repeats else self.read
         msgspec.structs.force_setattr(self, "quick", quick)
 
 
@@ -75,13 +75,13 @@ def read_text(wire: Any) -> str | None:
 
 def read_code(wire: Any) -> str | None:
     """Parse a code that is either a string or an integer."""
-    if wire.__class__ is int and -BIGGEST < wire < BIGGEST:
+    if wire.__class__ is int and -MAX_MAGNITUDE < wire < MAX_MAGNITUDE:
         return str(wire)
     return read_text(wire)
 
 
 def write_code_number(value: str) -> Any:
-    return int(value) if _WHOLE.fullmatch(value) and str(int(value)) == value else value
+    return int(value) if _INTEGER.fullmatch(value) and str(int(value)) == value else value
 
 
 def _normal(normal: Callable[[str], str | None], allowed: str) -> Read:
@@ -123,16 +123,16 @@ def parse_integer(wire: Any) -> int | None:
         wire = wire.strip()
         if not wire:
             return None
-        if not _WHOLE.fullmatch(wire):
+        if not _INTEGER.fullmatch(wire):
             raise BadValue("format", "a whole number")
         return int(wire)
     if wire is None:
         return None
-    if wire.__class__ is float and wire.is_integer() and abs(wire) < BIGGEST:
+    if wire.__class__ is float and wire.is_integer() and abs(wire) < MAX_MAGNITUDE:
         return int(wire)
     if wire.__class__ is not int:
         raise BadValue("type", "a whole number")
-    if not -BIGGEST < wire < BIGGEST:
+    if not -MAX_MAGNITUDE < wire < MAX_MAGNITUDE:
         raise BadValue("range", "a whole number of at most 15 digits")
     return int(wire)
 
@@ -142,7 +142,7 @@ def read_decimal(wire: Any) -> str | None:
     if wire is None or wire == "":
         return None
     if wire.__class__ is float or wire.__class__ is int:
-        if not -BIGGEST < wire < BIGGEST:  # also rejects NaN, for which every comparison is false
+        if not -MAX_MAGNITUDE < wire < MAX_MAGNITUDE:  # also rejects NaN, for which every comparison is false
             raise BadValue("range", "a number of at most 15 digits")
         return _shortest(f"{wire:.15g}" if wire.__class__ is float else str(wire))
     if wire.__class__ is not str:
@@ -163,9 +163,9 @@ def _shortest(number: str) -> str:
     if "e" in number:
         number = format(Decimal(number), "f")
     sign, digits = ("-", number[1:]) if number.startswith("-") else ("", number)
-    whole, __, rest = digits.partition(".")
-    whole, rest = whole.lstrip("0") or "0", rest.rstrip("0")
-    short = f"{whole}.{rest}" if rest else whole
+    integer_part, __, rest = digits.partition(".")
+    integer_part, rest = integer_part.lstrip("0") or "0", rest.rstrip("0")
+    short = f"{integer_part}.{rest}" if rest else integer_part
     return short if short == "0" else sign + short
 
 

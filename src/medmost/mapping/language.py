@@ -91,7 +91,7 @@ class Example(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     emias: Any = msgspec.UNSET
     reads: dict[Side, tuple[Any, ...]] = {}
 
-    def shown(self, side: Side) -> Any:
+    def wire_value(self, side: Side) -> Any:
         """Return the wire value for a side, or UNSET if the example does not specify one."""
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
 
@@ -147,7 +147,7 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     gosuslugi: dict[str, Any]
     emias: dict[str, Any]
 
-    def shown(self, side: Side) -> dict[str, Any]:
+    def wire_value(self, side: Side) -> dict[str, Any]:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
 
 
@@ -184,14 +184,14 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     clinical_parts: dict[Side, dict[NonEmptyString, ClinicalPart]] | None = None
     sample: Sample | None = None
 
-    def written_on_refusal(self) -> dict[str, dict[str, str | None]]:
+    def written_on_rejection(self) -> dict[str, dict[str, str | None]]:
         """Return `on_refused` without the `at` keyword, which identifies the rejecting system."""
         return {
             code: {name: value for name, value in values.items() if not self._is_at(name)}
             for code, values in self.refusal.items()
         }
 
-    def refused_at(self) -> dict[str, str | None]:
+    def rejecting_systems(self) -> dict[str, str | None]:
         """Return the rejecting system for each `on_refused` entry that specifies one."""
         return {
             code: values["at"]

@@ -21,7 +21,7 @@ from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
 from medmost.translation import gettext as _
 
-OURS = Path(__file__).parent / "kinds"
+BUILTIN_DIR = Path(__file__).parent / "kinds"
 
 
 class KindFolders(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,7 +31,7 @@ class KindFolders(msgspec.Struct, frozen=True, kw_only=True):
     of_systems: tuple[Path, ...] = ()  # the systems' directories, which the deployment's overrides
     kept: frozenset[str] | None = None  # the kinds that both systems support, or None for all
     # The metadata paths of each system that replaces a built-in one.
-    own_places: dict[Side, frozenset[str]] = {}
+    metadata_paths: dict[Side, frozenset[str]] = {}
 
 
 def load_mappings(overlay: Path | KindFolders | None = None) -> dict[str, KindMapping]:
@@ -63,7 +63,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     folders = overlay if isinstance(overlay, KindFolders) else KindFolders(own=overlay)
     own = kind_files(folders.own)
     below: dict[str, tuple[Path, ...]] = {}
-    for path in (path for folder in (OURS, *folders.of_systems) for path in kind_files(folder)):
+    for path in (path for folder in (BUILTIN_DIR, *folders.of_systems) for path in kind_files(folder)):
         below[path.stem] = (path, *below.get(path.stem, ()))
     files = {name: paths[0] for name, paths in below.items()} | {path.stem: path for path in own}
     if folders.kept is not None:
@@ -82,12 +82,12 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     # A built-in file compiles to the same mapping unless the systems or the crosswalk tables differ.
     reusable = (
         folders.kept is None
-        and not folders.own_places
-        and all(table.file.parent == crosswalk.OURS for table in tables.values())
+        and not folders.metadata_paths
+        and all(table.file.parent == crosswalk.BUILTIN_DIR for table in tables.values())
     )
     for name in names:
         try:
-            if reusable and files[name].parent == OURS:
+            if reusable and files[name].parent == BUILTIN_DIR:
                 loaded[name] = _load_builtin(files[name])
                 continue
             others = tuple(path for path in below.get(name, ()) if path != files[name])
@@ -114,10 +114,10 @@ def _duplicate_file_error(path: Path) -> Fatal:
 
 def load_mapping(path: Path, kinds: list[str] | None = None) -> KindMapping:
     """Validate and compile one file. `kinds` lists the available kinds and defaults to the built-in ones."""
-    builtin = OURS / f"{path.stem}.yaml"
+    builtin = BUILTIN_DIR / f"{path.stem}.yaml"
     below = (builtin,) if builtin.is_file() and builtin != path else ()
     return _load(
-        path, kinds or [file.stem for file in kind_files(OURS)], load_crosswalks(path.parent), below
+        path, kinds or [file.stem for file in kind_files(BUILTIN_DIR)], load_crosswalks(path.parent), below
     )[0]
 
 
@@ -134,7 +134,9 @@ def _load(
     if (supported := folders.kept) is not None:  # do not wait for a parent kind that is not synchronized
         parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
         rule = msgspec.structs.replace(rule, parents=parents)
-    return KindChecker(with_codes(rule, located, tables), located, kinds, folders.own_places).check(), located
+    return KindChecker(
+        with_codes(rule, located, tables), located, kinds, folders.metadata_paths
+    ).check(), located
 
 
 def kind_files(folder: Path | None) -> list[Path]:
@@ -160,13 +162,13 @@ def _meaning(rule: KindRule) -> KindRule:
 def _parents_first(mappings: Mapping[str, KindMapping]) -> dict[str, KindMapping]:
     placed: dict[str, KindMapping] = {}
 
-    def place(name: str, above: tuple[str, ...]) -> None:
+    def visit(name: str, above: tuple[str, ...]) -> None:
         if name in placed or name not in mappings or name in above:
             return
         for parent in mappings[name].rule.parents.values():
-            place(parent, (*above, name))
+            visit(parent, (*above, name))
         placed[name] = mappings[name]
 
     for name in mappings:
-        place(name, ())
+        visit(name, ())
     return placed

@@ -78,12 +78,12 @@ def layered(over: YamlSource, base: YamlSource) -> Layered:
     for position, name in enumerate(names):
         if name is not None and name in names[:position]:
             where = over.line(f"$.fields[{position}]")
-            raise over.wrong("MM-MAP-RULE", where, name, _("the field is described twice"))
+            raise over.error("MM-MAP-RULE", where, name, _("the field is described twice"))
     return Layered(over, base)
 
 
 def _wrong_base_error(over: YamlSource, expected: str) -> Fatal:
-    return over.wrong(
+    return over.error(
         "MM-MAP-RULE",
         over.line("$.extends"),
         "",
@@ -127,25 +127,25 @@ _VALUES = {"sample": 0, "on_refused": 1}
 """Keywords under which null is an ordinary value, and the depth at which that starts."""
 
 
-def _merge(base: Any, over: Any, words: int = 99) -> Any:
-    """Merge `over` into `base`. Within the next `words` levels, null removes a keyword."""
+def _merge(base: Any, over: Any, depth: int = 99) -> Any:
+    """Merge `over` into `base`. Within the next `depth` levels, null removes a keyword."""
     if not isinstance(base, dict) or not isinstance(over, dict):
         return over
     merged = dict(base)
     for keyword, value in over.items():
-        if value is None and words > 0:
+        if value is None and depth > 0:
             merged.pop(keyword, None)
         elif keyword in _NAMED and isinstance(merged.get(keyword), list) and isinstance(value, list):
             merged[keyword] = _merge_by_name(merged[keyword], value)
         elif (
             keyword == "ignore"
-            and words > 0
+            and depth > 0
             and isinstance(merged.get(keyword), list)
             and isinstance(value, list)
         ):
             merged[keyword] = [*merged[keyword], *value]
         else:
-            merged[keyword] = _merge(merged.get(keyword), value, min(words - 1, _VALUES.get(keyword, words)))
+            merged[keyword] = _merge(merged.get(keyword), value, min(depth - 1, _VALUES.get(keyword, depth)))
     return merged
 
 

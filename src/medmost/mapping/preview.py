@@ -80,7 +80,7 @@ class RecordTrial(msgspec.Struct, kw_only=True):
         return [problem for step in self.steps for problem in step.problems]
 
     @property
-    def fits(self) -> bool:
+    def is_valid(self) -> bool:
         return not self.problems and all(step.came_back for step in self.steps)
 
 
@@ -102,7 +102,7 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
     document = doc if isinstance(doc, dict) else {}
     steps = [_step(rule, side, document, reading.fields, other, back, text) for rule in mapping.rule.fields]
     by_name = {step.field: step for step in steps}
-    for name, message in doubts(mapping, side, reading.fields).items():
+    for name, message in field_warnings(mapping, side, reading.fields).items():
         flagged = by_name[name]
         note = join(". ", [message, Message(flagged.note_ru, flagged.note_en)])
         flagged.note_ru, flagged.note_en = note.map(lambda text: text.strip(" ."))
@@ -177,7 +177,7 @@ def _line(text: str, at: str) -> int | None:
 
 def _unmapped(mapping: KindMapping, side: Side, doc: Doc) -> list[str]:
     """Return the unmapped paths. Their values are left unchanged in their own system."""
-    known = {at for rule in mapping.rule.fields for at in _places(rule, side)}
+    known = {at for rule in mapping.rule.fields for at in _paths(rule, side)}
     return [
         at
         for at in leaves(doc)
@@ -185,7 +185,7 @@ def _unmapped(mapping: KindMapping, side: Side, doc: Doc) -> list[str]:
     ]
 
 
-def _places(rule: FieldRule, side: Side) -> list[str]:
+def _paths(rule: FieldRule, side: Side) -> list[str]:
     place = rule.place(side)
     return (
         []
@@ -215,7 +215,7 @@ def reason(problem: Problem, language: str, format_ru: str = "") -> str:
 def trial_result(trial: RecordTrial) -> Tried:
     """Convert the result to its machine-readable form."""
     return Tried(
-        fits=trial.fits,
+        fits=trial.is_valid,
         fields=trial.fields,
         problems=[
             TrialProblem(
@@ -246,7 +246,7 @@ _WARNINGS = {
 }
 
 
-def doubts(mapping: KindMapping, side: Side, fields: Fields) -> dict[str, Message]:
+def field_warnings(mapping: KindMapping, side: Side, fields: Fields) -> dict[str, Message]:
     """Return warnings by field name, such as a wrong check digit, in Russian and English.
 
     A warning never causes a rejection, because old Moscow policies (7700…) are valid but fail the check.

@@ -36,10 +36,10 @@ def encoded(rule: KindRule) -> bytes:
 
 def changes(old: dict[str, Any], new: dict[str, Any]) -> list[RuleChange]:
     """Return the differences between two results of `meaning`: kind-level keywords first, then fields."""
-    result = _words("", _without_fields(old), _without_fields(new))
+    result = _keyword_changes("", _without_fields(old), _without_fields(new))
     before, after = (_fields(item) for item in (old, new))
     for name in [*before, *(name for name in after if name not in before)]:
-        result += _words(name, before.get(name, {}), after.get(name, {}))
+        result += _keyword_changes(name, before.get(name, {}), after.get(name, {}))
     return result
 
 
@@ -87,14 +87,16 @@ def _reads_more(change: RuleChange) -> bool:
 _WIDER = (("required", True, False), ("words", None, True))
 
 
-def _words(field: str, old: dict[str, Any], new: dict[str, Any], above: str = "") -> list[RuleChange]:
+def _keyword_changes(
+    field: str, old: dict[str, Any], new: dict[str, Any], above: str = ""
+) -> list[RuleChange]:
     result = []
     for keyword in [*old, *(keyword for keyword in new if keyword not in old)]:
         before, after = old.get(keyword), new.get(keyword)
         if before == after:
             continue
         if isinstance(before, dict) and isinstance(after, dict):
-            result += _words(field, before, after, f"{above}{keyword}.")
+            result += _keyword_changes(field, before, after, f"{above}{keyword}.")
         else:
             result.append(RuleChange(field, above + keyword, before, after))
     return result

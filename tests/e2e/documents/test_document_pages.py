@@ -39,7 +39,7 @@ async def waiting_document(env: ConsoleEnv) -> int:
     backend, drafts = env.backend, env.app.drafts
     await register_anna(backend)
     mapping = mappings()["result"]
-    result_doc = mapping.rule.sample.shown(Side.EMIAS) | {
+    result_doc = mapping.rule.sample.wire_value(Side.EMIAS) | {
         "policyNumber": ANNA,
         "lpuOid": "1.2.643.5.1.13.13.12.2.77.10425",
     }

@@ -11,7 +11,7 @@ import pytest
 from medmost.domain.record import Doc, Side
 from medmost.features.mappings.propose_overlay import propose
 from medmost.mapping import load_mappings
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.store.history import events as event_log
 from medmost.store.records import deliveries
@@ -223,7 +223,7 @@ async def test_changed_date_format_yields_proposed_patch(tmp_path: Path) -> None
         assert await held_fields(env) == [("format", "birth_date", "")]
         assert await env.states("policy") == {"level": COUNT}
         (breaking,) = await env.database.read(drift.active)
-        finding = Finding(
+        finding = SchemaChange(
             what="format",
             risk="breaking",
             field="birth_date",
@@ -310,7 +310,7 @@ async def test_creates_wait_for_the_patch(tmp_path: Path) -> None:
 async def write_patch(env: MemoryEnv, directory: Path) -> Path:
     """Write the patch proposed for the only breaking finding and return the overlay directory."""
     (breaking,) = [finding for finding in await env.database.read(drift.active) if finding.risk == "breaking"]
-    finding = Finding(
+    finding = SchemaChange(
         what="renamed", risk="breaking", field=breaking.field, at=breaking.at, to=breaking.moved_to
     )
     patch = propose(env.context.mappings["policy"].rule, [(Side.EMIAS, finding)])
@@ -381,7 +381,7 @@ async def test_rolled_back_finding_is_recorded_again(tmp_path: Path) -> None:
     """Roll back the unit of work after it has held the field in memory."""
     async with memory_env(tmp_path) as env:
         await create_policies(env, 2)
-        finding = Finding(what="missing", risk="breaking", field="phone", at="phone")
+        finding = SchemaChange(what="missing", risk="breaking", field="phone", at="phone")
 
         def find(tx: Any, error: Exception | None = None) -> None:
             work = UnitOfWork(tx, env.context, "test")

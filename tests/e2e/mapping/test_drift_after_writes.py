@@ -14,7 +14,7 @@ from medmost.domain.record import Doc, Observation, Side
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import repair
 from medmost.mapping import load_mappings
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -165,7 +165,9 @@ async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) 
         def lose(tx: Any) -> None:
             work = UnitOfWork(tx, env.context, "test")
             record_finding(
-                work, (Side.EMIAS, "policy"), Finding(what="lost", risk="breaking", field="phone", at="phone")
+                work,
+                (Side.EMIAS, "policy"),
+                SchemaChange(what="lost", risk="breaking", field="phone", at="phone"),
             )
             work.commit()
 

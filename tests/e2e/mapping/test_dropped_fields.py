@@ -11,7 +11,7 @@ import pytest
 from e2e.mapping.test_drift import COUNT, events, held_fields, partner, reshape
 from e2e.mapping.test_vanished_fields import create_policies_with_field
 from medmost.domain.record import Doc, Side
-from medmost.mapping.drift.cleared_fields import LEAST
+from medmost.mapping.drift.cleared_fields import MIN_CLEARED
 from support.memory.app import MemoryEnv, memory_env
 
 DROP_METHODS: dict[str, Callable[[Doc], Any]] = {
@@ -39,7 +39,7 @@ async def test_field_that_every_saved_record_loses_is_held(
         await save_records(env, refs[:11], DROP_METHODS[method])
         assert [finding[:2] for finding in await held_fields(env)] == [("lost", "valid_to")]
         assert [event for event in await events(env) if event[0] == "drift"] == [("drift", "MM-DRIFT-LOST")]
-        assert sum(not partner(env, ref)["Действует до"] for ref in refs) < LEAST
+        assert sum(not partner(env, ref)["Действует до"] for ref in refs) < MIN_CLEARED
 
 
 @pytest.mark.parametrize("method", DROP_METHODS)

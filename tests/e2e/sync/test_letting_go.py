@@ -13,7 +13,7 @@ import pytest
 from e2e.mapping.test_drift import COUNT, create_policies, held_fields, partner, policies
 from e2e.mapping.test_drift_after_writes import altered_responses, end_holds, gosuslugi_ref_for
 from medmost.domain.record import Side
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
 from medmost.store.records import deliveries, wakeups
@@ -24,7 +24,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import MemoryEnv, memory_env
 
 PART = 10
-PHONE = Finding(what="lost", risk="breaking", field="phone", at="phone")
+PHONE = SchemaChange(what="lost", risk="breaking", field="phone", at="phone")
 
 
 @pytest.fixture(autouse=True)

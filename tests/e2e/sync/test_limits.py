@@ -14,7 +14,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.brakes import Limit
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import drift
@@ -112,7 +112,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
 
     def lose(tx: Any) -> None:
         work = UnitOfWork(tx, first.context, "test")
-        record_finding(work, field_key, Finding(what="lost", risk="breaking", field="phone", at="phone"))
+        record_finding(work, field_key, SchemaChange(what="lost", risk="breaking", field="phone", at="phone"))
         work.commit()
 
     def regain(tx: Any) -> None:

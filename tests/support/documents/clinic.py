@@ -81,7 +81,7 @@ async def clinic(
 
 def record(kind: str, **overrides: Any) -> dict[str, Any]:
     mapping = mappings()[kind]
-    fields = mapping.read(E, mapping.rule.sample.shown(E)).fields
+    fields = mapping.read(E, mapping.rule.sample.wire_value(E)).fields
     return mapping.write(E, fields | {"policy_number": ANNA} | overrides, None)
 
 

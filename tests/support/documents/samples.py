@@ -41,7 +41,7 @@ def samples() -> dict[str, Dictionary]:
 def example(kind: str, **overrides: Any) -> dict[str, Any]:
     """Return the canonical fields of the mapping's EMIAS sample, with `overrides` applied."""
     mapping = MAPPINGS[kind]
-    return mapping.read(Side.EMIAS, mapping.rule.sample.shown(Side.EMIAS)).fields | overrides
+    return mapping.read(Side.EMIAS, mapping.rule.sample.wire_value(Side.EMIAS)).fields | overrides
 
 
 def make(

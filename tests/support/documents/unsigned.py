@@ -28,7 +28,7 @@ async def three_documents(env: ConsoleEnv) -> list[int]:
     assert sample is not None
     for number, clinic in enumerate((*CLINICS, CLINICS[0])):
         fields = {"policyNumber": ANNA, "lpuOid": clinic, "documentId": f"d-{number}"}
-        backend.emias.put("result", sample.shown(Side.EMIAS) | fields)
+        backend.emias.put("result", sample.wire_value(Side.EMIAS) | fields)
     await backend.synchronize()
     anna = links.patient_index(backend.context.cipher, ANNA)
 

@@ -6,7 +6,7 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.preview import doubts, try_record
+from medmost.mapping.preview import field_warnings, try_record
 
 MAPPINGS = load_mappings()
 
@@ -30,9 +30,9 @@ def test_suspect_value_warns_without_rejection(
 ) -> None:
     mapping = MAPPINGS[kind]
     doc = mapping.rule.sample.emias | changed
-    warnings = doubts(mapping, Side.EMIAS, mapping.read(Side.EMIAS, doc).fields)
+    warnings = field_warnings(mapping, Side.EMIAS, mapping.read(Side.EMIAS, doc).fields)
     assert list(warnings) == ([field] if field else [])
     trial = try_record(mapping, Side.EMIAS, doc)
-    assert trial.fits
+    assert trial.is_valid
     notes = [step.note_en for step in trial.steps if step.field == field]
     assert all(message in note for note in notes)

@@ -9,9 +9,9 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.load import OURS, load_mapping
+from medmost.mapping.load import BUILTIN_DIR, load_mapping
 
-SLOT = (OURS / "slot.yaml").read_text(encoding="utf-8")
+SLOT = (BUILTIN_DIR / "slot.yaml").read_text(encoding="utf-8")
 
 INVALID_RULES = [
     ("source: emias", "sorce: emias", "MM-MAP-WORD", "", 'perhaps "source"?'),

@@ -85,7 +85,7 @@ def by_format(lens: Lens, wire: Any) -> tuple[Any, bool]:
 def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf: RowField) -> None:
     mapping, lens, location = MAPPINGS[kind], lens_of(leaf, side), leaf.place(side)
     assert lens is not None
-    sample = mapping.rule.sample.shown(side)
+    sample = mapping.rule.sample.wire_value(side)
     wire_codes = [wire for rule in leaf.codes.values() for wire in rule.wire(side)]
     form = location.form or ""
     missing_classes = classes_of(form)
@@ -106,7 +106,7 @@ class Law:
         self.mapping, self.side, self.field, self.leaf, self.lens = mapping, side, field, leaf, lens
         self.grows = field.style is Style.GROW
         self.writes = field.place(side).writes and lens.writes
-        self.base = mapping.read(side, mapping.rule.sample.shown(side)).fields
+        self.base = mapping.read(side, mapping.rule.sample.wire_value(side)).fields
 
     def holds(self, doc: Doc, sample: Doc, wire: Any) -> None:
         canonical, is_valid = by_format(self.lens, wire)
@@ -135,7 +135,7 @@ class Law:
 def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
     """The fast path for valid records and the field-by-field fallback must return the same values."""
     mapping, rng = MAPPINGS[kind], Random(f"{kind} {side}")
-    sample = mapping.rule.sample.shown(side)
+    sample = mapping.rule.sample.wire_value(side)
     base = mapping.read(side, sample).fields
     fields = [
         field

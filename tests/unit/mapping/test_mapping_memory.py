@@ -9,7 +9,7 @@ import pytest
 
 from medmost.domain.record import BOTH, Side
 from medmost.mapping import cache, load_mappings
-from medmost.mapping.cache import Memory
+from medmost.mapping.cache import MemoDict
 from medmost.mapping.formats import LENSES
 
 MAPPINGS = load_mappings()
@@ -35,9 +35,9 @@ def test_cache_does_not_change_values(form: str) -> None:
 
 
 def test_cache_parses_text_once_and_resets_when_full(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cache, "MOST", 3)
+    monkeypatch.setattr(cache, "MAX_ENTRIES", 3)
     read: list[Any] = []
-    cached = Memory(lambda raw: read.append(raw) or raw.upper())
+    cached = MemoDict(lambda raw: read.append(raw) or raw.upper())
     assert [cached[text] for text in "abcabc"] == list("ABCABC")
     assert read == list("abc")
     assert cached["d"] == "D"
@@ -47,9 +47,9 @@ def test_cache_parses_text_once_and_resets_when_full(monkeypatch: pytest.MonkeyP
 
 
 def test_cache_can_be_cleared() -> None:
-    cached = Memory(str.upper)
+    cached = MemoDict(str.upper)
     assert cached["a"] == "A"
-    cache.forget()
+    cache.clear_caches()
     assert cached == {}
 
 

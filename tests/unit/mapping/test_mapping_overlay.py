@@ -14,7 +14,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.mappings.missing_required import unfilled
 from medmost.mapping import load_mappings
-from medmost.mapping.load import OURS, load_mapping, try_mappings
+from medmost.mapping.load import BUILTIN_DIR, load_mapping, try_mappings
 from support.paths import ROOT
 
 DOCS = ROOT / "docs"
@@ -160,7 +160,7 @@ def test_parents_come_before_their_children(overlay: Path) -> None:
 def test_all_invalid_files_are_reported_together(overlay: Path) -> None:
     (overlay / "policy.yaml").write_text(RENAMED.replace("as: text", "as: txt", 1))
     (overlay / "prescription.yaml").write_text(PRESCRIPTION.replace("as: code", "as: cod", 1))
-    shutil.copyfile(OURS / "visit.yaml", overlay / "visit.yaml")
+    shutil.copyfile(BUILTIN_DIR / "visit.yaml", overlay / "visit.yaml")
     mappings, errors = try_mappings(overlay)
     assert "visit" in mappings
     assert [error.code for error in errors] == ["MM-MAP-RULE", "MM-MAP-RULE"]

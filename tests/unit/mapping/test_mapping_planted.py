@@ -17,7 +17,7 @@ from ruamel.yaml import YAML
 from medmost.domain.errors import Fatal
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping import load_mappings
-from medmost.mapping.load import OURS, load_mapping
+from medmost.mapping.load import BUILTIN_DIR, load_mapping
 from medmost.mapping.overlay import layered
 
 PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
@@ -27,7 +27,7 @@ def merged_file_text(overlay: Path, kind: str) -> str:
     """Return the shipped file with the overlay merged in, as if a user had edited it directly."""
     text, yaml = StringIO(), YAML(typ="safe", pure=True)
     yaml.default_flow_style, yaml.allow_unicode = False, True
-    yaml.dump(layered(YamlSource(overlay), YamlSource(OURS / f"{kind}.yaml")).plain, text)
+    yaml.dump(layered(YamlSource(overlay), YamlSource(BUILTIN_DIR / f"{kind}.yaml")).plain, text)
     return text.getvalue()
 
 

@@ -13,15 +13,15 @@ from typer.testing import CliRunner
 from medmost.cli.main import app
 from medmost.features.mappings.reference import json_schema, page
 from medmost.files.yaml_source import YamlSource
-from medmost.mapping.load import OURS, kind_files
+from medmost.mapping.load import BUILTIN_DIR, kind_files
 from support.paths import ROOT
 
 DOCS = ROOT / "docs"
 SCHEMA = orjson.loads(orjson.dumps(json_schema()))
-SLOT = YamlSource(OURS / "slot.yaml").plain
+SLOT = YamlSource(BUILTIN_DIR / "slot.yaml").plain
 
 
-@pytest.mark.parametrize("file", kind_files(OURS), ids=lambda file: file.stem)
+@pytest.mark.parametrize("file", kind_files(BUILTIN_DIR), ids=lambda file: file.stem)
 def test_shipped_file_matches_schema(file: Path) -> None:
     jsonschema_rs.validate(SCHEMA, YamlSource(file).plain)
 

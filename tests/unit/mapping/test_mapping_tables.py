@@ -9,7 +9,7 @@ import pytest
 from medmost.domain.record import BOTH, Side
 from medmost.mapping import load_mappings, mapping_hash
 from medmost.mapping.language import RowField
-from medmost.mapping.load import OURS
+from medmost.mapping.load import BUILTIN_DIR
 from support.field_tables import KEYS, TABLES
 
 MAPPINGS = load_mappings()
@@ -115,7 +115,7 @@ def test_official_dictionaries_are_named() -> None:
 
 
 def test_changed_sample_keeps_mapping_hash(tmp_path: pytest.TempPathFactory) -> None:
-    text = (OURS / "slot.yaml").read_text(encoding="utf-8")
+    text = (BUILTIN_DIR / "slot.yaml").read_text(encoding="utf-8")
     (tmp_path / "slot.yaml").write_text(text.replace("Первичный приём", "Повторный приём"))
     assert mapping_hash(load_mappings(tmp_path)) == mapping_hash(MAPPINGS)
     assert all(field.place(side) for side in BOTH for field in MAPPINGS["slot"].rule.fields)

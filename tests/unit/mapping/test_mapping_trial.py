@@ -110,7 +110,7 @@ def test_alias_is_reported() -> None:
 @pytest.mark.parametrize("doc", [[], 7, "text", None])
 def test_non_object_document_is_invalid(doc: object) -> None:
     trial = try_record(MAPPINGS["policy"], Side.EMIAS, doc)
-    assert not trial.fits
+    assert not trial.is_valid
     assert trial.steps[0].field == "*"
 
 

@@ -156,7 +156,7 @@ def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str,
     ids = list(erasure.pairs_of(tx, people))
     marks = erasure.erase(tx, cipher, people, act.id, now, actor)
     app.context.behind.take(ids)  # also remove the pairs from memory
-    cache.forget()
+    cache.clear_caches()
     entry = {"act": "person.erase", "actor": actor, "erasure": act.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
     return journal.newest(tx, act="person.erase", limit=1)[0], ErasureEntry(act.id, now, actor, marks)

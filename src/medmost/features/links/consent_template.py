@@ -64,7 +64,7 @@ def load_template(path: Path | None) -> Template:
     source = YamlSource(path, _CODES)
     custom = validate_file(source, Template)
     if not _VERSION.fullmatch(str(custom.version)):
-        raise source.wrong(
+        raise source.error(
             INVALID,
             source.line("$.version"),
             "version",
@@ -81,7 +81,7 @@ def _complete(source: YamlSource, lang: Lang, custom: Wording, builtin: Wording)
     for name, text in custom.phrases.items():
         field = f"{lang}.phrases.{name}"
         if name not in builtin.phrases and not name.startswith("record_"):
-            raise source.wrong(INVALID, source.line(f"$.{field}"), field, _("no such phrase"))
+            raise source.error(INVALID, source.line(f"$.{field}"), field, _("no such phrase"))
         _check_placeholders(source, field, text, builtin.phrases.get(name, ""))
     return Wording(custom.consent, builtin.phrases | custom.phrases)
 
@@ -97,7 +97,7 @@ def _check_placeholders(source: YamlSource, field: str, text: str, builtin: str)
         message = _("the placeholder {{{missing}}} is missing").format(missing=missing[0])
     else:
         return
-    raise source.wrong(INVALID, source.line(f"$.{field}"), field, message)
+    raise source.error(INVALID, source.line(f"$.{field}"), field, message)
 
 
 def fill(text: str, values: Mapping[str, str]) -> str:

@@ -145,7 +145,7 @@ def try_(
         as_json(msgspec.to_builtins(trial_result(trial)))
     else:
         show_trial(mapping, trial)
-    raise typer.Exit(0 if trial.fits else 1)
+    raise typer.Exit(0 if trial.is_valid else 1)
 
 
 def _record(file: Path) -> tuple[Any, str]:
@@ -326,11 +326,11 @@ def show(
 ) -> None:
     """Print a data type's mapping as a table, a file or compiled code."""
     from medmost.features.mappings.tables import markdown
-    from medmost.mapping.load import OURS, kind_files
+    from medmost.mapping.load import BUILTIN_DIR, kind_files
 
     mapping = _one(config, kind)
     if yaml:
-        files = (*kind_files(OURS), *kind_files(config_folder(config) / "kinds"))
+        files = (*kind_files(BUILTIN_DIR), *kind_files(config_folder(config) / "kinds"))
         source = next(file for file in files if file.stem == kind)
         format_name, text = "yaml", source.read_text(encoding="utf-8").rstrip()
     elif python:

@@ -19,7 +19,7 @@ from medmost.features.mappings.schemas import (
     ShowCrosswalk,
     ShowDrift,  # fmt: skip
 )
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField
 from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
@@ -106,9 +106,11 @@ def _patches(app: App, found: list[drift.DriftRow]) -> dict[str, str]:
     return patches
 
 
-def _finding(one: drift.DriftRow) -> Finding:
+def _finding(one: drift.DriftRow) -> SchemaChange:
     members = {"what": one.what, "risk": one.risk, "field": one.field, "at": one.at, "to": one.moved_to}
-    return msgspec.convert({**members, "formats": [name for name in one.formats.split(",") if name]}, Finding)
+    return msgspec.convert(
+        {**members, "formats": [name for name in one.formats.split(",") if name]}, SchemaChange
+    )
 
 
 async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:

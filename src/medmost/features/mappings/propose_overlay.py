@@ -8,7 +8,7 @@ from typing import Any
 import yaml
 
 from medmost.domain.record import Side
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule
 
 HEAD = (
@@ -21,7 +21,7 @@ HEAD = (
 )
 
 
-def propose(rule: KindRule, found: Sequence[tuple[Side, Finding]]) -> str | None:
+def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str | None:
     """Return an overlay for a kind, or None if no finding can be fixed by a mapping change."""
     fields: dict[str, dict[str, Any]] = {}
     notes: list[str] = []
@@ -40,7 +40,7 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, Finding]]) -> str | None
     return HEAD.format(kind=rule.kind) + "".join(notes) + text
 
 
-def _place(rule: KindRule, side: Side, one: Finding) -> dict[str, Any] | None:
+def _place(rule: KindRule, side: Side, one: SchemaChange) -> dict[str, Any] | None:
     field = next((field for field in rule.fields if field.name == one.field), None)
     place = field.place(side) if field is not None else None
     if place is None or "[]" in one.at + one.to:  # a member of a list's rows
@@ -53,5 +53,5 @@ def _place(rule: KindRule, side: Side, one: Finding) -> dict[str, Any] | None:
     return None
 
 
-def _note(side: Side, one: Finding) -> str:
+def _note(side: Side, one: SchemaChange) -> str:
     return f"# {side.value}: {one.what} {one.field} ({one.at}) — требует проверки / needs review\n"

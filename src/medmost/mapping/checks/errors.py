@@ -20,62 +20,64 @@ _SYSTEMS = Path(__file__).parents[2] / "systems"
 
 
 @cache
-def shipped_places(side: Side) -> frozenset[str]:
+def builtin_metadata_paths(side: Side) -> frozenset[str]:
     """Return the paths of the record metadata, as defined in the file of the side's built-in system."""
     record = YamlSource(_SYSTEMS / f"{side.value}.yaml", SYSTEM_FILE).plain["record"]
-    places = (
+    paths = (
         record["id"],
         record["version"]["at"],
         record["changed"]["at"],
         record["origin"],
         record["deleted"],
     )
-    return frozenset(places) | MOVED
+    return frozenset(paths) | MOVED
 
 
 class RuleErrors:
     """A factory for the validation errors of one mapping file."""
 
     def __init__(
-        self, rule: KindRule, located: YamlSource, own_places: Mapping[Side, frozenset[str]] | None = None
+        self, rule: KindRule, located: YamlSource, metadata_paths: Mapping[Side, frozenset[str]] | None = None
     ) -> None:
-        """Initialize the factory. `own_places` lists the metadata paths of systems that are not built in."""
-        own = own_places or {}
-        self.envelope = {side: own[side] if side in own else shipped_places(side) for side in Side}
+        """Initialize the factory. `metadata_paths` is given for systems that are not built in."""
+        own = metadata_paths or {}
+        self.envelope = {side: own[side] if side in own else builtin_metadata_paths(side) for side in Side}
         self.rule = rule
         self.located = located
 
     def field(self, name: str) -> FieldRule:
         return next(field for field in self.rule.fields if field.name == name)
 
-    def place_of(self, name: str, word: str) -> str:
+    def keyword_path(self, name: str, keyword: str) -> str:
         """Return the path of a field's keyword in the file."""
         index = next(index for index, field in enumerate(self.rule.fields) if field.name == name)
-        return f"$.fields[{index}].{word}"
+        return f"$.fields[{index}].{keyword}"
 
     def blamed(self, where: str, *others: str) -> str:
         """Return the first conflicting path that the overlay defines, because the base file was valid."""
         return next((path for path in (where, *others) if self.located.own(path)), where)
 
-    def wrong(self, where: str, field: str, message: Message, allowed: Iterable[object] = ()) -> Fatal:
+    def error(self, where: str, field: str, message: Message, allowed: Iterable[object] = ()) -> Fatal:
         """Return an error for the line of `where`, which is a path in the file."""
         listed = ", ".join(str(value) for value in allowed)
         if listed:
             message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
-        return self.located.wrong("MM-MAP-RULE", self.located.line(where), field, message)
+        return self.located.error("MM-MAP-RULE", self.located.line(where), field, message)
 
-    def unknown(self, where: str, field: str, message: Message, word: str, allowed: Iterable[str]) -> Fatal:
+    def unknown(
+        self, where: str, field: str, message: Message, keyword: str, allowed: Iterable[str]
+    ) -> Fatal:
         """Return an error for an unknown name, with a suggestion if there is a close match.
 
         `ru` (in the genitive case) and `en` describe the type of the missing item.
         """
         allowed = list(allowed)
-        near = suggest_spelling(word, allowed)
+        near = suggest_spelling(keyword, allowed)
         listed = allowed if len(allowed) <= 40 else ()
-        return self.wrong(
+        return self.error(
             where,
             field,
-            _('there is no {reason} "{word}"{near}').format(reason=message, word=word, near=near),
+            _('there is no {reason} "{word}"{near}').format(reason=message, word=keyword, near=near),
             listed,
         )
 

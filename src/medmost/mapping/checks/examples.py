@@ -40,7 +40,7 @@ def examples(errors: RuleErrors, mapping: KindMapping) -> Iterator[Fatal]:
         return
     changed = _overlay_fields(errors)
     for side in BOTH:
-        yield from _check_sample(errors, mapping, side, errors.rule.sample.shown(side), changed)
+        yield from _check_sample(errors, mapping, side, errors.rule.sample.wire_value(side), changed)
 
 
 def _overlay_fields(errors: RuleErrors) -> frozenset[str]:
@@ -81,7 +81,7 @@ def _check_field(errors: RuleErrors, field: RowField, side: Side, where: str) ->
         blamed = errors.blamed(at, f"{where}.codes.{example.value}", form)
         # An overlay may use a different value for a code than the built-in example does. If the previous
         # value now belongs to another code, the two have been swapped.
-        if blamed == at or not field.codes or code_text(example.shown(side)) in lens.known:
+        if blamed == at or not field.codes or code_text(example.wire_value(side)) in lens.known:
             yield from _check_example(errors, field, example, side, blamed)
 
 
@@ -103,7 +103,7 @@ def _check_example(
     hint = _OTHER_FORMAT if where.endswith(".as") else EMPTY
     lens = lens_of(field, side)
     assert lens is not None
-    wire = example.shown(side)
+    wire = example.wire_value(side)
     for other in (*(() if wire is msgspec.UNSET else (wire,)), *example.reads.get(side, ())):
         yield from _check_read(errors, field, lens, other, example.value, where, side, hint)
     if wire is msgspec.UNSET or example.value is None or not lens.writes:
@@ -111,7 +111,7 @@ def _check_example(
     written = _attempt(lens.write, example.value)
     if written != wire or written.__class__ is not wire.__class__:
         written, wire = _distinguishable(written, wire)
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _('{system}: "{example}" is written as "{written}", the example has "{wire}"{hint}').format(
@@ -126,7 +126,7 @@ def _check_round_trip(
     """Check that a canonical value is unchanged after it is written and read back."""
     read_back = _attempt(lens.read, _attempt(lens.write, value))
     if read_back != value or read_back.__class__ is not value.__class__:
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _('{system}: the value "{value}", once written, reads as "{read_back}"').format(
@@ -148,7 +148,7 @@ def _check_read(
     read = _attempt(lens.read, wire)
     if read != value or read.__class__ is not value.__class__:
         read, value = _distinguishable(read, value)
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _('{system}: "{wire}" reads as "{read}", not "{value}"{hint}').format(
@@ -208,7 +208,7 @@ def _check_sample(
     numbers = {field.name: index for index, field in enumerate(errors.rule.fields)}
     for problem in problems:
         name = re.split(r"[.\[]", problem.field)[0]
-        yield errors.wrong(
+        yield errors.error(
             f"$.fields[{numbers[name]}].{side}" if name in numbers else where,
             problem.field,
             _("the sample does not fit: {reason} ({value_class}); {allowed}").format(
@@ -262,7 +262,7 @@ def _check_misplaced(
             letters or (sample_path[-1:] == keys[-1:] and not _is_mapped(rules, side, sample_path))
         ):
             actual, declared = ".".join(sample_path), ".".join(keys)
-            yield errors.wrong(
+            yield errors.error(
                 f"{where}[{index}].{side}",
                 field.name,
                 _(
@@ -302,7 +302,7 @@ def _check_sample_value(
 
 
 def _mismatch_error(errors: RuleErrors, name: str, side: Side, example: Any, read: Any, where: str) -> Fatal:
-    return errors.wrong(
+    return errors.error(
         where,
         name,
         _(
@@ -316,7 +316,7 @@ def _round_trip(
 ) -> Iterator[Fatal]:
     """Check that rewriting the sample does not change it, and that a new document has the same values."""
     if mapping.write(side, fields, doc) != doc:
-        yield errors.wrong(f"$.sample.{side}", "", _("writing the sample changes it"))
+        yield errors.error(f"$.sample.{side}", "", _("writing the sample changes it"))
     new = mapping.write(side, fields, None)
     for index, field in enumerate(errors.rule.fields):
         place = field.place(side)
@@ -325,7 +325,7 @@ def _round_trip(
         at = f"$.fields[{index}]"
         if field.style is Style.GROW:
             if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
-                yield errors.wrong(at, field.name, _("the history is not written completely"))
+                yield errors.error(at, field.name, _("the history is not written completely"))
             continue
         keys = path_writer.keys_of(paths.parse(place.at) or ())
         written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
@@ -333,7 +333,7 @@ def _round_trip(
             continue
         if written != expected or written.__class__ is not expected.__class__:
             written, expected = _distinguishable(written, expected)
-            yield errors.wrong(
+            yield errors.error(
                 at,
                 field.name,
                 _('{system}: the sample has "{expected}", but "{written}" is written').format(

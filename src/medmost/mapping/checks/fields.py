@@ -10,7 +10,7 @@ from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Side
 from medmost.domain.values import normalize
 from medmost.mapping.checks.errors import RuleErrors
-from medmost.mapping.checks.homoglyphs import doubtful
+from medmost.mapping.checks.homoglyphs import check_homoglyphs
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import DataClass, FieldRule, Place, RowField
@@ -37,10 +37,10 @@ def fields(errors: RuleErrors) -> Iterator[Fatal]:
 
 def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
     if not field.name.isidentifier() or not field.name.isascii():
-        yield errors.wrong(where, field.name, _("a field name: latin letters, digits, _"))
+        yield errors.error(where, field.name, _("a field name: latin letters, digits, _"))
     sides = [side for side in BOTH if field.place(side) is not None]
     if not sides:
-        yield errors.wrong(where, field.name, _("the field is not mapped in either system"), BOTH)
+        yield errors.error(where, field.name, _("the field is not mapped in either system"), BOTH)
     yield from _check_semantics(errors, field, where)
     if isinstance(field, FieldRule) and field.rows:
         return
@@ -52,7 +52,7 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         return
     canons = {lens.canon for side in sides if (lens := lens_of(field, side)) is not None}
     if len(canons) > 1:
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _("the systems' formats have different value types: {types}").format(
@@ -60,13 +60,13 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
             ),
         )
     if field.words and not canons <= _NUMBERS:
-        yield errors.wrong(f"{where}.words", field.name, _("words requires a numeric format"))
+        yield errors.error(f"{where}.words", field.name, _("words requires a numeric format"))
     if field.empty is not None and field.codes:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.empty", field.name, _("empty cannot be combined with a dictionary (codes)")
         )
     if field.nsi is not None and not canons <= set(_CODED):
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.nsi", field.name, _("only a field with codes can refer to an НСИ dictionary")
         )
 
@@ -76,7 +76,7 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
     if field.fhir is not None:
         element = _ELEMENT.fullmatch(field.fhir)
         if element is None or element[1] not in errors.rule.resources:
-            yield errors.wrong(
+            yield errors.error(
                 f"{where}.fhir",
                 field.name,
                 _('"{fhir}" is not an element of the data type\'s resources').format(fhir=field.fhir),
@@ -84,18 +84,18 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
             )
     forms = {place.form for side in BOTH if (place := field.place(side)) is not None}
     if forms & _IDENTIFYING_FORMATS and field.data is not None and field.data is not DataClass.IDENTITY:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.data", field.name, _("this field identifies a patient: set data: identity")
         )
     if field.data is DataClass.NONE and (field.fhir or "").startswith("Patient."):
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.data",
             field.name,
             _("{fhir} describes the patient, so its data class cannot be none").format(fhir=field.fhir),
             [data_class for data_class in DataClass if data_class is not DataClass.NONE],
         )
     if field.nsi is not None and normalize.oid(field.nsi) != field.nsi:
-        yield errors.wrong(f"{where}.nsi", field.name, _('"{nsi}" is not an OID').format(nsi=field.nsi))
+        yield errors.error(f"{where}.nsi", field.name, _('"{nsi}" is not an OID').format(nsi=field.nsi))
 
 
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
@@ -109,7 +109,7 @@ def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) 
         failures = list(_check_format(errors, field, copy.form, at, writes=True))
         yield from failures
         if not failures and place.form in LENSES and LENSES[copy.form].canon != LENSES[place.form].canon:
-            yield errors.wrong(at, field.name, _("the copy's format has a different value type"))
+            yield errors.error(at, field.name, _("the copy's format has a different value type"))
 
 
 def _check_format(
@@ -117,13 +117,13 @@ def _check_format(
 ) -> Iterator[Fatal]:
     if field.codes:
         if form is not None:
-            yield errors.wrong(where, field.name, _("a field with a dictionary has no format"))
+            yield errors.error(where, field.name, _("a field with a dictionary has no format"))
     elif form is None:
-        yield errors.wrong(where, field.name, _("no format is specified (as)"), LENSES)
+        yield errors.error(where, field.name, _("no format is specified (as)"), LENSES)
     elif form not in LENSES:
         yield errors.unknown(where, field.name, pgettext("fields", "format"), form, LENSES)
     elif not LENSES[form].writes and writes:
-        yield errors.wrong(
+        yield errors.error(
             where.removesuffix(".as"),
             field.name,
             _('the format "{form}" is only read: it needs writes: false').format(form=form),
@@ -139,9 +139,9 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
             for wire in rule.wire(side):
                 text = normalize.text(str(wire))
                 if text is None:
-                    yield errors.wrong(at, field.name, _("an empty value ({system})").format(system=side))
+                    yield errors.error(at, field.name, _("an empty value ({system})").format(system=side))
                 elif (other_code := code_by_value.get(text.lower())) is not None:
-                    yield errors.wrong(
+                    yield errors.error(
                         errors.blamed(at, f"{where}.{other_code}"),
                         field.name,
                         _('"{wire}" ({system}) means both "{other_code}" and "{code}"').format(
@@ -149,7 +149,7 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
                         ),
                     )
                 elif text.lower() != code and text.lower() in field.codes:
-                    yield errors.wrong(
+                    yield errors.error(
                         at,
                         field.name,
                         _(
@@ -159,10 +159,10 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
                     )
                 else:
                     code_by_value[text.lower()] = code
-                    yield from doubtful(errors, str(wire), at, field.name)
+                    yield from check_homoglyphs(errors, str(wire), at, field.name)
     for code in field.codes if field.crosswalk is None else ():
         if not re.fullmatch(r"[a-z][a-z0-9_-]*", code):
-            yield errors.wrong(
+            yield errors.error(
                 f"{where}.{code}",
                 field.name,
                 _('code "{code}": latin letters, digits, _, -').format(code=code),
@@ -173,7 +173,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
     """Validate `owner` and `source`. A one-way field cannot have an owner."""
     source = field.source or errors.rule.source
     if source is not None and field.owner is not None:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.owner",
             field.name,
             _("{source} is the source of the field (source), so an owner has no effect").format(
@@ -182,17 +182,17 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         )
     sides = [side for side in BOTH if field.place(side) is not None]
     if source is None and field.owner is not None and len(sides) == 1:
-        yield errors.wrong(
+        yield errors.error(
             errors.blamed(f"{where}.owner", f"{where}.{sides[0].other}"),
             field.name,
             _("only {system} has the field, so an owner has no effect: remove owner").format(system=sides[0]),
         )
     if field.source is not None and errors.rule.source is not None:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.source", field.name, _("one system is already the source of the whole data type")
         )
     if source is not None and field.place(source) is None:
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _("the field is taken from {source}, which does not have it").format(source=source),
@@ -203,19 +203,19 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
     rows = [row.name for row in field.rows]
     if not rows:
         if field.row_key:
-            yield errors.wrong(f"{where}.row_key", field.name, _("row_key requires rows"))
+            yield errors.error(f"{where}.row_key", field.name, _("row_key requires rows"))
         return
     if field.codes:
-        yield errors.wrong(f"{where}.codes", field.name, _("a list has no dictionary"))
+        yield errors.error(f"{where}.codes", field.name, _("a list has no dictionary"))
     if field.style is Style.GROW and tuple(rows) != HISTORY_ROW:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.rows",
             field.name,
             _("a history row has other fields"),
             HISTORY_ROW,
         )
     if not field.row_key:
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _("specify the fields that identify a row (row_key), or the rows' unmapped fields will be lost"),
@@ -225,7 +225,7 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
         if name not in rows:
             yield errors.unknown(f"{where}.row_key", field.name, _("row field"), name, rows)
     if field.row_key and set(field.row_key) <= {row.name for row in field.rows if not row.required}:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.row_key",
             field.name,
             _("a row must have at least one required field"),
@@ -233,7 +233,7 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
         )
     for index, row in enumerate(field.rows):
         if row.name in rows[:index]:
-            yield errors.wrong(f"{where}.rows[{index}]", f"{field.name}.{row.name}", _("described twice"))
+            yield errors.error(f"{where}.rows[{index}]", f"{field.name}.{row.name}", _("described twice"))
         yield from _check_field(errors, row, f"{where}.rows[{index}]")
     yield from _check_list_paths(errors, field, where)
 
@@ -244,7 +244,7 @@ def _check_list_paths(errors: RuleErrors, field: FieldRule, where: str) -> Itera
         if place is None:
             continue
         if place.form is not None or place.also or place.copies:
-            yield errors.wrong(f"{where}.{side}", field.name, _("a list has a place only (at)"))
+            yield errors.error(f"{where}.{side}", field.name, _("a list has a place only (at)"))
         for name in place.last:
             if name not in HISTORY_ROW or field.style is not Style.GROW:
                 yield errors.unknown(
@@ -268,11 +268,11 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
     )
     for keyword, required, present, name in requirements:
         if required and not present:
-            yield errors.wrong(
+            yield errors.error(
                 where, field.name, _("style: {name} needs {keyword}").format(name=name, keyword=keyword)
             )
         elif present and not required:
-            yield errors.wrong(
+            yield errors.error(
                 f"{where}.{keyword}",
                 field.name,
                 _("{keyword} requires style: {name}").format(keyword=keyword, name=name),
@@ -283,7 +283,7 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
         missing = list(errors.known(field.leader, f"{where}.leader", field.name))
         yield from missing
         if not missing and errors.field(field.leader).style is not Style.FORWARD:
-            yield errors.wrong(f"{where}.leader", field.name, _("the leading field must have style: forward"))
+            yield errors.error(f"{where}.leader", field.name, _("the leading field must have style: forward"))
 
 
 def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
@@ -292,19 +292,19 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         at = f"{where}.order.{state}"
         yield from errors.codes(field, (state, *onward), at)
         if state in onward:
-            yield errors.wrong(at, field.name, _('"{state}" does not follow itself').format(state=state))
+            yield errors.error(at, field.name, _('"{state}" does not follow itself').format(state=state))
         omitted = [
             far for near in onward for far in field.order.get(near, ()) if far not in onward and far != state
         ]
         cyclic = [near for near in onward if state in field.order.get(near, ())]
         if cyclic:
-            yield errors.wrong(
+            yield errors.error(
                 at,
                 field.name,
                 _('"{state}" and "{cyclic}" follow each other').format(state=state, cyclic=cyclic[0]),
             )
         if omitted:
-            yield errors.wrong(
+            yield errors.error(
                 at,
                 field.name,
                 _('"{omitted}" follows "{state}" by a step: name it too').format(
@@ -314,6 +314,6 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
     named = {*field.order, *(state for onward in field.order.values() for state in onward)}
     for code in field.codes:
         if code not in named:
-            yield errors.wrong(
+            yield errors.error(
                 f"{where}.order", field.name, _('the place of "{code}" is missing').format(code=code)
             )

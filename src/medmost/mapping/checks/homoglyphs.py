@@ -13,10 +13,10 @@ from medmost.translation import gettext as _
 _WORD = re.compile(r"[^\W\d_]+")
 
 
-def doubtful(errors: RuleErrors, text: str, where: str, field: str) -> Iterator[Fatal]:
+def check_homoglyphs(errors: RuleErrors, text: str, where: str, field: str) -> Iterator[Fatal]:
     """Check that a name or value uses NFC, ordinary spaces and a single alphabet in each word."""
     if unicodedata.normalize("NFC", text) != text or text != text.strip() or re.search(r"[^\S ]|  ", text):
-        yield errors.wrong(
+        yield errors.error(
             where,
             field,
             _('"{text}" contains extra or unusual spaces, or decomposed letters (not NFC)').format(text=text),
@@ -24,7 +24,7 @@ def doubtful(errors: RuleErrors, text: str, where: str, field: str) -> Iterator[
     for word in _WORD.findall(text):
         latin = "".join(char for char in word if char.isascii())
         if latin and any("а" <= char.lower() <= "я" or char in "ёЁ" for char in word):
-            yield errors.wrong(
+            yield errors.error(
                 where,
                 field,
                 _('the word "{word}" mixes Russian and Latin letters ({latin})').format(

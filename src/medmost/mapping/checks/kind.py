@@ -69,9 +69,9 @@ def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fa
         if kind not in kinds:
             yield errors.unknown(f"$.parents.{name}", name, _("data type"), kind, kinds)
     if rule.expires is not None and _canon(errors, rule.expires) not in TIME_CANONS:
-        yield errors.wrong("$.expires", rule.expires, _("this field is not a time"))
+        yield errors.error("$.expires", rule.expires, _("this field is not a time"))
     if rule.source is not None and rule.source in rule.creates:
-        yield errors.wrong(
+        yield errors.error(
             errors.blamed("$.creates", "$.source"),
             "",
             _("nothing is created where the data type is taken from ({source})").format(source=rule.source),
@@ -85,7 +85,7 @@ def _check_references(errors: RuleErrors) -> Iterator[Fatal]:
     mentioned = [("key", name) for name in rule.key] + [("parents", name) for name in rule.parents]
     mentioned += [("releases_key", name) for name in rule.releases_key]
     mentioned += [("final", name) for name in rule.final]
-    mentioned += [("on_refused", name) for named in rule.written_on_refusal().values() for name in named]
+    mentioned += [("on_refused", name) for named in rule.written_on_rejection().values() for name in named]
     mentioned += [
         (keyword, name) for keyword, name in (("patient", rule.patient), ("expires", rule.expires)) if name
     ]
@@ -97,16 +97,16 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
     """Check that each key field is required, exists in both systems and is not a list."""
     rule = errors.rule
     if not rule.key or len(set(rule.key)) < len(rule.key):
-        yield errors.wrong("$.key", "", _("a key of distinct fields is mandatory"))
+        yield errors.error("$.key", "", _("a key of distinct fields is mandatory"))
     for index, name in enumerate(rule.key):
         field, where = errors.field(name), f"$.key[{index}]"
         if any(field.place(side) is None for side in BOTH):
-            yield errors.wrong(where, name, _("a key field must exist in both systems"))
+            yield errors.error(where, name, _("a key field must exist in both systems"))
         elif field.rows:
-            yield errors.wrong(where, name, _("this field cannot be a key"))
+            yield errors.error(where, name, _("this field cannot be a key"))
         elif not field.required:
-            yield errors.wrong(
-                errors.blamed(where, errors.place_of(name, "required")),
+            yield errors.error(
+                errors.blamed(where, errors.keyword_path(name, "required")),
                 name,
                 _("a key field must be required"),
             )
@@ -115,24 +115,24 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
 def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
     rule = errors.rule
     if rule.personal and rule.patient is None:
-        yield errors.wrong("$.personal", "", _("a personal data type must name its patient"))
+        yield errors.error("$.personal", "", _("a personal data type must name its patient"))
     if rule.personal and len(rule.key) > 1 and rule.patient is not None and rule.patient not in rule.key:
-        yield errors.wrong(
+        yield errors.error(
             "$.key",
             rule.patient,
             _("a key of several fields needs the patient: otherwise different patients' records would match"),
         )
     health = [field.name for field in rule.fields if field.data is DataClass.HEALTH]
     if health and not rule.personal:
-        yield errors.wrong(
-            errors.blamed(errors.place_of(health[0], "data"), "$.personal"),
+        yield errors.error(
+            errors.blamed(errors.keyword_path(health[0], "data"), "$.personal"),
             health[0],
             _("health data is transferred only for linked policies: set personal: true"),
         )
     if rule.patient is not None and (
         _canon(errors, rule.patient) != PATIENT_CANON or not errors.field(rule.patient).required
     ):
-        yield errors.wrong(
+        yield errors.error(
             "$.patient",
             rule.patient,
             _("the patient is named by a required field with the policy number (as: policy number)"),
@@ -149,17 +149,17 @@ def _check_states(errors: RuleErrors) -> Iterator[Fatal]:
 def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
     """Check that `on_refused` writes only valid field values and never changes the key."""
     sides = [side.value for side in BOTH]
-    for code, side in errors.rule.refused_at().items():
+    for code, side in errors.rule.rejecting_systems().items():
         if side not in sides:
-            yield errors.wrong(f"$.on_refused.{code}.at", "", _("there is no such system"), sides)
-    for code, named in errors.rule.written_on_refusal().items():
+            yield errors.error(f"$.on_refused.{code}.at", "", _("there is no such system"), sides)
+    for code, named in errors.rule.written_on_rejection().items():
         for name, value in named.items():
             field, where = errors.field(name), f"$.on_refused.{code}.{name}"
             if name in errors.rule.key:
-                yield errors.wrong(where, name, _("a refusal does not change a record's key"))
+                yield errors.error(where, name, _("a refusal does not change a record's key"))
             elif value is None:
                 if _canon(errors, name) != "text":
-                    yield errors.wrong(
+                    yield errors.error(
                         where, name, _("a rejection message can only be written to a text field")
                     )
             elif field.codes:
@@ -167,18 +167,18 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
             elif field.rows or not all(
                 turns_back(lens, value) for side in BOTH if (lens := lens_of(field, side))
             ):
-                yield errors.wrong(
+                yield errors.error(
                     where, name, _('"{value}" is not a value of this field').format(value=value)
                 )
 
 
 def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:
     """Check `moved_from` and `moved_to` for typos, which would cause moves to be missed silently."""
-    words = sorted(MOVED)
+    keywords = sorted(MOVED)
     for name in ("moved_from", "moved_to"):
         keyword = getattr(errors.rule, name)
-        if keyword is not None and keyword not in words and any(suggest_spelling(keyword, words)):
-            yield errors.unknown(f"$.{name}", "", _("word of the exchange"), keyword, words)
+        if keyword is not None and keyword not in keywords and any(suggest_spelling(keyword, keywords)):
+            yield errors.unknown(f"$.{name}", "", _("word of the exchange"), keyword, keywords)
 
 
 def _canon(errors: RuleErrors, name: str) -> str | None:

@@ -9,14 +9,14 @@ from medmost.domain.record import Side
 from medmost.domain.values import paths
 from medmost.domain.values.path_writer import Key, Keys, keys_of
 from medmost.mapping.checks.errors import RuleErrors
-from medmost.mapping.checks.homoglyphs import doubtful
+from medmost.mapping.checks.homoglyphs import check_homoglyphs
 from medmost.mapping.language import FieldRule, Place, RowField
 from medmost.translation import gettext as _
 
 _HINT = ["name", "section.name", "list[key=value].name", "list[0]"]
 
 
-def places(errors: RuleErrors, fields: Sequence[RowField], side: Side, where: str) -> Iterator[Fatal]:
+def check_paths(errors: RuleErrors, fields: Sequence[RowField], side: Side, where: str) -> Iterator[Fatal]:
     """Validate all paths of one side, including those in list rows."""
     taken: dict[Keys, str] = {}
     for index, field in enumerate(fields):
@@ -27,11 +27,11 @@ def places(errors: RuleErrors, fields: Sequence[RowField], side: Side, where: st
             yield from _check_path(errors, text, field, at, taken)
         if isinstance(field, FieldRule):
             yield from _direction(errors, field, place, side, at)
-            yield from places(errors, field.rows, side, f"{where}[{index}].rows")
+            yield from check_paths(errors, field.rows, side, f"{where}[{index}].rows")
             for name, text in place.last.items():
                 yield from _check_path(errors, text, field, f"{at}.last.{name}", taken)
         elif not place.writes:
-            yield errors.wrong(f"{at}.writes", field.name, _("a row is written as a whole"))
+            yield errors.error(f"{at}.writes", field.name, _("a row is written as a whole"))
     yield from _check_positions(errors, fields, side, where)
     if where == "$.fields":
         yield from _envelope(errors, fields, side)
@@ -48,25 +48,25 @@ def _check_path(
 ) -> Iterator[Fatal]:
     steps = paths.parse(text)
     if steps is None:
-        yield errors.wrong(where, field.name, _('"{text}" is not a path').format(text=text), _HINT)
+        yield errors.error(where, field.name, _('"{text}" is not a path').format(text=text), _HINT)
         return
-    yield from doubtful(errors, text, where, field.name)
+    yield from check_homoglyphs(errors, text, where, field.name)
     keys = keys_of(steps)
     if isinstance(field, FieldRule) and field.rows and any(step.picks for step in steps):
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _('the list "{text}" has a place of its own, not one in a row of another').format(text=text),
             _HINT[:2],
         )
     if any(_overlaps(keys, mark) for mark in _selector_paths(keys)):
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _('the path "{text}" identifies the row, so it cannot hold a field').format(text=text),
         )
     if owner := _owner_of(keys, taken):
-        yield errors.wrong(
+        yield errors.error(
             where, field.name, _('the place "{text}" belongs to {owner}').format(text=text, owner=owner)
         )
     taken[keys] = field.name
@@ -111,7 +111,7 @@ def _check_positions(
             if any(field.required or field.empty is not None for __, field in rows[row]):
                 continue
             (index, field), later = rows[row][0], rows[max(rows)][0][1].name
-            yield errors.wrong(
+            yield errors.error(
                 f"{where}[{index}].{side}",
                 field.name,
                 _(
@@ -125,7 +125,7 @@ def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Ite
         place = field.place(side)
         for text in _all_paths(place) if place is not None else ():
             if text in errors.envelope[side]:
-                yield errors.wrong(
+                yield errors.error(
                     f"$.fields[{index}].{side}",
                     field.name,
                     _('"{text}" is reserved by the exchange protocol and is not a record field').format(
@@ -146,11 +146,11 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
             continue
         where, steps = f"$.constants[{index}]", paths.parse(constant.at)
         if steps is None or constant.at in errors.envelope[side]:
-            yield errors.wrong(where, "", _('"{at}" is not a path').format(at=constant.at), _HINT)
+            yield errors.error(where, "", _('"{at}" is not a path').format(at=constant.at), _HINT)
             continue
         keys = keys_of(steps)
         if owner := _owner_of(keys, taken):
-            yield errors.wrong(
+            yield errors.error(
                 where,
                 owner,
                 _('the place of the constant "{at}" belongs to {owner}').format(at=constant.at, owner=owner),
@@ -162,15 +162,15 @@ def _direction(errors: RuleErrors, field: FieldRule, place: Place, side: Side, w
     """Allow `writes: false` only on the side that is the field's source, and only with a `reason`."""
     source = field.source or errors.rule.source
     if not place.writes and source is not side and field.place(side.other) is not None:
-        yield errors.wrong(
+        yield errors.error(
             f"{where}.writes",
             field.name,
             _("only the source of a field can be read-only (source: {system})").format(system=side),
         )
     if not place.writes and place.copies:
-        yield errors.wrong(f"{where}.copies", field.name, _("a field that is not written cannot have copies"))
+        yield errors.error(f"{where}.copies", field.name, _("a field that is not written cannot have copies"))
     if place.writes == (place.reason is not None):
-        yield errors.wrong(
+        yield errors.error(
             where,
             field.name,
             _("a reason (reason: {ru, en}) is required if writes is false, and not allowed otherwise"),

@@ -16,7 +16,7 @@ from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.checks.examples import examples
 from medmost.mapping.checks.fields import fields
 from medmost.mapping.checks.kind import check_kind_settings
-from medmost.mapping.checks.paths import places
+from medmost.mapping.checks.paths import check_paths
 from medmost.mapping.clinical_parts import unknown_parts, with_system_members
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.language import KindRule
@@ -31,11 +31,11 @@ class KindChecker:
         rule: KindRule,
         located: YamlSource,
         kinds: Iterable[str],
-        own_places: Mapping[Side, frozenset[str]] | None = None,
+        metadata_paths: Mapping[Side, frozenset[str]] | None = None,
     ) -> None:
         self.kinds = tuple(kinds)
-        self.say = RuleErrors(rule, located, own_places)
-        self.rule = with_system_members(rule, self.say.envelope)
+        self.errors = RuleErrors(rule, located, metadata_paths)
+        self.rule = with_system_members(rule, self.errors.envelope)
 
     def check(self) -> KindMapping:
         """Return the compiled mapping, or raise a single Fatal that lists every error."""
@@ -46,7 +46,7 @@ class KindChecker:
 
     def problems(self) -> Iterator[Fatal]:
         """Yield the errors of the first validation stage that fails."""
-        for stage in (self._names, lambda: check_kind_settings(self.say, self.kinds), self._examples):
+        for stage in (self._names, lambda: check_kind_settings(self.errors, self.kinds), self._examples):
             count = 0
             for count, problem in enumerate(stage(), 1):  # noqa: B007  # used after the loop
                 yield problem
@@ -55,9 +55,9 @@ class KindChecker:
 
     def _names(self) -> Iterator[Fatal]:
         """Validate the names, fields and paths that the later stages depend on."""
-        rule, errors = self.rule, self.say
+        rule, errors = self.rule, self.errors
         if rule.kind != errors.located.path.stem:
-            yield errors.wrong(
+            yield errors.error(
                 "$.kind",
                 "",
                 _('the file name does not match the data type "{kind}"').format(kind=rule.kind),
@@ -65,13 +65,13 @@ class KindChecker:
             )
         for keyword in ("kind", "collection"):
             if not (name := getattr(rule, keyword)).replace("-", "_").isidentifier() or not name.isascii():
-                yield errors.wrong(
+                yield errors.error(
                     f"$.{keyword}", "", _('name "{name}": latin letters, digits, -').format(name=name)
                 )
         if not rule.fields:
-            yield errors.wrong("$.fields", "", _("the data type has no fields"))
+            yield errors.error("$.fields", "", _("the data type has no fields"))
         for side, part in unknown_parts(rule):
-            yield errors.wrong(
+            yield errors.error(
                 f"$.clinical_parts.{side}",
                 "",
                 _('clinical_parts: no field is read from the part "{part}"').format(part=part),
@@ -79,10 +79,10 @@ class KindChecker:
         yield from _check_duplicates(errors)
         yield from fields(errors)
         for side in BOTH:
-            yield from places(errors, rule.fields, side, "$.fields")
+            yield from check_paths(errors, rule.fields, side, "$.fields")
 
     def _examples(self) -> Iterator[Fatal]:
-        return examples(self.say, KindMapping(self.rule))
+        return examples(self.errors, KindMapping(self.rule))
 
 
 def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
@@ -90,7 +90,7 @@ def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
     for index, field in enumerate(errors.rule.fields):
         if field.name in names:
             where = f"$.fields[{index}]"
-            yield errors.wrong(where, field.name, _("the field is described twice"))
+            yield errors.error(where, field.name, _("the field is described twice"))
         names.append(field.name)
 
 
@@ -105,7 +105,7 @@ def family(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fatal]:
         errors = RuleErrors(rule, located)
         if (other := collections.setdefault(rule.collection, rule.kind)) != rule.kind:
             failures.append(
-                errors.wrong(
+                errors.error(
                     "$.collection",
                     "",
                     _('the collection belongs to the data type "{other}"').format(other=other),
@@ -121,7 +121,7 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
     """Check that the parent's natural key is a single field of the same type as the referencing field."""
     where = f"$.parents.{name}"
     if len(parent.key) != 1:
-        return errors.wrong(
+        return errors.error(
             where,
             name,
             _('the data type "{kind}" has a composite key, so a single field cannot reference it').format(
@@ -132,7 +132,7 @@ def _check_parent(errors: RuleErrors, name: str, parent: KindRule) -> Fatal | No
     if child_types == parent_types:
         return None
     type_names = " / ".join(sorted(child_types)), " / ".join(sorted(parent_types))
-    return errors.wrong(
+    return errors.error(
         where,
         name,
         _(

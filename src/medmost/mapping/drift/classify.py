@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.domain.record import Doc, Side
 from medmost.mapping.compiler import lens_of
-from medmost.mapping.drift.profile import NULL, LearnedSchema, Profile
+from medmost.mapping.drift.profile import NULL, LearnedSchema, SchemaLearner
 from medmost.mapping.formats import LENSES, Lens
 from medmost.mapping.language import FieldRule, KindRule, RowField
 from medmost.mapping.preview import wire_at
@@ -26,15 +26,15 @@ LEARNED = 50
 """The number of records to learn from before any change is reported."""
 EXPECTED = 0.5
 """A field is expected if more than this fraction of the records contain it."""
-CERTAIN, DOUBT = 0.98, 1e-3
+MAX_SHARE, SIGNIFICANCE = 0.98, 1e-3
 """The cap on a field's estimated frequency, and the probability below which a run is significant."""
 RARE = 0.1
 """An alternative path used by less than this fraction of records does not replace the primary path."""
-LEAST_RUN = 3
+MIN_RUN = 3
 """The minimum run of distinct records before a field is considered lost or unreadable."""
-ALWAYS, LONG_RUN, HARD_DOUBT = 0.995, 8, 1e-6
+ALWAYS, LONG_RUN, STRICT_SIGNIFICANCE = 0.995, 8, 1e-6
 """A field with a frequency below `ALWAYS` is sometimes omitted, so it needs a longer, less likely run."""
-ALIKE = 0.55
+MIN_SIMILARITY = 0.55
 """The minimum similarity at which two names are considered a rename."""
 _LOOSE = frozenset({"text", "name", "code"})
 """Formats that accept any text. For these, only name similarity can identify a renamed field."""
@@ -44,7 +44,7 @@ AMOUNTS = frozenset({"text", "whole", "number"})
 """The types that are valid for a numeric field that also accepts text."""
 
 
-class Finding(msgspec.Struct, frozen=True, kw_only=True):
+class SchemaChange(msgspec.Struct, frozen=True, kw_only=True):
     """A detected schema change.
 
     `field` is empty for an unmapped path. `to` is the new path, and `formats` lists the formats that can
@@ -66,37 +66,39 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
 def classify_record(
     rule: KindRule,
     side: Side,
-    shape: LearnedSchema,
+    schema: LearnedSchema,
     own: frozenset[str],
     doc: Doc,
-    shown: dict[str, str],
+    present: dict[str, str],
     taken: frozenset[str] = frozenset(),
-) -> list[Finding]:
-    """Return the findings for a record with a new signature. `shown` maps its paths to their types.
+) -> list[SchemaChange]:
+    """Return the findings for a record with a new signature. `present` maps its paths to their types.
 
     The result is empty until enough records are learned. `taken` lists the new paths that are already
     attributed to a known field.
     """
-    if shape.records < LEARNED:
+    if schema.records < LEARNED:
         return []
-    unknown = [at for at in unknown_places(rule, side, shape, own, shown) if at not in taken]
-    findings = _renamed(rule, side, shape, doc, shown, [at for at in unknown if "[]" not in at])
+    unknown = [at for at in unknown_paths(rule, side, schema, own, present) if at not in taken]
+    findings = _renamed(rule, side, schema, doc, present, [at for at in unknown if "[]" not in at])
     mapped = {at: field for field in rule.fields for at in source_paths(field, side)}
     named = {finding.to for finding in findings} | set(mapped)
     findings += [
-        Finding(what="new", risk="safe", field="", at=at)
+        SchemaChange(what="new", risk="safe", field="", at=at)
         for at in unknown
         if at not in named and "[]" not in at
     ]
     return findings
 
 
-def unknown_places(
-    rule: KindRule, side: Side, shape: LearnedSchema, own: frozenset[str], shown: Iterable[str]
+def unknown_paths(
+    rule: KindRule, side: Side, schema: LearnedSchema, own: frozenset[str], present: Iterable[str]
 ) -> list[str]:
     """Return the paths that are not in the learned schema, the mapping or the system's metadata."""
     mapped = names_read(rule, side)
-    return [at for at in shown if at not in shape.leaves and at not in mapped and at.split(".")[0] not in own]
+    return [
+        at for at in present if at not in schema.leaves and at not in mapped and at.split(".")[0] not in own
+    ]
 
 
 def names_read(rule: KindRule, side: Side) -> frozenset[str]:
@@ -110,15 +112,15 @@ def names_read(rule: KindRule, side: Side) -> frozenset[str]:
 
 
 def classify_types(
-    rule: KindRule, side: Side, shape: LearnedSchema, doc: Doc, shown: dict[str, str]
-) -> list[Finding]:
+    rule: KindRule, side: Side, schema: LearnedSchema, doc: Doc, present: dict[str, str]
+) -> list[SchemaChange]:
     """Return the findings for values in one record whose type is new for their path."""
-    if shape.records < LEARNED:
+    if schema.records < LEARNED:
         return []
-    leaves = shape.leaves
+    leaves = schema.leaves
     unexpected = [
         at
-        for at, type_ in shown.items()
+        for at, type_ in present.items()
         if at in leaves and leaves[at].types and type_ not in leaves[at].types
     ]
     if not unexpected:
@@ -127,9 +129,9 @@ def classify_types(
     mapped = {at: field for field in rule.fields for at in source_paths(field, side)}
     for at in unexpected:
         field = mapped.get(at)
-        if field is not None and shown[at] == NULL:
-            findings.append(Finding(what="null", risk="risky", field=field.name, at=at))
-        elif field is not None and field.words and shown[at] in AMOUNTS:
+        if field is not None and present[at] == NULL:
+            findings.append(SchemaChange(what="null", risk="risky", field=field.name, at=at))
+        elif field is not None and field.words and present[at] in AMOUNTS:
             continue
         elif field is not None:
             findings.append(_retyped(field, side, at, wire_at(doc, at)))
@@ -148,40 +150,40 @@ def sections_of(rule: KindRule, side: Side) -> tuple[str, ...]:
 
 
 def _renamed(
-    rule: KindRule, side: Side, shape: LearnedSchema, doc: Doc, shown: dict[str, str], unknown: list[str]
-) -> list[Finding]:
+    rule: KindRule, side: Side, schema: LearnedSchema, doc: Doc, present: dict[str, str], unknown: list[str]
+) -> list[SchemaChange]:
     """Find missing fields whose value may have moved to a new path.
 
     The absence of a rarely used field is not evidence, so both its format and its name must match.
     """
-    findings: list[Finding] = []
+    findings: list[SchemaChange] = []
     missing = [
         field
         for field in rule.fields
         if not field.rows
         and (at := source_paths(field, side))
-        and shape.share(at)
-        and not set(at) & set(shown)
+        and schema.share(at)
+        and not set(at) & set(present)
     ]
     for to in unknown:
         rated = [
             (score, field)
             for field in missing
-            if (score := likeness(field, side, to, wire_at(doc, to))) > 0
-            and (score >= 1.0 + ALIKE or shape.share(source_paths(field, side)) > EXPECTED)
+            if (score := relocation_score(field, side, to, wire_at(doc, to))) > 0
+            and (score >= 1.0 + MIN_SIMILARITY or schema.share(source_paths(field, side)) > EXPECTED)
         ]
         if rated:
             field = max(rated, key=lambda pair: pair[0])[1]
             missing.remove(field)
             findings.append(
-                Finding(
+                SchemaChange(
                     what="renamed", risk="breaking", field=field.name, at=source_paths(field, side)[0], to=to
                 )
             )
     return findings
 
 
-def likeness(field: RowField, side: Side, to: str, wire: Any) -> float:
+def relocation_score(field: RowField, side: Side, to: str, wire: Any) -> float:
     """Score a path as the field's new location. The score is 0 if the value is invalid for the field."""
     lens = lens_of(field, side)
     if lens is None or not reads(lens, wire):
@@ -189,7 +191,7 @@ def likeness(field: RowField, side: Side, to: str, wire: Any) -> float:
     names = [at.rpartition(".")[2].lower() for at in source_paths(field, side)]
     similarity = max(SequenceMatcher(None, name, to.rpartition(".")[2].lower()).ratio() for name in names)
     if not field.codes and (lens.canon in _LOOSE or field.words):
-        return similarity if similarity >= ALIKE else 0.0
+        return similarity if similarity >= MIN_SIMILARITY else 0.0
     return 1.0 + similarity
 
 
@@ -201,11 +203,11 @@ def reads(lens: Lens, wire: Any) -> bool:
         return False
 
 
-def _retyped(field: FieldRule, side: Side, at: str, wire: Any) -> Finding:
+def _retyped(field: FieldRule, side: Side, at: str, wire: Any) -> SchemaChange:
     lens = lens_of(field, side)
     if lens is not None and reads(lens, wire):
-        return Finding(what="retyped", risk="risky", field=field.name, at=at)
-    return Finding(
+        return SchemaChange(what="retyped", risk="risky", field=field.name, at=at)
+    return SchemaChange(
         what="retyped", risk="breaking", field=field.name, at=at, formats=formats_for(field, side, wire)
     )
 
@@ -218,23 +220,25 @@ def formats_for(field: FieldRule, side: Side, wire: Any) -> tuple[str, ...]:
     return tuple(name for name, other in LENSES.items() if other.canon == lens.canon and reads(other, wire))
 
 
-def lacking(rule: KindRule, side: Side, profile: Profile, told: Hashable) -> frozenset[str]:
+def find_missing_fields(
+    rule: KindRule, side: Side, profile: SchemaLearner, signature: Hashable
+) -> frozenset[str]:
     """Return the expected fields that a signature is missing, once enough records are learned."""
-    if told not in profile.lacking:
-        shape, shown = profile.shape, set(profile.known[told])
-        profile.lacking[told] = frozenset(
+    if signature not in profile.missing_fields:
+        schema, present = profile.schema, set(profile.known[signature])
+        profile.missing_fields[signature] = frozenset(
             field.name
-            for field in (rule.fields if shape.records >= LEARNED else ())
-            if not field.rows and (at := source_paths(field, side)) and _is_missing(shape, at, shown)
+            for field in (rule.fields if schema.records >= LEARNED else ())
+            if not field.rows and (at := source_paths(field, side)) and _is_missing(schema, at, present)
         )
-    return profile.lacking[told]
+    return profile.missing_fields[signature]
 
 
-def _is_missing(shape: LearnedSchema, at: tuple[str, ...], shown: set[str]) -> bool:
+def _is_missing(schema: LearnedSchema, at: tuple[str, ...], present: set[str]) -> bool:
     """Return whether an expected field is missing or is present only at a rarely used alternative path."""
-    if at[0] in shown or shape.share(at) <= EXPECTED:
+    if at[0] in present or schema.share(at) <= EXPECTED:
         return False
-    return all(other not in shown or shape.share((other,)) < RARE for other in at[1:])
+    return all(other not in present or schema.share((other,)) < RARE for other in at[1:])
 
 
 def is_lost(share: float, run: int, *, always: bool = False) -> bool:
@@ -244,10 +248,10 @@ def is_lost(share: float, run: int, *, always: bool = False) -> bool:
     """
     # A user who enters several records in a row tends to omit the same fields.
     sometimes_omitted = share < ALWAYS and not always
-    if share <= EXPECTED or run < (LONG_RUN if sometimes_omitted else LEAST_RUN):
+    if share <= EXPECTED or run < (LONG_RUN if sometimes_omitted else MIN_RUN):
         return False
-    probability: float = (1 - min(share, CERTAIN)) ** run
-    return probability < (HARD_DOUBT if sometimes_omitted else DOUBT)
+    probability: float = (1 - min(share, MAX_SHARE)) ** run
+    return probability < (STRICT_SIGNIFICANCE if sometimes_omitted else SIGNIFICANCE)
 
 
 def source_paths(field: RowField, side: Side) -> tuple[str, ...]:

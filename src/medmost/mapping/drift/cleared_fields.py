@@ -11,27 +11,27 @@ import math
 import msgspec
 
 WINDOW_SECONDS, WINDOW_CHANGES = 3600.0, 100
-LEAST = 4
+MIN_CLEARED = 4
 """The minimum number of distinct records that must lose the field within the window."""
-CHANCE = 1e-4
+SIGNIFICANCE = 1e-4
 """The significance level. Losses that are less likely than this are attributed to the system."""
 LOST_AT_FIRST, CHANGED_AT_FIRST = 1, 20
 """The prior estimate: one update in twenty clears the field."""
 
 
-class Change(msgspec.Struct, array_like=True):
+class FieldUpdate(msgspec.Struct, array_like=True):
     """An update to a record that had the field. `at` is in UTC seconds. `lost` means it was cleared."""
 
     at: float
     lost: bool
 
 
-class Emptyings(msgspec.Struct):
+class ClearedCounts(msgspec.Struct):
     """Counters of how often updates cleared one field. The totals do not include `recent`."""
 
     changed: int = 0
     lost: int = 0
-    recent: list[Change] = []
+    recent: list[FieldUpdate] = []
 
     def add(self, changed: int, lost: int, now: float) -> None:
         """Record a page's `changed` updates to records that had the field, of which `lost` cleared it.
@@ -48,12 +48,12 @@ class Emptyings(msgspec.Struct):
         ):
             self.changed += 1
             self.lost += self.recent.pop(0).lost
-        self.recent += [Change(now, index < lost_of_part) for index in range(part)]
+        self.recent += [FieldUpdate(now, index < lost_of_part) for index in range(part)]
 
     def by_system(self) -> bool:
         """Return whether the window contains too many losses to attribute to users."""
         lost, total = sum(change.lost for change in self.recent), len(self.recent)
-        if lost < LEAST:
+        if lost < MIN_CLEARED:
             return False
         base_rate = (self.lost + LOST_AT_FIRST) / (self.changed + CHANGED_AT_FIRST)
         return (
@@ -61,5 +61,5 @@ class Emptyings(msgspec.Struct):
                 math.comb(total, n) * base_rate**n * (1 - base_rate) ** (total - n)
                 for n in range(lost, total + 1)
             )
-            < CHANCE
+            < SIGNIFICANCE
         )

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 from medmost.domain.record import Doc, Fields, Side
 from medmost.domain.values import paths
 from medmost.mapping.compiler import lens_of
-from medmost.mapping.drift.classify import ALIKE, likeness, names_read, reads
-from medmost.mapping.drift.profile import NULL, places
+from medmost.mapping.drift.classify import MIN_SIMILARITY, names_read, reads, relocation_score
+from medmost.mapping.drift.profile import NULL, typed_paths
 from medmost.mapping.formats import LENSES, Lens
 from medmost.mapping.language import FieldRule, KindRule, RowField
 from medmost.mapping.preview import wire_at
@@ -35,20 +35,20 @@ class Loss(NamedTuple):
     emptied: bool
 
 
-def lost_member(known: Any, shown: Any) -> str | None:
+def lost_member(known: Any, current: Any) -> str | None:
     """Return the part of a field's value that has disappeared, or None if nothing has.
 
     An empty string means the entire value. A name identifies a member that is now missing from every row.
     """
     if known is None or known in ("", []):
         return None
-    if shown is None or shown in ("", []):
+    if current is None or current in ("", []):
         return ""
-    if not isinstance(known, list) or not isinstance(shown, list) or not isinstance(known[0], dict):
+    if not isinstance(known, list) or not isinstance(current, list) or not isinstance(known[0], dict):
         return None
     for name in known[0]:
         had = any(row.get(name) is not None for row in known)
-        if had and all(row.get(name) is None for row in shown):
+        if had and all(row.get(name) is None for row in current):
             return str(name)
     return None
 
@@ -57,20 +57,20 @@ def losses(
     rule: KindRule,
     side: Side,
     known: Fields,
-    shown: Fields,
+    current: Fields,
     previous_doc: Doc | None,
     doc: Doc,
     unknown: Collection[str],
     recent: Collection[str],
 ) -> list[Loss]:
-    """Return the fields that have a value in `known` but not in `shown`.
+    """Return the fields that have a value in `known` but not in `current`.
 
     `unknown` lists the paths in `doc` that no earlier record had. `recent` lists recently added paths.
     """
     result, mapped = [], names_read(rule, side)
     for field in rule.fields:
-        member = lost_member(known.get(field.name), shown.get(field.name))
-        if member is None or not (field_paths := _places(field, side, member)):
+        member = lost_member(known.get(field.name), current.get(field.name))
+        if member is None or not (field_paths := _paths(field, side, member)):
             continue
         at = next(
             (
@@ -102,7 +102,7 @@ def value_at(doc: Doc | None, at: str) -> Any:
     return next((value for value in values if value is not None), None)
 
 
-def _places(field: FieldRule, side: Side, member: str) -> tuple[str, ...]:
+def _paths(field: FieldRule, side: Side, member: str) -> tuple[str, ...]:
     place = field.place(side)
     if place is None:
         return ()
@@ -160,34 +160,38 @@ def _new_path(
     value = next((row[member] for row in known if row.get(member) is not None), None) if member else known
     previous = value_at(previous_doc, at)
     best, to = 0.0, ""
-    for place, type_ in _added_paths(previous_doc, doc):
-        if type_ == NULL or (member and ROWS not in place):
+    for path, type_ in _added_paths(previous_doc, doc):
+        if type_ == NULL or (member and ROWS not in path):
             continue
-        wire, similarity = value_at(doc, place), _similarity(at, place)
-        known_place = place not in unknown and place not in recent
-        if known_place and (
+        wire, similarity = value_at(doc, path), _similarity(at, path)
+        known_path = path not in unknown and path not in recent
+        if known_path and (
             previous_doc is None
-            or place in mapped
-            or similarity < ALIKE
+            or path in mapped
+            or similarity < MIN_SIMILARITY
             or not _same(rule, side, value, previous, wire)
         ):
             continue
         if _same(rule, side, value, previous, wire):
             score = 2.0 + similarity
-        elif not member and (inner := _inside(doc, place, wire)):
+        elif not member and (inner := _inside(doc, path, wire)):
             score = (
                 2.0 + similarity if any(_same(rule, side, value, previous, item) for item in inner) else 0.0
             )
         else:  # the value and the path both changed, so a path that is not brand new needs a similar name
-            score = likeness(rule, side, place, wire) if place in unknown or similarity >= ALIKE else 0.0
+            score = (
+                relocation_score(rule, side, path, wire)
+                if path in unknown or similarity >= MIN_SIMILARITY
+                else 0.0
+            )
         if score > best:
-            best, to = score, f"{place}[]" if type_ == "list" and not isinstance(previous, list) else place
+            best, to = score, f"{path}[]" if type_ == "list" and not isinstance(previous, list) else path
     return to
 
 
-def _inside(doc: Doc, place: str, wire: Any) -> list[Any]:
+def _inside(doc: Doc, path: str, wire: Any) -> list[Any]:
     """Return the scalar items of the list at a path, or the values of one member of its rows."""
-    above, rows, key = place.partition(ROWS)
+    above, rows, key = path.partition(ROWS)
     if rows:
         found = wire_at(doc, above)
         return [wire_at(row, key) for row in found] if isinstance(found, list) else []
@@ -195,12 +199,12 @@ def _inside(doc: Doc, place: str, wire: Any) -> list[Any]:
 
 
 def _added_paths(previous_doc: Doc | None, doc: Doc) -> Iterator[tuple[str, str]]:
-    before = places(previous_doc) if previous_doc is not None else {}
-    return ((at, type_) for at, type_ in places(doc).items() if before.get(at, NULL) == NULL)
+    before = typed_paths(previous_doc) if previous_doc is not None else {}
+    return ((at, type_) for at, type_ in typed_paths(doc).items() if before.get(at, NULL) == NULL)
 
 
-def _similarity(at: str, place: str) -> float:
-    name, other = at.rpartition(".")[2].lower(), place.rpartition(".")[2].lower()
+def _similarity(at: str, path: str) -> float:
+    name, other = at.rpartition(".")[2].lower(), path.rpartition(".")[2].lower()
     return float(SequenceMatcher(None, name, other).ratio())
 
 

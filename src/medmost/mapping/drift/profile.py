@@ -12,10 +12,10 @@ from collections.abc import Hashable, Sequence
 import msgspec
 
 from medmost.domain.record import Doc
-from medmost.mapping.drift.cleared_fields import Emptyings
+from medmost.mapping.drift.cleared_fields import ClearedCounts
 
 NULL = "null"
-MOST_SIGNATURES = 4096
+MAX_SIGNATURES = 4096
 """The maximum number of cached signatures. The cache is cleared when it is full."""
 SAMPLE = 16
 _TYPES = {
@@ -44,32 +44,32 @@ class LearnedSchema(msgspec.Struct):
     # Field -> references of records without it, while it is still unknown whether the field was lost.
     doubts: dict[str, list[str]] = {}
     asked: list[str] = []  # suspect fields for which other records are read, as some never had them
-    emptyings: dict[str, Emptyings] = {}  # field -> how often updates have cleared it
+    emptyings: dict[str, ClearedCounts] = {}  # field -> how often updates have cleared it
 
-    def share(self, places: tuple[str, ...]) -> float:
+    def share(self, paths: tuple[str, ...]) -> float:
         """Estimate the fraction of records that have a value at any of these paths."""
         if not self.records:
             return 0.0
         with_value = 0.0
-        for at in places:
+        for at in paths:
             leaf = self.leaves.get(at)
             if leaf is not None:
                 sampled = sum(leaf.types.values())
                 with_value += leaf.seen * (1 - leaf.types.get(NULL, 0) / sampled if sampled else 1.0)
         return min(1.0, with_value / self.records)
 
-    def add(self, places: dict[str, str], times: int) -> None:
+    def add(self, paths: dict[str, str], times: int) -> None:
         """Count `times` records that have the same signature."""
         self.records += times
-        for at in places:
+        for at in paths:
             leaf = self.leaves.get(at)
             if leaf is None:
                 leaf = self.leaves[at] = Leaf(0, {})
             leaf.seen += times
 
-    def sample(self, places: dict[str, str]) -> None:
+    def sample(self, paths: dict[str, str]) -> None:
         """Count the value types of one record."""
-        for at, type_ in places.items():
+        for at, type_ in paths.items():
             leaf = self.leaves.get(at)
             if leaf is not None:
                 leaf.types[type_] = leaf.types.get(type_, 0) + 1
@@ -86,32 +86,32 @@ def signature(doc: Doc, sections: Sequence[str]) -> Hashable:
     return tuple(parts)
 
 
-def places(doc: Doc, above: str = "") -> dict[str, str]:
+def typed_paths(doc: Doc, above: str = "") -> dict[str, str]:
     """Return every path in a record with its type. Row members have the form ``list[].key``."""
     types: dict[str, str] = {}
     for key, value in doc.items():
         at = f"{above}{key}"
         if isinstance(value, dict):
-            types |= places(value, at + ".")
+            types |= typed_paths(value, at + ".")
         else:
             types[at] = _TYPES.get(type(value), "other")
             if isinstance(value, list) and value and isinstance(value[0], dict):
-                types |= places(value[0], at + "[].")
+                types |= typed_paths(value[0], at + "[].")
     return types
 
 
-class Profile:
+class SchemaLearner:
     """The schema learner for one kind in one system. `fresh` has the counts not yet added to `shape`."""
 
-    def __init__(self, shape: LearnedSchema | None = None) -> None:
-        self.shape = shape or LearnedSchema(0, {})
+    def __init__(self, schema: LearnedSchema | None = None) -> None:
+        self.schema = schema or LearnedSchema(0, {})
         self.fresh: Counter[Hashable] = Counter()
         self.known: dict[Hashable, dict[str, str]] = {}
-        self.lacking: dict[Hashable, frozenset[str]] = {}  # expected fields that each signature is missing
+        self.missing_fields: dict[Hashable, frozenset[str]] = {}  # expected fields, by signature
         self._turn = 0
         self._sampled: list[dict[str, str]] = []
 
-    def meet(
+    def observe(
         self, docs: Sequence[Doc], sections: Sequence[str]
     ) -> tuple[list[Hashable], dict[Hashable, Doc]]:
         """Count records. Return their signatures and an example record for each new signature."""
@@ -120,11 +120,11 @@ class Profile:
         new: dict[Hashable, Doc] = {}
         for key, times in Counter(signatures).items():
             if key not in known:
-                if len(known) >= MOST_SIGNATURES:
-                    self.settle()
+                if len(known) >= MAX_SIGNATURES:
+                    self.flush()
                     known.clear()
                 new[key] = docs[signatures.index(key)]
-                known[key] = places(new[key])
+                known[key] = typed_paths(new[key])
             self.fresh[key] += times
         return signatures, new
 
@@ -132,16 +132,16 @@ class Profile:
         """Sample the records and return each sampled record with its value types."""
         first = -self._turn % SAMPLE
         self._turn += len(docs)
-        chosen = [(doc, places(doc)) for doc in docs[first::SAMPLE]]
+        chosen = [(doc, typed_paths(doc)) for doc in docs[first::SAMPLE]]
         self._sampled += [types for _, types in chosen]
         return chosen
 
-    def settle(self) -> None:
+    def flush(self) -> None:
         """Add the pending counts to the schema."""
         for key, times in self.fresh.items():
-            self.shape.add(self.known[key], times)
+            self.schema.add(self.known[key], times)
         for sampled in self._sampled:
-            self.shape.sample(sampled)
+            self.schema.sample(sampled)
         self.fresh.clear()
         self._sampled.clear()
-        self.lacking.clear()  # the set of expected fields may have changed
+        self.missing_fields.clear()  # the set of expected fields may have changed

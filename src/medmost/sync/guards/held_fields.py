@@ -12,7 +12,7 @@ from collections.abc import Sequence
 import msgspec
 
 from medmost.domain.record import Fields, Reading, Side
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.language import FieldRule, RowField
 from medmost.store.controls import drift
@@ -26,7 +26,7 @@ from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def record_finding(work: UnitOfWork, where: SideKind, found: Finding) -> None:
+def record_finding(work: UnitOfWork, where: SideKind, found: SchemaChange) -> None:
     """Store a drift finding unless it is already stored.
 
     For a breaking finding, hold the field starting with the current page and notify operators.

@@ -20,20 +20,20 @@ from medmost.domain.record import Doc, Fields, Problem, Side, SideState
 from medmost.domain.restores import compare_times
 from medmost.mapping.drift.classify import (
     LEARNED,
-    LEAST_RUN,
-    Finding,
+    MIN_RUN,
+    SchemaChange,
     What,
     classify_record,
     classify_types,
+    find_missing_fields,
     formats_for,
     is_lost,
-    lacking,
     source_paths,
-    unknown_places,
+    unknown_paths,
 )
-from medmost.mapping.drift.cleared_fields import Emptyings
+from medmost.mapping.drift.cleared_fields import ClearedCounts
 from medmost.mapping.drift.lost_values import ROWS, Loss, losses, lost_member, value_at
-from medmost.mapping.drift.profile import LearnedSchema, Profile, places
+from medmost.mapping.drift.profile import LearnedSchema, SchemaLearner, typed_paths
 from medmost.mapping.language import FieldRule, KindRule
 from medmost.mapping.preview import wire_at
 from medmost.store.controls import drift
@@ -80,23 +80,23 @@ def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]
     system_members = _own_members(work, where)
     previous = [(mapped, known) for mapped in page if (known := _previous_state(work, mapped)) is not None]
     lost = _page_losses(work, where, profile, previous)
-    signatures, new_signatures = profile.meet(docs, work.context.watch.sections(where, rule))
+    signatures, new_signatures = profile.observe(docs, work.context.watch.sections(where, rule))
     for mapped, loss in lost:
         _classify_loss(work, where, mapped, loss)
     _count_cleared_fields(work, where, profile, previous, lost)
     moved = _moved_to(work, where) if new_signatures else frozenset()
     for signature, doc in new_signatures.items():
         for finding in classify_record(
-            rule, side, profile.shape, system_members, doc, profile.known[signature], moved
+            rule, side, profile.schema, system_members, doc, profile.known[signature], moved
         ):
             record_finding(work, where, finding)
     invalid_docs = [
-        (doc, places(doc))
+        (doc, typed_paths(doc))
         for mapped, doc in zip(page, docs, strict=True)
         if mapped.reading and mapped.reading.problems
     ]
     for doc, paths in [*profile.types(docs), *invalid_docs]:
-        for finding in classify_types(rule, side, profile.shape, doc, paths):
+        for finding in classify_types(rule, side, profile.schema, doc, paths):
             record_finding(work, where, finding)
     _count_missing(work, where, profile, page, signatures, lost)
     _count_invalid(work, where, rule, page)
@@ -105,19 +105,19 @@ def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]
     _save_profile(work, where, profile)
 
 
-def _profile(work: UnitOfWork, where: SideKind) -> Profile:
+def _profile(work: UnitOfWork, where: SideKind) -> SchemaLearner:
     watch = work.context.watch
     if where not in watch.profiles:
         body = drift.load_profile(work.tx, where[0].value, where[1])
-        watch.profiles[where] = Profile(_decode(body) if body is not None else None)
+        watch.profiles[where] = SchemaLearner(_decode(body) if body is not None else None)
         watch.saved_at[where] = work.now
     return watch.profiles[where]
 
 
-def _save_profile(work: UnitOfWork, where: SideKind, profile: Profile) -> None:
+def _save_profile(work: UnitOfWork, where: SideKind, profile: SchemaLearner) -> None:
     unsaved_count, watch = profile.fresh.total(), work.context.watch
     is_new, unconfirmed = (
-        profile.shape.records < SAVE_AFTER_RECORDS,
+        profile.schema.records < SAVE_AFTER_RECORDS,
         missing_fields.missing_refs(watch, where),
     )
     due = (
@@ -125,12 +125,12 @@ def _save_profile(work: UnitOfWork, where: SideKind, profile: Profile) -> None:
         or unsaved_count >= SAVE_AFTER_RECORDS
         or work.now - watch.saved_at[where] >= SAVE_AFTER_SECONDS
     )
-    if not due and unconfirmed == profile.shape.doubts:
+    if not due and unconfirmed == profile.schema.doubts:
         return
-    profile.settle()
-    profile.shape.doubts = unconfirmed
+    profile.flush()
+    profile.schema.doubts = unconfirmed
     watch.saved_at[where] = work.now
-    drift.save_profile(work.tx, where[0].value, where[1], msgspec.json.encode(profile.shape))
+    drift.save_profile(work.tx, where[0].value, where[1], msgspec.json.encode(profile.schema))
 
 
 def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
@@ -174,12 +174,12 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
             continue
         refs = work.context.watch.doubts.setdefault((*where, field), set())
         if not refs and not missing_fields.always_had_value(
-            profile.shape, source_paths(rule, observation.side)
+            profile.schema, source_paths(rule, observation.side)
         ):
-            profile.shape.asked.append(field)
+            profile.schema.asked.append(field)
         refs.add(observation.ref)
         # The value disappeared through medmost's own write, so no user cleared it.
-        if len(refs) >= LEAST_RUN and field in state.unkept:
+        if len(refs) >= MIN_RUN and field in state.unkept:
             record_finding(work, where, _missing_field_finding(rule, observation.side, mapped))
         else:
             _count_absence(work, where, profile, rule, {observation.ref}, mapped)
@@ -198,7 +198,7 @@ class PreviousState(NamedTuple):
 def _page_losses(
     work: UnitOfWork,
     where: SideKind,
-    profile: Profile,
+    profile: SchemaLearner,
     previous: list[tuple[MappedObservation, PreviousState]],
 ) -> list[tuple[MappedObservation, Loss]]:
     """Return the values that records lost since their previous state, except those that medmost cleared."""
@@ -220,7 +220,7 @@ def _page_losses(
 def _record_losses(
     work: UnitOfWork,
     where: SideKind,
-    profile: Profile,
+    profile: SchemaLearner,
     doc: Doc,
     fields: tuple[Fields, Fields],
     before: SideState,
@@ -230,13 +230,13 @@ def _record_losses(
     changes = [(value, current.get(name)) for name, value in known.items() if value != current.get(name)]
     if all(lost_member(*values) is None for values in changes):
         return []
-    rule, shape = work.context.mappings[kind].rule, profile.shape
+    rule, shape = work.context.mappings[kind].rule, profile.schema
     recent = {
         finding.at
         for finding in drift.active(work.tx)
         if finding.what == "new" and _belongs_to(finding, where)
     }
-    unknown = frozenset(unknown_places(rule, side, shape, _own_members(work, where), places(doc)))
+    unknown = frozenset(unknown_paths(rule, side, shape, _own_members(work, where), typed_paths(doc)))
     # Until enough records are sampled, a path can be unknown even though other records have it.
     learned = shape.records >= LEARNED
     return losses(rule, side, known, current, before.doc, doc, unknown if learned else (), recent | unknown)
@@ -274,7 +274,9 @@ def _classify_loss(work: UnitOfWork, where: SideKind, mapped: MappedObservation,
     if len(refs) < MAX_TRACKED_REFS:
         refs.add(observation.ref)  # this record is read again before the hold is released
     drift_type: What = "renamed" if loss.to else "lost"
-    record_finding(work, where, Finding(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to))
+    record_finding(
+        work, where, SchemaChange(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to)
+    )
     superseded = [
         finding
         for finding in drift.active(work.tx)
@@ -286,7 +288,7 @@ def _classify_loss(work: UnitOfWork, where: SideKind, mapped: MappedObservation,
 def _count_cleared_fields(
     work: UnitOfWork,
     where: SideKind,
-    profile: Profile,
+    profile: SchemaLearner,
     previous: list[tuple[MappedObservation, PreviousState]],
     lost: list[tuple[MappedObservation, Loss]],
 ) -> None:
@@ -302,15 +304,15 @@ def _count_cleared_fields(
             changed.add(mapped.observation.ref)
             populated.update([name for name, value in known.fields.items() if value not in (None, "", [])])
     for name, count in populated.items():
-        stats = profile.shape.emptyings.setdefault(name, Emptyings())
+        stats = profile.schema.emptyings.setdefault(name, ClearedCounts())
         stats.add(count, len(changed & losses_by_field.get(name, {}).keys()), work.now)
     for name, losses_by_ref in losses_by_field.items():
-        if name in profile.shape.emptyings and profile.shape.emptyings[name].by_system():
+        if name in profile.schema.emptyings and profile.schema.emptyings[name].by_system():
             work.context.watch.doubts.setdefault((*where, name), set()).update(
                 list(losses_by_ref)[:MAX_TRACKED_REFS]
             )
             path = next(iter(losses_by_ref.values())).at
-            record_finding(work, where, Finding(what="lost", risk="breaking", field=name, at=path))
+            record_finding(work, where, SchemaChange(what="lost", risk="breaking", field=name, at=path))
 
 
 def _same_version(work: UnitOfWork, mapped: MappedObservation, loss: Loss) -> bool:
@@ -341,7 +343,7 @@ def _belongs_to(finding: DriftRow, where: SideKind) -> bool:
 def _count_missing(
     work: UnitOfWork,
     where: SideKind,
-    profile: Profile,
+    profile: SchemaLearner,
     page: list[MappedObservation],
     signatures: list[Hashable],
     lost: list[tuple[MappedObservation, Loss]],
@@ -349,7 +351,7 @@ def _count_missing(
     side, kind = where
     watch, held = work.context.watch, work.context.watch.held.get(where, frozenset())
     missing_by_signature = [
-        lacking(work.context.mappings[kind].rule, side, profile, signature)
+        find_missing_fields(work.context.mappings[kind].rule, side, profile, signature)
         for signature in dict.fromkeys(signatures)
     ]
     missing_from_all = frozenset.intersection(*missing_by_signature)
@@ -373,25 +375,25 @@ def _count_missing(
         if not refs or (field not in missing_from_all and _any_has_value(work, page, field)):
             # An optional field that is absent from new records is not evidence of drift.
             continue
-        always_present = missing_fields.always_had_value(profile.shape, source_paths(rule, side))
+        always_present = missing_fields.always_had_value(profile.schema, source_paths(rule, side))
         if field in refs_by_field or always_present:
             first = not watch.doubts.get((side, kind, field))
             watch.doubts.setdefault((side, kind, field), set()).update(refs)
-            if first and not (always_present and profile.shape.records >= LEARNED):
-                profile.shape.asked.append(field)
-            if field in profile.shape.asked:
+            if first and not (always_present and profile.schema.records >= LEARNED):
+                profile.schema.asked.append(field)
+            if field in profile.schema.asked:
                 watch.asked_at.pop((side, kind, field), None)
         _count_absence(work, where, profile, rule, refs, page[-1])
     _sample_other_records(work, where, profile)
 
 
-def _sample_other_records(work: UnitOfWork, where: SideKind, profile: Profile) -> None:
+def _sample_other_records(work: UnitOfWork, where: SideKind, profile: SchemaLearner) -> None:
     """Schedule reads of other records to check a missing field that not every record has.
 
     A field that every record had needs no sampling, because the next incoming records confirm whether it is
     lost.
     """
-    watch, shape = work.context.watch, profile.shape
+    watch, shape = work.context.watch, profile.schema
     shape.asked = [field for field in shape.asked if watch.doubts.get((*where, field))]
     for field in shape.asked:
         if field not in watch.held.get(where, ()):
@@ -401,7 +403,7 @@ def _sample_other_records(work: UnitOfWork, where: SideKind, profile: Profile) -
 def _count_absence(
     work: UnitOfWork,
     where: SideKind,
-    profile: Profile,
+    profile: SchemaLearner,
     rule: FieldRule,
     refs: set[str],
     last: MappedObservation,
@@ -410,7 +412,7 @@ def _count_absence(
     key: tuple[Side, str, str] = (*where, rule.name)
     streak = work.context.watch.lacking.setdefault(key, set())
     streak.update(refs)
-    share = profile.shape.share(source_paths(rule, where[0]))
+    share = profile.schema.share(source_paths(rule, where[0]))
     if is_lost(share, len(streak), always=key in work.context.watch.doubts):
         record_finding(work, where, _missing_field_finding(rule, where[0], last))
 
@@ -426,7 +428,7 @@ def _any_has_value(work: UnitOfWork, page: list[MappedObservation], field: str) 
     )
 
 
-def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation) -> Finding:
+def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation) -> SchemaChange:
     """Return a `renamed` finding if the field is at one of its alternative paths, or a `lost` finding."""
     path, *alternatives = source_paths(rule, side)
     new_path = next(
@@ -437,7 +439,7 @@ def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation)
         ),
         "",
     )
-    return Finding(
+    return SchemaChange(
         what="renamed" if new_path else "lost", risk="breaking", field=rule.name, at=path, to=new_path
     )
 
@@ -476,7 +478,7 @@ def _report_invalid(
     drift_type, formats = (
         ("code", ()) if problem.reason == "unknown_code" else ("format", _formats(field, where, mapped, path))
     )
-    finding = Finding(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)  # type: ignore[arg-type]  # always "code" or "format"
+    finding = SchemaChange(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)  # type: ignore[arg-type]  # always "code" or "format"
     record_finding(work, where, finding)
 
 
@@ -500,7 +502,7 @@ def _record_unknown_code(work: UnitOfWork, where: SideKind, mapped: MappedObserv
         drift.count_unknown_code(work.tx, side.value, kind, name, str(code), work.now)
         if place is not None:
             path = place.at if row_place is None else f"{place.at}[].{row_place.at}"
-            record_finding(work, where, Finding(what="code", risk="risky", field=name, at=path))
+            record_finding(work, where, SchemaChange(what="code", risk="risky", field=name, at=path))
 
 
 def _rule(work: UnitOfWork, kind: str, field: str) -> FieldRule:

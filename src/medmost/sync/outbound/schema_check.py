@@ -16,7 +16,7 @@ from typing import Any
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation
-from medmost.mapping.drift.profile import NULL, places
+from medmost.mapping.drift.profile import NULL, typed_paths
 from medmost.systems.contract import System
 
 SCHEMA_TTL_SECONDS = 5.0
@@ -96,4 +96,4 @@ def _structure(value: Any) -> Hashable:
 
 
 def _typed_paths(doc: Doc) -> frozenset[TypedPath]:
-    return frozenset((path, type_) for path, type_ in places(doc).items() if type_ != NULL)
+    return frozenset((path, type_) for path, type_ in typed_paths(doc).items() if type_ != NULL)

@@ -20,5 +20,5 @@ def dictionaries_of(mapping: KindMapping) -> tuple[PresetDictionary, PresetDicti
 def _dictionary(mapping: KindMapping, side: Side) -> PresetDictionary:
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
     state = SideState(presence=Presence.HERE, version=1, now=fields, settled=fields)
-    state.doc = mapping.rule.sample.shown(side) if mapping.rule.sample is not None else None
+    state.doc = mapping.rule.sample.wire_value(side) if mapping.rule.sample is not None else None
     return PresetDictionary(pack_side(state))

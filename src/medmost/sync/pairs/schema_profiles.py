@@ -7,7 +7,7 @@ import msgspec
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Side
 from medmost.mapping.drift.classify import sections_of
-from medmost.mapping.drift.profile import Profile
+from medmost.mapping.drift.profile import SchemaLearner
 from medmost.mapping.language import KindRule
 
 SideKind = tuple[Side, str]
@@ -20,7 +20,7 @@ class SchemaWatch:
     """The schema drift state of one process. State that must survive a restart is in the database."""
 
     def __init__(self) -> None:
-        self.profiles: dict[SideKind, Profile] = {}
+        self.profiles: dict[SideKind, SchemaLearner] = {}
         self.saved_at: dict[SideKind, float] = {}
         self.held: dict[SideKind, frozenset[str]] = {}
         self.lacking: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field

@@ -18,7 +18,7 @@ BATCH_SIZE = 50
 
 
 class References:
-    """A FHIR reference resolver. `definition` maps each resource to its identifier system and extra members."""
+    """A FHIR reference resolver. `definition` maps each resource to its ID system and extra members."""
 
     def __init__(self, requests: Requests, definition: Mapping[str, str | Reference], records: str) -> None:
         self.enabled = bool(definition)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, Emptyings
+from medmost.mapping.drift.cleared_fields import WINDOW_SECONDS, ClearedCounts
 
 
-def make_counters(before: tuple[int, int], now: tuple[int, int]) -> Emptyings:
+def make_counters(before: tuple[int, int], now: tuple[int, int]) -> ClearedCounts:
     """Return counters for the past (`before`) and recent (`now`) pairs of (lost, changed) records."""
-    counters, (lost, total) = Emptyings(changed=before[1], lost=before[0]), now
+    counters, (lost, total) = ClearedCounts(changed=before[1], lost=before[0]), now
     for number in range(total):
         counters.add(1, int(number < lost), now=1000.0 + number)
     return counters
@@ -41,7 +41,7 @@ def test_losses_leave_window_after_one_hour() -> None:
 
 
 def test_large_page_is_counted_proportionally():
-    counters = Emptyings()
+    counters = ClearedCounts()
     counters.add(1000, 30, now=1000.0)
     assert (counters.changed, counters.lost) == (900, 27)
     assert (len(counters.recent), sum(change.lost for change in counters.recent)) == (100, 3)

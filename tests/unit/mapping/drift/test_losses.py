@@ -11,7 +11,7 @@ import pytest
 from medmost.domain.record import Doc, Side
 from medmost.mapping import load_mappings
 from medmost.mapping.drift.lost_values import losses, lost_member
-from medmost.mapping.drift.profile import places
+from medmost.mapping.drift.profile import typed_paths
 
 MAPPINGS = load_mappings()
 
@@ -22,10 +22,10 @@ def lost(
     """Change the kind's sample and return (field, path, new path, cleared) for each loss."""
     mapping = MAPPINGS[kind]
     assert mapping.rule.sample is not None
-    previous = mapping.rule.sample.shown(side)
+    previous = mapping.rule.sample.wire_value(side)
     doc = copy.deepcopy(previous)
     change(doc)
-    unknown = frozenset(places(doc)) - frozenset(places(previous))
+    unknown = frozenset(typed_paths(doc)) - frozenset(typed_paths(previous))
     detected = losses(
         mapping.rule,
         side,
@@ -128,7 +128,7 @@ def test_path_seen_in_other_records_must_match_by_value_and_name(
 ) -> None:
     mapping = MAPPINGS["policy"]
     assert mapping.rule.sample is not None
-    previous = mapping.rule.sample.shown(Side.EMIAS)
+    previous = mapping.rule.sample.wire_value(Side.EMIAS)
     previous.pop("validFrom", None)
     doc = copy.deepcopy(previous)
     change(doc)

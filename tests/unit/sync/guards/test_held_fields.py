@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from medmost.domain.record import Observation, Problem, Reading, Sent
-from medmost.mapping.drift.classify import Finding
+from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
 from medmost.store.history import events as event_log
@@ -34,8 +34,8 @@ from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import Bench, E, G
 
 POLICY = (E, "policy")
-LOST = Finding(what="lost", risk="breaking", field="phone", at="contacts.phone")
-NEW = Finding(what="new", risk="safe", field="", at="fax")
+LOST = SchemaChange(what="lost", risk="breaking", field="phone", at="contacts.phone")
+NEW = SchemaChange(what="new", risk="safe", field="", at="fax")
 
 
 @pytest.fixture
@@ -60,7 +60,7 @@ def in_unit_of_work(bench: Bench, action: Callable[[UnitOfWork], Any]) -> Any:
     return bench.database.write_sync(write)
 
 
-def record_findings(bench: Bench, *found: Finding) -> None:
+def record_findings(bench: Bench, *found: SchemaChange) -> None:
     for item in found:
         in_unit_of_work(bench, lambda work, item=item: record_finding(work, POLICY, item))
 
@@ -103,10 +103,10 @@ def test_new_field_is_recorded_without_hold(bench: Bench) -> None:
 
 def test_held_field_gets_no_second_finding(bench: Bench) -> None:
     record_findings(
-        bench, LOST, Finding(what="renamed", risk="breaking", field="phone", at="phone", to="tel")
+        bench, LOST, SchemaChange(what="renamed", risk="breaking", field="phone", at="phone", to="tel")
     )
     assert [item.what for item in open_findings(bench)] == ["lost"]
-    record_findings(bench, Finding(what="new", risk="safe", field="phone", at="phone2"))
+    record_findings(bench, SchemaChange(what="new", risk="safe", field="phone", at="phone2"))
     assert [item.what for item in open_findings(bench)] == ["lost", "new"], "safe findings are still recorded"
 
 

@@ -68,7 +68,7 @@ class _Validator:
         if listed:
             message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
         line = self._located.line(where)
-        error = self._located.wrong(self._located.codes.rule, line, "", message)
+        error = self._located.error(self._located.codes.rule, line, "", message)
         failure = _LineError(error.code, Message.of(error))
         failure.line = line
         return failure

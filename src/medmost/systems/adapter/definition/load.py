@@ -37,7 +37,7 @@ def _extend(located: YamlSource) -> None:
     name = located.plain["extends"]
     if name not in shipped_names():
         allowed = ", ".join(shipped_names())
-        raise located.wrong(
+        raise located.error(
             located.codes.rule,
             located.line("$.extends"),
             "",
@@ -67,7 +67,7 @@ def _of_class(located: YamlSource) -> SystemFile:
         find_class(described.python)
     except Fatal as error:
         line = located.line("$.python")
-        raise located.wrong(error.code, line, "", Message.of(error)) from None
+        raise located.error(error.code, line, "", Message.of(error)) from None
     return described
 
 

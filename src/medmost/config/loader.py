@@ -88,7 +88,7 @@ class _RawConfig:
         for depth in range(len(key), 0, -1):  # a variable that sets a list is the origin of all its items
             if name := self.variables.get(key[:depth]):
                 return _("variable {name}").format(name=name)
-        return (self.systems if key[0] == "systems" else self.main).place(key)
+        return (self.systems if key[0] == "systems" else self.main).locate(key)
 
     def override(self) -> None:
         """Apply the ``MEDMOST_SECTION__KEY`` variables, and ignore others such as ``MEDMOST_CONFIG``."""

@@ -36,7 +36,7 @@ def adapter() -> CompositeFields:
 def test_members_are_read_as_one_value(
     adapter: CompositeFields, doc: dict[str, Any], expected: dict[str, str]
 ) -> None:
-    assert dict(adapter.shown(doc)) == expected
+    assert dict(adapter.values_in(doc)) == expected
 
 
 def test_value_is_written_to_its_members(adapter: CompositeFields) -> None:

@@ -165,7 +165,7 @@ async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int
             return open_body(cipher, table, row, patient, body)
 
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(Cipher, "open", count)
+            patch.setattr(Cipher, "decrypt", count)
             claim_cost = await steps.of(
                 lambda: env.database.write(lambda tx: claim(tx, env.context, Side.GOSUSLUGI, CLAIMED))
             )

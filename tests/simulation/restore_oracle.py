@@ -29,7 +29,7 @@ class RestoreLog(EffectLog):
     unmatchable: set[str] = field(default_factory=set)
     deleted_copies: set[str] = field(default_factory=set)
     revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
-    lookalikes: set[str] = field(default_factory=set)  # see `_track_reused_id`
+    lookalikes: set[str] = field(default_factory=set)  # visits of one patient that cannot be told apart
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
     _labels_by_id: dict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
 
@@ -52,6 +52,8 @@ class RestoreLog(EffectLog):
         previous = effect.before or doc
         labels = {label, previous[LABEL[collection][side]]}
         patients = {patient, self.owners[label], patient_of(side, collection, previous)}
+        if labels & self.unmatchable:  # with its pair lost, a moved visit can match another by its key
+            self.lookalikes |= labels
         if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
         if not self._consented(patient, effect.requested_at):

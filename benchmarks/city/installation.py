@@ -20,7 +20,7 @@ from benchmarks.city.systems import System
 from benchmarks.measure import PROGRAMS
 from benchmarks.stand import free_ports
 from medmost.domain.record import Side
-from medmost_stand.credentials import generate_credentials
+from medmost_stand.auth.credentials import generate_credentials
 from medmost_stand.write_config import Addresses, locked, write_config
 
 TICKS_PER_SECOND: Final = os.sysconf("SC_CLK_TCK")

@@ -10,8 +10,8 @@ import aiohttp
 import orjson
 
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession, text_of
-from medmost_stand.rejection import RequestRejected
 
 Body = dict[str, Any]
 _RECEIVED, _COMPLETED = 2, 3  # statuses of a request

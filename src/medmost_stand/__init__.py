@@ -1,8 +1,7 @@
 """A simulator of Gosuslugi and EMIAS with synthetic data, started by the `medmost-stand` command.
 
-The simulator shares no code with medmost, so a misreading of a protocol cannot hide in shared code. The
-modules in this directory are common to both systems: storage, validation rules, routing, authentication,
-webhooks and the admin API under /stand/. `emias` and `gosuslugi` implement the API and web pages of each
-system, `world` generates the synthetic data, `added` loads collections defined in YAML files, `faults`
-injects faults, and `traffic` records and replays HTTP traffic.
+The simulator shares no code with medmost, so a misreading of a protocol cannot hide in shared code. `data`,
+`server`, `auth`, `webhooks` and `activity` are common to both systems. `emias` and `gosuslugi` implement the
+API and web pages of each system, `world` generates the synthetic data, `added` loads collections defined in
+YAML files, `faults` injects faults, and `traffic` records and replays HTTP traffic.
 """

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from medmost_stand.added import CollectionErrors, load_collections
-from medmost_stand.gosuslugi.official_rules import OfficialRules
+from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from medmost_stand.stand import Settings, Stand
 
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}

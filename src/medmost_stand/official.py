@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 
 VERSION = "0.1"
 """The version of the samples. It is lower than any official version."""

@@ -15,18 +15,23 @@ from typing import Literal
 
 from aiohttp import web
 
+from medmost_stand.activity.reserved_patients import Played
 from medmost_stand.added import Added
+from medmost_stand.auth.credentials import (
+    Credentials,
+    credentials_from_json,
+    generate_credentials,
+    with_secrets,
+)
 from medmost_stand.clock import MOSCOW
-from medmost_stand.credentials import Credentials, credentials_from_json, generate_credentials, with_secrets
-from medmost_stand.dialect import Dialect
+from medmost_stand.data.schema import Dialect
+from medmost_stand.data.storage import Storage
 from medmost_stand.emias.build import build_emias
 from medmost_stand.emias.wire import DIALECT as EMIAS
-from medmost_stand.end import Core, End, build_core
 from medmost_stand.gosuslugi.build import build_gosuslugi
-from medmost_stand.gosuslugi.official_rules import OfficialRules
+from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from medmost_stand.gosuslugi.wire import DIALECT as GOSUSLUGI
-from medmost_stand.played import Played
-from medmost_stand.storage import Storage
+from medmost_stand.server.base import Core, End, build_core
 from medmost_stand.world import World, build_world
 from medmost_stand.worlds import Population, load_population, populate
 from medmost_stand.write_config import Addresses, check_no_other_systems, known_secrets, locked, write_config

@@ -10,9 +10,9 @@ from typing import Any
 import orjson
 
 from medmost_stand.clock import stamp_of
-from medmost_stand.record import Record
-from medmost_stand.storage import Storage
-from medmost_stand.system import System
+from medmost_stand.data.record import Record
+from medmost_stand.data.storage import Storage
+from medmost_stand.data.system import System
 from medmost_stand.world import Citizen, World
 
 _META = "world"

@@ -18,9 +18,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from medmost_stand.credentials import MEDMOST, MNEMONIC, Credentials
+from medmost_stand.auth.credentials import MEDMOST, MNEMONIC, Credentials
 from medmost_stand.gosuslugi.ferzl import ADDRESS as FERZL
-from medmost_stand.gosuslugi.order_settings import order_limit
+from medmost_stand.gosuslugi.orders.settings import order_limit
 from medmost_stand.official import write_dictionaries
 
 _SECRETS = {  # file under secrets/ -> field of Credentials

@@ -32,7 +32,7 @@ from medmost.systems.http.limits import CallLimits
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import make_signer
-from medmost_stand.credentials import ecdsa_pair
+from medmost_stand.auth.credentials import ecdsa_pair
 
 NOW = datetime.now(UTC)
 PEM, PLAIN = serialization.Encoding.PEM, serialization.NoEncryption()

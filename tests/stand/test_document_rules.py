@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from medmost_stand.gosuslugi.official_rules import OfficialRules
-from medmost_stand.gosuslugi.remd import DocumentRegister
+from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
+from medmost_stand.gosuslugi.remd.registry import DocumentRegister
 from medmost_stand.main import settings_of
 from support.documents.schematron import FOLDER, MISSING
 

@@ -9,9 +9,9 @@ from typing import Any
 import aiohttp
 import pytest
 
-from medmost_stand.credentials import ecdsa_pair
+from medmost_stand.auth.credentials import ecdsa_pair
+from medmost_stand.gosuslugi.esia.errors import ERRORS
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
-from medmost_stand.gosuslugi.esia.refusals import ERRORS
 from stand.esia_client import REDIRECT_URI, System, back, now, raw, unread, url_safe
 from stand.running import Reply, running_simulator
 from stand.test_order_api import CONSENT

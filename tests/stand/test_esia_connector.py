@@ -17,8 +17,8 @@ from typing import Any
 import orjson
 import pytest
 
-from medmost_stand.credentials import gost_pair
-from medmost_stand.signature import public_key_pem
+from medmost_stand.auth.credentials import gost_pair
+from medmost_stand.auth.signature import public_key_pem
 from stand.esia_client import REDIRECT_URI, rsa_pair
 from stand.running import running_simulator
 

@@ -9,7 +9,7 @@ from typing import Any, Literal
 import aiohttp
 import pytest
 
-from medmost_stand.credentials import ecdsa_pair, gost_pair
+from medmost_stand.auth.credentials import ecdsa_pair, gost_pair
 from stand.esia_client import REDIRECT_URI, SCOPE, System, back, cms, now, raw, rsa_pair, unread, url_safe
 from stand.running import running_simulator
 

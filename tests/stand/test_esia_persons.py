@@ -8,7 +8,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from medmost_stand.credentials import ecdsa_pair
+from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia import documents, employers, persons
 from stand.esia_client import System, back
 from stand.running import running_simulator

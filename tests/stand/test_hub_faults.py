@@ -11,10 +11,10 @@ import pytest
 from aiohttp import web
 from lxml import etree
 
+from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
 from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
-from medmost_stand.rejection import RequestRejected
 from stand.running import Client, running_simulator
 from support.ports import free_port
 

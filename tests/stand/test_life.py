@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from medmost_stand.life import Life
+from medmost_stand.activity.users import Life
 from medmost_stand.world import MOSCOW, World, build_world
 
 TODAY = date(2026, 11, 23)

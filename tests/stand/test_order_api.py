@@ -14,7 +14,7 @@ import aiohttp
 import orjson
 import pytest
 
-from medmost_stand.credentials import ecdsa_pair
+from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from stand.esia_client import System, back, cms
 from stand.running import Reply, running_simulator

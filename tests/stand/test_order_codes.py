@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 import aiohttp
 import pytest
 
-from medmost_stand.credentials import ecdsa_pair
-from medmost_stand.gosuslugi.order_settings import CODES
+from medmost_stand.auth.credentials import ecdsa_pair
+from medmost_stand.gosuslugi.orders.settings import CODES
 from stand.esia_client import System
 from stand.running import Reply, running_simulator
 from stand.test_order_api import DEPARTMENTAL, FILES, OTHER, Applicant, applicant, meta

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from medmost_stand.credentials import gost_pair
+from medmost_stand.auth.credentials import gost_pair
 from medmost_stand.main import settings_of
 from stand.registering import INN, OGRN, ORGANIZATION, Applicant, basic
 from stand.running import Client, Reply, running_simulator

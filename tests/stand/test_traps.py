@@ -9,8 +9,8 @@ import pytest
 
 from medmost_stand.gosuslugi.esia import persons
 from medmost_stand.world import Citizen, World, build_world
+from medmost_stand.world.differences.identities import AMBIGUOUS, CONTESTED
 from medmost_stand.world.model import Body
-from medmost_stand.world.traps import AMBIGUOUS, CONTESTED
 from medmost_stand.worlds import Population, _citizen_to_dict
 from stand.running import running_simulator
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from medmost_stand.world import Part, World, build, build_world, part_world, stream_world
 from medmost_stand.world import __main__ as command_line
-from medmost_stand.world.dice import Dice
+from medmost_stand.world.fast_random import Dice
 
 TODAY = date(2026, 11, 23)
 

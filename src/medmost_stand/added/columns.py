@@ -8,7 +8,7 @@ from typing import Any
 from medmost_stand.added.generators import parse_generator
 from medmost_stand.added.model import Column
 from medmost_stand.added.types import TYPES, Type, code
-from medmost_stand.dialect import Status
+from medmost_stand.data.schema import Status
 from medmost_stand.world.model import SYSTEMS, System
 
 _ROW = ("type", "emias", "gosuslugi", "required", "refers", "codes", "onward", "make", "share")

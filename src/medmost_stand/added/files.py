@@ -13,7 +13,7 @@ from ruamel.yaml.error import MarkedYAMLError, YAMLError
 
 from medmost_stand.added.columns import Reader, column_of, status_of
 from medmost_stand.added.model import Added, Column, Seeding
-from medmost_stand.dialect import COLLECTIONS, Field, Form
+from medmost_stand.data.schema import COLLECTIONS, Field, Form
 from medmost_stand.world.model import SYSTEMS, System
 
 _NAME = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")

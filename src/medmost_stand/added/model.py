@@ -10,10 +10,10 @@ from typing import Any
 
 from medmost_stand.added.generators import Generator, Inputs
 from medmost_stand.added.types import Type
-from medmost_stand.dialect import Form
-from medmost_stand.world.cast import Cast
+from medmost_stand.data.schema import Form
 from medmost_stand.world.clinics import Desk
-from medmost_stand.world.entities import DIFFERING, ONLY_EMIAS, Maker, handful, share
+from medmost_stand.world.differences.entities import DIFFERING, ONLY_EMIAS, Maker, handful, share
+from medmost_stand.world.differences.roles import Cast
 from medmost_stand.world.model import Body, Citizen, Entity, Record, System
 
 OTHER: Mapping[System, System] = {"emias": "gosuslugi", "gosuslugi": "emias"}

@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from medmost_stand import formats
-from medmost_stand.world import spelling
+from medmost_stand.data import formats
+from medmost_stand.world import formatting
 
 Renderer = Callable[[Any], Any]
 
@@ -49,25 +49,25 @@ TYPES: Mapping[str, Type] = {
     "email": _both(formats.EMAIL),
     "snils": _two(
         (_same, formats.pattern(r"\d{11}", "СНИЛС из 11 цифр")),
-        (spelling.russian_snils, formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")),
+        (formatting.russian_snils, formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")),
     ),
     "phone": _two(
         (_same, formats.pattern(r"\+7\d{10}", "телефон вида +79102206415")),
-        (spelling.russian_phone, formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")),
+        (formatting.russian_phone, formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")),
     ),
     "date": _two(
-        (spelling.iso_date, formats.ISO_DATE), (spelling.russian_date, formats.RU_DATE), "2026-02-31"
+        (formatting.iso_date, formats.ISO_DATE), (formatting.russian_date, formats.RU_DATE), "2026-02-31"
     ),
     "time": _two(
-        (spelling.iso_time, formats.ISO_TIME),
-        (spelling.russian_time, formats.RU_TIME),
+        (formatting.iso_time, formats.ISO_TIME),
+        (formatting.russian_time, formats.RU_TIME),
         "2026-02-31T10:00:00+03:00",
     ),
     "integer": _two(
         (_same, formats.INTEGER), (str, formats.pattern(r"-?\d+", "целое число цифрами")), "много"
     ),
-    "number": _two((_same, formats.NUMBER), (spelling.russian_decimal, formats.COMMA_NUMBER), "много"),
-    "flag": _two((_same, formats.FLAG), (spelling.yes_no, formats.codes("Да", "Нет")), "возможно"),
+    "number": _two((_same, formats.NUMBER), (formatting.russian_decimal, formats.COMMA_NUMBER), "много"),
+    "flag": _two((_same, formats.FLAG), (formatting.yes_no, formats.codes("Да", "Нет")), "возможно"),
 }
 """The `code` type is missing here, because `code()` builds it for each list of codes."""
 

@@ -7,11 +7,11 @@ import binascii
 import orjson
 from aiohttp import BasicAuth, web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
+from medmost_stand.auth.tokens import Tokens, bearer
+from medmost_stand.data.rejection import Reason, RequestRejected
 from medmost_stand.emias.points import Points
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.tokens import Tokens, bearer
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 
 class EmiasAuth:

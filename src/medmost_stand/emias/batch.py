@@ -7,14 +7,14 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.effects import Actor
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.record import Record
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.system import System
 from medmost_stand.emias.wire import error_object, status_of
-from medmost_stand.idempotency import StoredResponse, fingerprint
-from medmost_stand.record import Record
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
+from medmost_stand.server.idempotency import StoredResponse, fingerprint
 
 MAX_BATCH_SIZE = 500
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import secrets
 from functools import partial
 
-from medmost_stand.accounts import basic, find_staff_account
-from medmost_stand.admin import Admin
-from medmost_stand.admin_routes import admin_routes
-from medmost_stand.api import Route
-from medmost_stand.credentials import MEDMOST, OGRN, Credentials
-from medmost_stand.desk import PersonDesk
+from medmost_stand.activity.task import Living
+from medmost_stand.activity.user_writes import PersonDesk
+from medmost_stand.activity.users import Life
+from medmost_stand.auth.accounts import basic, find_staff_account
+from medmost_stand.auth.credentials import MEDMOST, OGRN, Credentials
+from medmost_stand.auth.registration import Organization, Secret
+from medmost_stand.auth.tokens import HmacSigner, Tokens
 from medmost_stand.emias.auth import EmiasAuth
 from medmost_stand.emias.batch import EmiasBatch
 from medmost_stand.emias.exchange import EmiasExchange
@@ -31,14 +32,13 @@ from medmost_stand.emias.routes import auth_routes, exchange_routes, subscriptio
 from medmost_stand.emias.staff_auth import LOGIN, PAGES, StaffAuth
 from medmost_stand.emias.staff_routes import integration_routes, login_routes, registry_routes
 from medmost_stand.emias.wire import error_response
-from medmost_stand.end import Core, End, EndState, Ways
-from medmost_stand.life import Life
-from medmost_stand.living import Living
-from medmost_stand.register import Organization, Secret
-from medmost_stand.screens import Screens
-from medmost_stand.sessions import Sessions as ScreenSessions
-from medmost_stand.subscription_calls import SubscriptionCalls
-from medmost_stand.tokens import HmacSigner, Tokens
+from medmost_stand.server.admin import Admin
+from medmost_stand.server.admin_routes import admin_routes
+from medmost_stand.server.api import Route
+from medmost_stand.server.base import Core, End, EndState, Ways
+from medmost_stand.server.screens import Screens
+from medmost_stand.server.sessions import Sessions as ScreenSessions
+from medmost_stand.webhooks.endpoints import SubscriptionCalls
 from medmost_stand.worlds import Population
 
 FOREIGN = "other-mis"  # a registered client that has no access to the exchange API

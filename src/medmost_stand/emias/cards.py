@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import Any
 
 from medmost_stand.clock import MOSCOW
-from medmost_stand.dialect import Body
-from medmost_stand.record import Record
-from medmost_stand.system import System
+from medmost_stand.data.record import Record
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 
 STATUSES = {
     "BOOKED": "Записан",

@@ -7,17 +7,17 @@ from collections.abc import Callable
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
-from medmost_stand.effects import Actor
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.record import Record
+from medmost_stand.data.records import found_by_key
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.emias.pages import PageTokens, page_size
 from medmost_stand.emias.wire import parse_since, stamp_text
-from medmost_stand.idempotency import StoredResponse, fingerprint
-from medmost_stand.record import Record
-from medmost_stand.records import found_by_key
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
+from medmost_stand.server.idempotency import StoredResponse, fingerprint
 
 CreateCall = Callable[[Actor], Record]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from medmost_stand import formats
-from medmost_stand.dialect import Field, Form, VisitWords
+from medmost_stand.data import formats
+from medmost_stand.data.schema import Field, Form, VisitWords
 
 _SNILS = formats.pattern(r"\d{11}", "СНИЛС из 11 цифр")
 _PHONE = formats.pattern(r"\+7\d{10}", "телефон вида +79102206415")

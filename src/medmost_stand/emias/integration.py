@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from medmost_stand.call import Call
 from medmost_stand.clock import Clock
-from medmost_stand.dialect import COLLECTIONS
+from medmost_stand.data.rejection import RequestRejected
+from medmost_stand.data.schema import COLLECTIONS
+from medmost_stand.data.storage import Storage
 from medmost_stand.emias.integration_api import IntegrationApi
 from medmost_stand.emias.points import Points
 from medmost_stand.emias.staff_auth import StaffAuth
-from medmost_stand.rejection import RequestRejected
-from medmost_stand.screens import Form, Screens
-from medmost_stand.storage import Storage
-from medmost_stand.subscriptions import Subscriptions
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import Form, Screens
+from medmost_stand.webhooks.subscriptions import Subscriptions
 
 HOOK_FIELDS = ("url", "secret")
 

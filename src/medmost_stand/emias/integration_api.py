@@ -9,14 +9,14 @@ from __future__ import annotations
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import Handler, Route, json_response
-from medmost_stand.call import Call
 from medmost_stand.clock import Clock
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
+from medmost_stand.data.storage import Storage
 from medmost_stand.emias.points import Points
-from medmost_stand.storage import Storage
-from medmost_stand.subscription_calls import subscription_body
-from medmost_stand.subscriptions import Subscriptions
+from medmost_stand.server.api import Handler, Route, json_response
+from medmost_stand.server.call import Call
+from medmost_stand.webhooks.endpoints import subscription_body
+from medmost_stand.webhooks.subscriptions import Subscriptions
 
 BASE = "/api/integration/v1/points"
 _TEXT = {"type": "string"}

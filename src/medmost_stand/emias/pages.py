@@ -8,9 +8,9 @@ import hmac
 
 import orjson
 
-from medmost_stand.record import Record
-from medmost_stand.records import Shelf
-from medmost_stand.rejection import Reason, RequestRejected
+from medmost_stand.data.record import Record
+from medmost_stand.data.records import Shelf
+from medmost_stand.data.rejection import Reason, RequestRejected
 
 MAX_PAGE_SIZE = 1000
 

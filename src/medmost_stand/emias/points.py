@@ -14,10 +14,10 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.dialect import Body
-from medmost_stand.register import Organization, Secret, digest, named, organization_of
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.storage import Storage
+from medmost_stand.auth.registration import Organization, Secret, digest, named, organization_of
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.storage import Storage
 
 _META = "points"
 _CLIENT = re.compile(r"[a-z][a-z0-9-]{2,63}")

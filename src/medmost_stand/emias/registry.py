@@ -6,16 +6,16 @@ from typing import Any
 
 from aiohttp import web
 
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.record import Record
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
 from medmost_stand.emias import cards
 from medmost_stand.emias.forms import VISIT
 from medmost_stand.emias.staff_auth import REGISTRY, StaffAuth
-from medmost_stand.end import EndState
-from medmost_stand.record import Record
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.screens import Screens, read_form
-from medmost_stand.world.acts import CANCEL_REASONS
+from medmost_stand.server.base import EndState
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import Screens, read_form
+from medmost_stand.world.actions.base import CANCEL_REASONS
 from medmost_stand.world.laboratory import PANELS
 
 _MAX_SEARCH_RESULTS = 30

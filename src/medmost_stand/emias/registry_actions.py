@@ -12,16 +12,16 @@ from decimal import Decimal, InvalidOperation
 
 from aiohttp import web
 
-from medmost_stand.call import Call
+from medmost_stand.activity.user_writes import PersonDesk
 from medmost_stand.clock import MOSCOW
-from medmost_stand.desk import PersonDesk
-from medmost_stand.dialect import Body
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
 from medmost_stand.emias import cards
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.staff_auth import REGISTRY
-from medmost_stand.end import EndState
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.screens import Form, Screens
+from medmost_stand.server.base import EndState
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import Form, Screens
 from medmost_stand.world.laboratory import PANELS, Panel, Test, flag
 
 _INTERPRETATIONS = {"none": "N", "low": "L", "high": "H"}

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from medmost_stand.api import Parameter, Route
 from medmost_stand.emias.auth import EmiasAuth
 from medmost_stand.emias.batch import MAX_BATCH_SIZE, EmiasBatch
 from medmost_stand.emias.exchange import EmiasExchange
 from medmost_stand.emias.pages import MAX_PAGE_SIZE
-from medmost_stand.subscription_calls import SubscriptionCalls
+from medmost_stand.server.api import Parameter, Route
+from medmost_stand.webhooks.endpoints import SubscriptionCalls
 
 _SINCE = Parameter("updatedSince", "query", "Изменённые в этот момент и позже, ISO со смещением")
 _TOKEN = Parameter("pageToken", "query", "Продолжение списка из nextPageToken")

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from aiohttp import web
 
-from medmost_stand.accounts import STAFF, Account, find_staff_account
-from medmost_stand.call import Call
-from medmost_stand.rejection import RequestRejected
-from medmost_stand.screens import Form, Screens, moved, read_form
-from medmost_stand.sessions import own_path
+from medmost_stand.auth.accounts import STAFF, Account, find_staff_account
+from medmost_stand.data.rejection import RequestRejected
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import Form, Screens, moved, read_form
+from medmost_stand.server.sessions import own_path
 
 PAGES = Path(__file__).with_name("templates")
 LOGIN, REGISTRY, INTEGRATION = "/staff/login", "/registry", "/integration"

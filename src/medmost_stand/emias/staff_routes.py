@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from medmost_stand.api import Route
 from medmost_stand.emias.integration import IntegrationPage
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.registry_actions import RegistryActions, patient_url
 from medmost_stand.emias.staff_auth import INTEGRATION, LOGIN, REGISTRY, StaffAuth
-from medmost_stand.screens import FIELDS, FORM, HTML, PAGE, Screens, style_route
+from medmost_stand.server.api import Route
+from medmost_stand.server.screens import FIELDS, FORM, HTML, PAGE, Screens, style_route
 
 _LOGIN_RESPONSES = {303: "Вошли", 401: "Неверный логин или пароль", 403: "Чужая форма"}
 

@@ -9,10 +9,10 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.clock import moment
-from medmost_stand.dialect import Body, Dialect
+from medmost_stand.data.record import Record, joined
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body, Dialect
 from medmost_stand.emias.forms import FORMS, VISIT
-from medmost_stand.record import Record, joined
-from medmost_stand.rejection import Reason, RequestRejected
 
 # EMIAS does not publish its error codes. The SIM_ prefix marks codes that the simulator defines.
 CODES: dict[Reason, tuple[int, str]] = {

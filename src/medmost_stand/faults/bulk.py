@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.faults.distortions import OPERATIONS, Distortion, Reply
 from medmost_stand.faults.rules import Rule
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.server.call import Call
 
 
 class BulkPartial(Distortion):

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.faults.rules import Rule
-from medmost_stand.system import System
+from medmost_stand.server.call import Call
 
 ROWS = ("items", "content", "results")
 """The keys under which pages and batch responses contain their rows."""

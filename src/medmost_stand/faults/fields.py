@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 from medmost_stand.faults.distortions import Distortion, Reply, has, locations
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from medmost_stand.call import Call
 from medmost_stand.faults.distortions import Distortion, Reply
+from medmost_stand.server.call import Call
 
 
 def is_list(call: Call) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any
 
-from medmost_stand.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import Reason, RequestRejected
 
 WHERE = ("method", "path", "collection")
 HOW_OFTEN = ("share", "count", "seed")

@@ -10,12 +10,12 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.faults.distortions import OPERATIONS, Distortion, Reply
 from medmost_stand.faults.rules import Rule
 from medmost_stand.faults.table import DOCUMENT_EFFECTS, EFFECTS, HOOK_EFFECTS
-from medmost_stand.system import System
+from medmost_stand.server.call import Call
 
 
 class Faults:

@@ -7,9 +7,9 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body, at
+from medmost_stand.data.schema import Body, at
 from medmost_stand.faults.distortions import OPERATIONS, Distortion, Reply
+from medmost_stand.server.call import Call
 
 
 def etag(headers: dict[str, str], version: int) -> None:

@@ -10,13 +10,13 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.effects import Actor
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange, version_of
 from medmost_stand.gosuslugi.wire import error_object, status_of
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 MAX_BATCH_SIZE = 100
 

@@ -6,20 +6,18 @@ import uuid
 
 from aiohttp import web
 
-from medmost_stand.accounts import Account, basic
-from medmost_stand.admin import Admin
-from medmost_stand.admin_routes import admin_routes
-from medmost_stand.credentials import MNEMONIC, OGRN, Credentials, ecdsa_pair
-from medmost_stand.desk import PersonDesk
-from medmost_stand.effects import Actor
-from medmost_stand.end import Core, End, EndState, Ways
+from medmost_stand.activity.task import Living
+from medmost_stand.activity.user_writes import PersonDesk
+from medmost_stand.activity.users import Life
+from medmost_stand.auth.accounts import Account, basic
+from medmost_stand.auth.credentials import MNEMONIC, OGRN, Credentials, ecdsa_pair
+from medmost_stand.auth.registration import Secret
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.record import Record
 from medmost_stand.gosuslugi.batch import GosuslugiBatch
-from medmost_stand.gosuslugi.cabinet import PAGES, Cabinet
-from medmost_stand.gosuslugi.cabinet_routes import cabinet_routes
 from medmost_stand.gosuslugi.certificates import CertificateAuthority
 from medmost_stand.gosuslugi.developer import DeveloperPage
 from medmost_stand.gosuslugi.developer_api import DeveloperApi
-from medmost_stand.gosuslugi.door import CALLBACK, LOGIN, PortalAuth
 from medmost_stand.gosuslugi.esia.build import build_esia
 from medmost_stand.gosuslugi.esia.portal import PortalLogin
 from medmost_stand.gosuslugi.esia.routes import esia_routes
@@ -30,26 +28,28 @@ from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods
 from medmost_stand.gosuslugi.fer.service import FerService
 from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
 from medmost_stand.gosuslugi.ferzl import InsuranceRegister
-from medmost_stand.gosuslugi.official_rules import OfficialRules
-from medmost_stand.gosuslugi.order_access import is_department_order
-from medmost_stand.gosuslugi.order_build import build_orders
-from medmost_stand.gosuslugi.order_routes import order_routes
-from medmost_stand.gosuslugi.order_rules import Orders
+from medmost_stand.gosuslugi.orders.access import is_department_order
+from medmost_stand.gosuslugi.orders.build import build_orders
+from medmost_stand.gosuslugi.orders.routes import order_routes
+from medmost_stand.gosuslugi.orders.rules import Orders
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
-from medmost_stand.gosuslugi.remd import DocumentRegister
+from medmost_stand.gosuslugi.portal.account import PAGES, Cabinet
+from medmost_stand.gosuslugi.portal.login import CALLBACK, LOGIN, PortalAuth
+from medmost_stand.gosuslugi.portal.routes import cabinet_routes
+from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
+from medmost_stand.gosuslugi.remd.registry import DocumentRegister
 from medmost_stand.gosuslugi.requests import RequestCalls
 from medmost_stand.gosuslugi.routes import exchange_routes
 from medmost_stand.gosuslugi.smev3 import MessageExchange
 from medmost_stand.gosuslugi.vaccine_certificates import VaccineCertificates
 from medmost_stand.gosuslugi.wire import error_response
-from medmost_stand.life import Life
-from medmost_stand.limits import CallLimit
-from medmost_stand.living import Living
-from medmost_stand.record import Record
-from medmost_stand.register import Secret
-from medmost_stand.screens import Screens
-from medmost_stand.sessions import Sessions
-from medmost_stand.subscription_calls import SubscriptionCalls
+from medmost_stand.server.admin import Admin
+from medmost_stand.server.admin_routes import admin_routes
+from medmost_stand.server.base import Core, End, EndState, Ways
+from medmost_stand.server.limits import CallLimit
+from medmost_stand.server.screens import Screens
+from medmost_stand.server.sessions import Sessions
+from medmost_stand.webhooks.endpoints import SubscriptionCalls
 from medmost_stand.worlds import Population
 
 FOREIGN = "OTHER_SYSTEM"  # A registered system without access to the exchange API.

@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.storage import Storage
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.storage import Storage
 
 OGRN_OID = x509.ObjectIdentifier("1.2.643.100.1")  # приказ ФСБ от 27.12.2011 № 795
 _META = "certificate-authority"

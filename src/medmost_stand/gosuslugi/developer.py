@@ -11,14 +11,14 @@ from typing import Any
 
 from aiohttp import web
 
-from medmost_stand.api import Route
-from medmost_stand.call import Call
-from medmost_stand.end import EndState
+from medmost_stand.data.rejection import Reason, RequestRejected
 from medmost_stand.gosuslugi.certificates import CertificateAuthority, validate_certificate
 from medmost_stand.gosuslugi.developer_api import registration_of
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.screens import Form, Screens
+from medmost_stand.server.api import Route
+from medmost_stand.server.base import EndState
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import Form, Screens
 
 HOME = "/developer"
 FormAction = Callable[[Call, Form], Awaitable[dict[str, Any]]]

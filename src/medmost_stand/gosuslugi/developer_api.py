@@ -9,12 +9,12 @@ from __future__ import annotations
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import Handler, Route, json_response
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
+from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.certificates import CertificateAuthority, validate_certificate
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
-from medmost_stand.storage import Storage
+from medmost_stand.server.api import Handler, Route, json_response
+from medmost_stand.server.call import Call
 
 BASE = "/api/partners/v1"
 _ORGANIZATION = {

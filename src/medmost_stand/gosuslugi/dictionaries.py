@@ -13,13 +13,13 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.forms import VISIT
-from medmost_stand.gosuslugi.services import CATALOG
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.gosuslugi.orders.services import CATALOG
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 _NOT_FOUND = {"error": {"code": 7, "message": "Entity not found"}, "fieldErrors": [], "total": 0, "items": []}
 _FILTERS = ("ONELEVEL", "SUBTREE")

@@ -21,10 +21,10 @@ from aiohttp import web
 from lxml import etree
 from markupsafe import escape
 
-from medmost_stand.api import Route, json_response
-from medmost_stand.call import Call
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.system import System
+from medmost_stand.server.api import Route, json_response
+from medmost_stand.server.call import Call
 
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from medmost_stand import formats
-from medmost_stand.dialect import Field, Form, VisitWords
+from medmost_stand.data import formats
+from medmost_stand.data.schema import Field, Form, VisitWords
 
 _SNILS = formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")
 _PHONE = formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")

@@ -18,12 +18,12 @@ from urllib.parse import quote
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
 from medmost_stand.clock import MOSCOW, Clock
-from medmost_stand.gosuslugi.order_access import OrderAccess
-from medmost_stand.gosuslugi.order_settings import OrderSettings, order_error
-from medmost_stand.storage import Storage
+from medmost_stand.data.storage import Storage
+from medmost_stand.gosuslugi.orders.access import OrderAccess
+from medmost_stand.gosuslugi.orders.settings import OrderSettings, order_error
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 MAX_PERIOD, MAX_AGE, TASK_LIFETIME = timedelta(days=1), timedelta(days=30), timedelta(days=7)
 MAX_SEARCHES, MAX_RESULT_REQUESTS = 5, 15  # Per client and day.

@@ -15,10 +15,10 @@ from urllib.parse import urlsplit
 
 import orjson
 
-from medmost_stand.dialect import Body
-from medmost_stand.register import Organization, Secret, digest, named, organization_of
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.storage import Storage
+from medmost_stand.auth.registration import Organization, Secret, digest, named, organization_of
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.storage import Storage
 
 Algorithm = Literal["RS256", "GOST3410_2012_256"]
 _META = "partners"

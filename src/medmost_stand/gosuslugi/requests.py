@@ -1,6 +1,6 @@
 """The `requests` collection of the exchange API: changed orders and the department's status updates.
 
-These endpoints are the simulator's own design. Order details come from the order API in `orders.py`, which
+These endpoints are the simulator's own design. Order details come from the order API in `orders`, which
 follows the real one.
 """
 
@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from medmost_stand.call import Call
+from medmost_stand.data.record import Record
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange, actor_of, version_of
-from medmost_stand.gosuslugi.order_access import is_department_order
-from medmost_stand.gosuslugi.order_rules import Orders
-from medmost_stand.gosuslugi.services import DEPARTMENT
-from medmost_stand.record import Record
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.system import System
+from medmost_stand.gosuslugi.orders.access import is_department_order
+from medmost_stand.gosuslugi.orders.rules import Orders
+from medmost_stand.gosuslugi.orders.services import DEPARTMENT
+from medmost_stand.server.call import Call
 
 
 class RequestCalls:

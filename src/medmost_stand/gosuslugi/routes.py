@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from medmost_stand.api import Parameter, Route
 from medmost_stand.gosuslugi.batch import MAX_BATCH_SIZE, GosuslugiBatch
 from medmost_stand.gosuslugi.exchange import MAX_PAGE_SIZE, GosuslugiExchange
 from medmost_stand.gosuslugi.requests import RequestCalls
+from medmost_stand.server.api import Parameter, Route
 
 _SIZE_SCHEMA = {"type": "integer", "minimum": 1, "maximum": MAX_PAGE_SIZE}
 _PAGE = (

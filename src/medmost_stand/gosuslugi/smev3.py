@@ -19,13 +19,13 @@ from aiohttp import web
 from lxml import etree
 from markupsafe import escape
 
-from medmost_stand.api import Route, json_response
-from medmost_stand.call import Call
 from medmost_stand.clock import Clock
-from medmost_stand.effects import Actor
-from medmost_stand.gosuslugi.order_rules import Orders
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.storage import Storage
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.storage import Storage
+from medmost_stand.gosuslugi.orders.rules import Orders
+from medmost_stand.server.api import Route, json_response
+from medmost_stand.server.call import Call
 from medmost_stand.world.orders import TITLES
 
 ADDRESS = "/smev3/ws"

@@ -15,12 +15,12 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import Parameter, Route, json_response
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.screens import HTML, MISSING, PAGE, Screens
-from medmost_stand.system import System
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
+from medmost_stand.server.api import Parameter, Route, json_response
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import HTML, MISSING, PAGE, Screens
 
 INFECTION = "Коронавирусная инфекция COVID-19"
 VALIDITY = timedelta(days=365)

@@ -10,10 +10,10 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.clock import MOSCOW, moment
-from medmost_stand.dialect import Body, Dialect
+from medmost_stand.data.record import Record, joined
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body, Dialect
 from medmost_stand.gosuslugi.forms import FORMS, VISIT
-from medmost_stand.record import Record, joined
-from medmost_stand.rejection import Reason, RequestRejected
 
 CODES: dict[Reason, tuple[int, str]] = {
     Reason.BAD_REQUEST: (400, "bad_request"),

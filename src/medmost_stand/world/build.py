@@ -7,9 +7,11 @@ from datetime import date
 from random import Random
 from typing import Any, Protocol
 
-from medmost_stand.world import bookings, cast, clinics, findings, orders, policies, published, traps, wire
-from medmost_stand.world.dice import Dice
-from medmost_stand.world.entities import Maker, handful, share
+from medmost_stand.world import clinics, orders, wire
+from medmost_stand.world.differences import bookings, clinical, identities, policies, schedules
+from medmost_stand.world.differences.entities import Maker, handful, share
+from medmost_stand.world.differences.roles import Cast, assign_roles
+from medmost_stand.world.fast_random import Dice
 from medmost_stand.world.identifiers import opaque_ids
 from medmost_stand.world.model import (
     PART_SIZE,
@@ -53,7 +55,7 @@ class Added(Protocol):
     def collection(self) -> str: ...
 
     def entities(
-        self, make: Maker, parts: cast.Cast, desks: list[clinics.Desk], people: int, today: date
+        self, make: Maker, parts: Cast, desks: list[clinics.Desk], people: int, today: date
     ) -> list[Entity]: ...
 
     def speaker(self, system: System) -> Callable[[Record], Body]: ...
@@ -143,11 +145,13 @@ def _twins(
 ) -> dict[str, list[Entity]]:
     count, seed = len(citizens), part.salt
     makers = MakerFactory(seed, today)
-    roles = cast.assign_roles(makers.make("cast").rng, citizens)
-    planted_traps = traps.plant(makers.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous)
+    roles = assign_roles(makers.make("cast").rng, citizens)
+    planted_traps = identities.plant(
+        makers.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous
+    )
     maker = makers.make("organizations")
     organizations = clinics.organizations(maker.rng, max(6, round(count * 0.027)), part)
-    entities = {"organizations": published.organizations(maker, organizations, count, part)}
+    entities = {"organizations": schedules.organizations(maker, organizations, count, part)}
     maker = makers.make("policies")
     entities["policies"] = policies.entities(
         maker.rng, maker, citizens, roles, organizations, today, planted_traps
@@ -164,7 +168,7 @@ def _twins(
     planted_desks = clinics.desks(
         maker.rng, part, 2 * handful(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
     )
-    entities["schedules"] = published.schedules(maker, desks, new_desks, planted_desks, count)
+    entities["schedules"] = schedules.schedules(maker, desks, new_desks, planted_desks, count)
     maker = makers.make("slots")
     grid = [slot for desk in desks for slot in clinics.slots(maker.rng, desk, today)]
     free = [slot for slot in grid if slot["status"] == "free"]
@@ -179,7 +183,7 @@ def _twins(
     double_booked = {(visit["schedule_id"], visit["starts_at"]) for visit in booking_generator.double_booked}
     taken = [slot for slot in grid if (slot["schedule_id"], slot["starts_at"]) in double_booked]
     new_desk_slots = [slot for desk in new_desks for slot in clinics.slots(maker.rng, desk, today)]
-    entities["slots"] = published.slots(
+    entities["slots"] = schedules.slots(
         maker, grid + new_desk_slots, new_slots + new_desk_slots, taken, count, desks[0]
     )
     entities |= _clinical_records(makers, roles, desks, count)
@@ -192,21 +196,21 @@ def _twins(
 
 
 def _clinical_records(
-    makers: MakerFactory, roles: cast.Cast, desks: list[clinics.Desk], count: int
+    makers: MakerFactory, roles: Cast, desks: list[clinics.Desk], count: int
 ) -> dict[str, list[Entity]]:
     """Generate one result and 1.2 vaccinations per person."""
     maker = makers.make("results")
     patients = _choose_patients(maker.rng, roles, count)
-    results = findings.results(maker, patients, roles, desks, makers.today, (count, makers.seed))
+    results = clinical.results(maker, patients, roles, desks, makers.today, (count, makers.seed))
     maker = makers.make("vaccinations")
     patients = _choose_patients(maker.rng, roles, round(count * 1.2))
     return {
         "results": results,
-        "vaccinations": findings.vaccinations(maker, patients, roles, desks, makers.today, count),
+        "vaccinations": clinical.vaccinations(maker, patients, roles, desks, makers.today, count),
     }
 
 
-def _choose_patients(rng: Random, roles: cast.Cast, count: int) -> list[Citizen]:
+def _choose_patients(rng: Random, roles: Cast, count: int) -> list[Citizen]:
     """Choose the owners of `count` records.
 
     Most are patients, but there is at least one newcomer and one unlinked person.

@@ -10,9 +10,9 @@ from datetime import date, datetime, timedelta
 from random import Random
 
 from medmost_stand.world.care import random_past_time
+from medmost_stand.world.formatting import iso_time, order_time, without_none
 from medmost_stand.world.identifiers import opaque_id
 from medmost_stand.world.model import Body, Citizen, Record
-from medmost_stand.world.spelling import iso_time, order_time, without_none
 
 TITLES = {
     0: "Черновик заявления",

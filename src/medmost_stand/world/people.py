@@ -11,7 +11,7 @@ from mimesis.enums import Gender
 from mimesis.locales import Locale
 
 from medmost_stand.world import identifiers
-from medmost_stand.world.dice import Dice
+from medmost_stand.world.fast_random import Dice
 from medmost_stand.world.model import Citizen, Part, Record
 
 INSURERS = (

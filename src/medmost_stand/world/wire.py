@@ -6,26 +6,26 @@ and the simulated user actions use them, so equal records are also equal under t
 
 from __future__ import annotations
 
-from medmost_stand.world import spelling
+from medmost_stand.world import formatting
 from medmost_stand.world.model import Body, Record
 
 
 def policies_emias(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "policyNumber": record["policy_number"],
             "policyType": record["policy_type"],
             "lastName": record["last_name"],
             "firstName": record["first_name"],
             "secondName": record["patronymic"],
-            "birthDate": spelling.iso_date(record["birth_date"]),
+            "birthDate": formatting.iso_date(record["birth_date"]),
             "sex": record["sex"],
             "snils": record["snils"],
             "phone": record["phone"],
             "email": record["email"],
             "insurer": {"code": record["insurer_code"], "name": record["insurer_name"]},
-            "validFrom": spelling.iso_date(record["valid_from"]),
-            "validTo": spelling.iso_date(record["valid_to"]),
+            "validFrom": formatting.iso_date(record["valid_from"]),
+            "validTo": formatting.iso_date(record["valid_to"]),
             "attachment": {"lpuOid": record["clinic_oid"]},
             "status": record["status"].upper(),
         }
@@ -33,30 +33,30 @@ def policies_emias(record: Record) -> Body:
 
 
 def policies_gosuslugi(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "Номер полиса": record["policy_number"],
-            "Вид полиса": spelling.POLICY_TYPES[record["policy_type"]],
+            "Вид полиса": formatting.POLICY_TYPES[record["policy_type"]],
             "Фамилия": record["last_name"],
             "Имя": record["first_name"],
             "Отчество": record["patronymic"],
-            "Дата рождения": spelling.russian_date(record["birth_date"]),
-            "Пол": spelling.SEXES[record["sex"]],
-            "СНИЛС": spelling.russian_snils(record["snils"]),
-            "Телефон": spelling.russian_phone(record["phone"]),
+            "Дата рождения": formatting.russian_date(record["birth_date"]),
+            "Пол": formatting.SEXES[record["sex"]],
+            "СНИЛС": formatting.russian_snils(record["snils"]),
+            "Телефон": formatting.russian_phone(record["phone"]),
             "Электронная почта": record["email"],
             "Код страховой организации": record["insurer_code"],
             "Страховая организация": record["insurer_name"],
-            "Дата выдачи": spelling.russian_date(record["valid_from"]),
-            "Действует до": spelling.russian_date(record["valid_to"]),
+            "Дата выдачи": formatting.russian_date(record["valid_from"]),
+            "Действует до": formatting.russian_date(record["valid_to"]),
             "Поликлиника прикрепления": record["clinic_oid"],
-            "Статус": spelling.POLICY_STATUSES[record["status"]],
+            "Статус": formatting.POLICY_STATUSES[record["status"]],
         }
     )
 
 
 def organizations_emias(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "oid": record["oid"],
             "nameFull": record["full_name"],
@@ -71,13 +71,13 @@ def organizations_emias(record: Record) -> Body:
             "workTime": record["hours"],
             "latitude": record["latitude"],
             "longitude": record["longitude"],
-            "deleteDate": spelling.iso_date(record["deleted_on"]),
+            "deleteDate": formatting.iso_date(record["deleted_on"]),
         }
     )
 
 
 def organizations_gosuslugi(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "OID": record["oid"],
             "Полное наименование": record["full_name"],
@@ -88,11 +88,11 @@ def organizations_gosuslugi(record: Record) -> Body:
             "ОГРН": record["ogrn"],
             "КПП": record["kpp"],
             "Адрес": record["address"],
-            "Телефон": spelling.russian_phone(record["phone"]),
+            "Телефон": formatting.russian_phone(record["phone"]),
             "Часы работы": record["hours"],
-            "Широта": spelling.russian_decimal(record["latitude"]),
-            "Долгота": spelling.russian_decimal(record["longitude"]),
-            "Действует": spelling.yes_no(record["deleted_on"] is None),
+            "Широта": formatting.russian_decimal(record["latitude"]),
+            "Долгота": formatting.russian_decimal(record["longitude"]),
+            "Действует": formatting.yes_no(record["deleted_on"] is None),
         }
     )
 
@@ -106,18 +106,18 @@ def schedules_emias(record: Record) -> Body:
         "lpuOid": record["organization_oid"],
         "room": {"number": record["room"]},
         "period": {
-            "dateFrom": spelling.iso_date(record["from_date"]),
-            "dateTo": spelling.iso_date(record["to_date"]),
+            "dateFrom": formatting.iso_date(record["from_date"]),
+            "dateTo": formatting.iso_date(record["to_date"]),
         },
         "selfBooking": record["self_booking"],
     }
 
 
 def schedules_gosuslugi(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "Расписание": record["schedule_id"],
-            "СНИЛС врача": spelling.russian_snils(record["doctor_snils"]),
+            "СНИЛС врача": formatting.russian_snils(record["doctor_snils"]),
             "Фамилия врача": record["doctor_last_name"],
             "Имя врача": record["doctor_first_name"],
             "Отчество врача": record["doctor_patronymic"],
@@ -125,9 +125,9 @@ def schedules_gosuslugi(record: Record) -> Body:
             "Специальность": record["speciality_name"],
             "OID организации": record["organization_oid"],
             "Кабинет": record["room"],
-            "Период с": spelling.russian_date(record["from_date"]),
-            "Период по": spelling.russian_date(record["to_date"]),
-            "Самозапись": spelling.yes_no(record["self_booking"]),
+            "Период с": formatting.russian_date(record["from_date"]),
+            "Период по": formatting.russian_date(record["to_date"]),
+            "Самозапись": formatting.yes_no(record["self_booking"]),
         }
     )
 
@@ -135,8 +135,8 @@ def schedules_gosuslugi(record: Record) -> Body:
 def slots_emias(record: Record) -> Body:
     return {
         "scheduleId": record["schedule_id"],
-        "startTime": spelling.iso_time(record["starts_at"]),
-        "endTime": spelling.iso_time(record["ends_at"]),
+        "startTime": formatting.iso_time(record["starts_at"]),
+        "endTime": formatting.iso_time(record["ends_at"]),
         "status": record["status"].upper(),
         "receptionType": {"code": record["reception_type"]},
     }
@@ -145,21 +145,21 @@ def slots_emias(record: Record) -> Body:
 def slots_gosuslugi(record: Record) -> Body:
     return {
         "Расписание": record["schedule_id"],
-        "Начало": spelling.russian_time(record["starts_at"]),
-        "Окончание": spelling.russian_time(record["ends_at"]),
-        "Состояние": spelling.SLOT_STATUSES[record["status"]],
+        "Начало": formatting.russian_time(record["starts_at"]),
+        "Окончание": formatting.russian_time(record["ends_at"]),
+        "Состояние": formatting.SLOT_STATUSES[record["status"]],
         "Вид приёма": record["reception_type"],
     }
 
 
 def visits_emias(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "policyNumber": record["policy_number"],
             "lpuOid": record["organization_oid"],
             "doctor": {"snils": record["doctor_snils"]},
-            "startTime": spelling.iso_time(record["starts_at"]),
-            "endTime": spelling.iso_time(record["ends_at"]),
+            "startTime": formatting.iso_time(record["starts_at"]),
+            "endTime": formatting.iso_time(record["ends_at"]),
             "scheduleId": record["schedule_id"],
             "roomNumber": record["room"],
             "doctorFio": record["doctor_name"],
@@ -173,36 +173,36 @@ def visits_emias(record: Record) -> Body:
 
 
 def visits_gosuslugi(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "Номер полиса": record["policy_number"],
             "OID организации": record["organization_oid"],
-            "СНИЛС врача": spelling.russian_snils(record["doctor_snils"]),
-            "Начало приёма": spelling.russian_time(record["starts_at"]),
-            "Окончание приёма": spelling.russian_time(record["ends_at"]),
+            "СНИЛС врача": formatting.russian_snils(record["doctor_snils"]),
+            "Начало приёма": formatting.russian_time(record["starts_at"]),
+            "Окончание приёма": formatting.russian_time(record["ends_at"]),
             "Расписание": record["schedule_id"],
             "Кабинет": record["room"],
             "Врач": record["doctor_name"],
             "Специальность": record["speciality_name"],
-            "Статус записи": spelling.VISIT_STATUSES[record["status"]],
+            "Статус записи": formatting.VISIT_STATUSES[record["status"]],
             "Причина отмены": record["cancel_reason"],
             "Комментарий": record["comment"],
-            "Кем записан": spelling.BOOKED_BY[record["booked_by"]],
+            "Кем записан": formatting.BOOKED_BY[record["booked_by"]],
         }
     )
 
 
 def results_emias(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "documentId": record["document_id"],
             "policyNumber": record["policy_number"],
-            "type": spelling.CATEGORIES[record["category"]][0],
+            "type": formatting.CATEGORIES[record["category"]][0],
             "title": record["title"],
             "serviceCode": record["code"],
             "status": record["status"].upper(),
-            "collectedAt": spelling.iso_time(record["taken_at"]),
-            "issuedAt": spelling.iso_time(record["issued_at"]),
+            "collectedAt": formatting.iso_time(record["taken_at"]),
+            "issuedAt": formatting.iso_time(record["issued_at"]),
             "lpuOid": record["organization_oid"],
             "doctorFio": record["doctor_name"],
             "doctor": _doctor(record),
@@ -215,11 +215,11 @@ def results_emias(record: Record) -> Body:
                 {
                     "code": row["code"],
                     "name": row["name"],
-                    "value": row["words"] or spelling.number(row["value"]),
+                    "value": row["words"] or formatting.number(row["value"]),
                     "unit": row["unit"],
-                    "low": spelling.number(row["low"]),
-                    "high": spelling.number(row["high"]),
-                    "interpretation": spelling.FLAGS[row["flag"]][0],
+                    "low": formatting.number(row["low"]),
+                    "high": formatting.number(row["high"]),
+                    "interpretation": formatting.FLAGS[row["flag"]][0],
                 }
                 for row in record["observations"]
             ],
@@ -228,16 +228,16 @@ def results_emias(record: Record) -> Body:
 
 
 def results_gosuslugi(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "Номер документа": record["document_id"],
             "Номер полиса": record["policy_number"],
-            "Категория": spelling.CATEGORIES[record["category"]][1],
+            "Категория": formatting.CATEGORIES[record["category"]][1],
             "Наименование": record["title"],
             "Код услуги": record["code"],
-            "Статус": spelling.RESULT_STATUSES[record["status"]],
-            "Дата взятия": spelling.russian_time(record["taken_at"]),
-            "Дата выдачи": spelling.russian_time(record["issued_at"]),
+            "Статус": formatting.RESULT_STATUSES[record["status"]],
+            "Дата взятия": formatting.russian_time(record["taken_at"]),
+            "Дата выдачи": formatting.russian_time(record["issued_at"]),
             "OID организации": record["organization_oid"],
             "Врач": record["doctor_name"],
             "Заключение": record["conclusion"],
@@ -246,11 +246,11 @@ def results_gosuslugi(record: Record) -> Body:
                 {
                     "Код": row["code"],
                     "Показатель": row["name"],
-                    "Значение": row["words"] or spelling.russian_decimal(spelling.number(row["value"])),
+                    "Значение": row["words"] or formatting.russian_decimal(formatting.number(row["value"])),
                     "Единица": row["unit"],
-                    "Нижняя граница": spelling.russian_decimal(spelling.number(row["low"])),
-                    "Верхняя граница": spelling.russian_decimal(spelling.number(row["high"])),
-                    "Отклонение": spelling.FLAGS[row["flag"]][1],
+                    "Нижняя граница": formatting.russian_decimal(formatting.number(row["low"])),
+                    "Верхняя граница": formatting.russian_decimal(formatting.number(row["high"])),
+                    "Отклонение": formatting.FLAGS[row["flag"]][1],
                 }
                 for row in record["observations"]
             ],
@@ -259,11 +259,11 @@ def results_gosuslugi(record: Record) -> Body:
 
 
 def vaccinations_emias(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "policyNumber": record["policy_number"],
             "infectionName": record["infection"],
-            "dateVaccination": spelling.iso_date(record["date"]),
+            "dateVaccination": formatting.iso_date(record["date"]),
             "doseNumber": record["dose"],
             "vaccineName": record["vaccine"],
             "series": record["series"],
@@ -279,11 +279,11 @@ def vaccinations_emias(record: Record) -> Body:
 
 
 def vaccinations_gosuslugi(record: Record) -> Body:
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "Номер полиса": record["policy_number"],
             "Инфекция": record["infection"],
-            "Дата вакцинации": spelling.russian_date(record["date"]),
+            "Дата вакцинации": formatting.russian_date(record["date"]),
             "Доза": str(record["dose"]),
             "Вакцина": record["vaccine"],
             "Серия": record["series"],
@@ -295,7 +295,7 @@ def vaccinations_gosuslugi(record: Record) -> Body:
 
 def _doctor(record: Record) -> Body:
     """Serialize the doctor's SNILS and name, and the position if the record has one."""
-    return spelling.without_none(
+    return formatting.without_none(
         {
             "snils": record["doctor_snils"],
             "lastName": record["doctor_last_name"],

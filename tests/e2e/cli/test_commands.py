@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 
 from medmost.domain.errors import MedmostError
-from medmost_stand.openssl import has_gost
+from medmost_stand.auth.openssl import has_gost
 from support.e2e.acting import find_record, ok, policies_at_both, wait_for_initial_sync, wait_for_webhooks
 from support.e2e.processes import (
     Body,

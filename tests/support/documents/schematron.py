@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import cache
 
-from medmost_stand.gosuslugi.official_rules import OfficialRules
+from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from support.paths import SHARED
 
 FOLDER = SHARED / "schemas" / "semd"

@@ -55,8 +55,8 @@ def _preload() -> None:
     from medmost.crypto.cipher import Cipher
     from medmost.mapping import load_mappings
     from medmost.systems.adapter.definition.load import shipped
+    from medmost_stand.auth.openssl import has_gost
     from medmost_stand.gosuslugi.esia.keys import _generate_rsa_pair
-    from medmost_stand.openssl import has_gost
     from support.console.shared_routes import copy_application, share_routes
 
     N_MGR.load_modules()

@@ -24,7 +24,7 @@ from medmost.systems.soap.envelope import (
     read_message,
 )
 from medmost.systems.soap.signatures import SignatureError, check_signature
-from medmost_stand.credentials import gost_pair
+from medmost_stand.auth.credentials import gost_pair
 from support.signing_keys import ecdsa_files
 
 NOW = datetime(2026, 12, 1, 7, 15, tzinfo=UTC)

@@ -12,9 +12,14 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from typing import Any
 
+from medmost_stand.activity.reserved_patients import Played
 from medmost_stand.clock import MOSCOW
-from medmost_stand.dialect import Body
-from medmost_stand.effects import Actor
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.record import Record
+from medmost_stand.data.rejection import RequestRejected
+from medmost_stand.data.rules import PERSON
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.catalog import Catalog, appointment_id, short_name
 from medmost_stand.emias.portal.errors import PortalError, from_refusal
@@ -27,11 +32,6 @@ from medmost_stand.emias.portal.specialities import (
     specialities,
     speciality_of,
 )
-from medmost_stand.played import Played
-from medmost_stand.record import Record
-from medmost_stand.rejection import RequestRejected
-from medmost_stand.rules import PERSON
-from medmost_stand.system import System
 
 Params = dict[str, Any]
 MAX_PERIOD_DAYS = 14

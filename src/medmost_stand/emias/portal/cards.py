@@ -11,13 +11,13 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.errors import PortalError
 from medmost_stand.emias.portal.sessions import Sessions
-from medmost_stand.system import System
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 HEADER = "X-Access-JWT"
 ERROR = errors.RECORD_ERROR

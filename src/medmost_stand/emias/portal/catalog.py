@@ -10,10 +10,10 @@ import hashlib
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from medmost_stand.dialect import Body
-from medmost_stand.record import Record
-from medmost_stand.records import Shelf
-from medmost_stand.system import System
+from medmost_stand.data.record import Record
+from medmost_stand.data.records import Shelf
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 
 
 def stable_id(kind: str, name: str, digits: int) -> int:

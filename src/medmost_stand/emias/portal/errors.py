@@ -7,9 +7,9 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
+from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.emias.wire import CODES
-from medmost_stand.rejection import RequestRejected
+from medmost_stand.server.api import json_response
 
 FUTURE_PERIOD = "SA_REFERRAL_FOR_FUTURE"  # a real error code: the period must start today
 PATIENT_NOT_FOUND = "SIM_PATIENT_NOT_FOUND"

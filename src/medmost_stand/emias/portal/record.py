@@ -17,14 +17,14 @@ from typing import Any
 
 from aiohttp import web
 
-from medmost_stand.api import Parameter, Route
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.record import Record
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, json_or_error
 from medmost_stand.emias.portal.errors import PortalError
-from medmost_stand.record import Record
-from medmost_stand.system import System
+from medmost_stand.server.api import Parameter, Route
+from medmost_stand.server.call import Call
 
 _EMPTY: dict[str, dict[str, list[Any]]] = {
     "/api/1/documents/covid-analyzes": {"documents": []},

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 from medmost_stand.emias.portal.catalog import short_name, stable_id
 from medmost_stand.emias.portal.specialities import needs_referral
 

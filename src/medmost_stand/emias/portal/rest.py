@@ -12,13 +12,13 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import Parameter, Route, json_response
-from medmost_stand.call import Call
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.booking import Booking, Params
 from medmost_stand.emias.portal.errors import ERROR, PortalError, error_response
 from medmost_stand.emias.portal.sessions import Sessions
 from medmost_stand.emias.portal.specialities import grouped
+from medmost_stand.server.api import Parameter, Route, json_response
+from medmost_stand.server.call import Call
 
 VERSIONS: dict[str, tuple[int, ...]] = {
     "getSpecialitiesInfo": (6, 7),

@@ -12,11 +12,11 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import Route, json_response
-from medmost_stand.call import Call
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.booking import Booking, Params
 from medmost_stand.emias.portal.errors import PortalError
+from medmost_stand.server.api import Route, json_response
+from medmost_stand.server.call import Call
 
 PATHS = tuple(
     f"/api/{generation}{slash}"  # some clients omit the slash before `?`

@@ -8,12 +8,12 @@ from typing import Any
 
 from aiohttp import web
 
-from medmost_stand.api import Parameter, Route
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 from medmost_stand.emias.portal.booking import Booking, Params
 from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, json_or_error
 from medmost_stand.emias.portal.errors import PortalError
+from medmost_stand.server.api import Parameter, Route
+from medmost_stand.server.call import Call
 
 BASE = "self-appointment"
 PURPOSES = (

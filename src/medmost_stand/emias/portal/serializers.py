@@ -6,11 +6,11 @@ from collections import defaultdict
 from datetime import date, datetime, timedelta
 from typing import Any
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.record import Record
+from medmost_stand.data.schema import Body
 from medmost_stand.emias.portal.catalog import Catalog, appointment_id, short_name, stable_id
 from medmost_stand.emias.portal.referrals import Referral
 from medmost_stand.emias.portal.specialities import code_of
-from medmost_stand.record import Record
 
 RECEPTIONS = {"1863": "Первичный приём", "1864": "Повторный приём"}
 FIRST_RECEPTION = 1863  # an integer in referrals, but a string elsewhere

@@ -15,13 +15,13 @@ from urllib.parse import urlencode
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import Parameter, Route, json_response
-from medmost_stand.call import Call
+from medmost_stand.auth.tokens import Tokens
 from medmost_stand.clock import Clock
+from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.errors import PortalError
-from medmost_stand.rejection import RequestRejected
-from medmost_stand.tokens import Tokens
+from medmost_stand.server.api import Parameter, Route, json_response
+from medmost_stand.server.call import Call
 from medmost_stand.worlds import Population
 
 INFO, RECORD = "emias.info.web", "lk.emias.mos.ru"

@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from typing import Any
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 from medmost_stand.emias.portal.catalog import Catalog
 
 # The district doctor is 200 in the list of specialties, but 602 in schedules and appointments.

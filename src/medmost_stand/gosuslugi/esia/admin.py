@@ -8,15 +8,15 @@ from typing import Any, get_args
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.credentials import OGRN
+from medmost_stand.auth.credentials import OGRN
+from medmost_stand.auth.openssl import has_gost
+from medmost_stand.auth.signature import kind_of
+from medmost_stand.data.rejection import Reason, RequestRejected
 from medmost_stand.gosuslugi.esia.authorize import Parts
-from medmost_stand.gosuslugi.esia.refusals import ERRORS
+from medmost_stand.gosuslugi.esia.errors import ERRORS
 from medmost_stand.gosuslugi.partners import Algorithm, InformationSystem
-from medmost_stand.openssl import has_gost
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.signature import kind_of
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 _LIST_FIELDS = ("redirect_uris", "scopes", "grants", "closed_services")
 _STRING_FIELDS = ("name", "certificate")

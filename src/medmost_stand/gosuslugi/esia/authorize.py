@@ -16,15 +16,13 @@ from urllib.parse import urlencode
 
 from aiohttp import web
 
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
-from medmost_stand.end import EndState
+from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia import permissions
 from medmost_stand.gosuslugi.esia.checks import Checks, Parameters, signed_strings
 from medmost_stand.gosuslugi.esia.employers import employers, legal_entities, oid_of
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Grants, Session
 from medmost_stand.gosuslugi.esia.pages import Pages
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import (
     organization_id_in,
     parse_organization_scopes,
@@ -33,6 +31,8 @@ from medmost_stand.gosuslugi.esia.scopes import (
 )
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import Partners
+from medmost_stand.server.base import EndState
+from medmost_stand.server.call import Call
 
 BROWSER_COOKIE, SESSION_COOKIE = "esia_browser", "esia_session"
 # Person, sole proprietor, organization and public authority. These meanings of obj_type are assumed.

@@ -6,8 +6,6 @@ from dataclasses import dataclass
 
 from aiohttp import web
 
-from medmost_stand.call import Call
-from medmost_stand.end import EndState
 from medmost_stand.gosuslugi.esia.admin import EsiaAdmin
 from medmost_stand.gosuslugi.esia.authorize import Authorization, Parts
 from medmost_stand.gosuslugi.esia.checks import Checks
@@ -15,12 +13,14 @@ from medmost_stand.gosuslugi.esia.ext_app import ExtApp
 from medmost_stand.gosuslugi.esia.grants import Grants
 from medmost_stand.gosuslugi.esia.keys import TokenKeys
 from medmost_stand.gosuslugi.esia.login import Login
-from medmost_stand.gosuslugi.esia.organisation_rest import OrganizationRest
+from medmost_stand.gosuslugi.esia.organization_rest import OrganizationRest
 from medmost_stand.gosuslugi.esia.pages import Pages
 from medmost_stand.gosuslugi.esia.rest import PersonRest
 from medmost_stand.gosuslugi.esia.settings import ISSUER, EsiaSettings
 from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import Partners
+from medmost_stand.server.base import EndState
+from medmost_stand.server.call import Call
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,11 +13,11 @@ from urllib.parse import unquote
 from cryptography import x509
 from multidict import MultiMapping
 
+from medmost_stand.auth.signature import certificate_hash, from_base64, kind_of, raw_signed_by, signed_by
 from medmost_stand.clock import Clock
-from medmost_stand.gosuslugi.esia.refusals import EsiaError, missing_parameter
+from medmost_stand.gosuslugi.esia.errors import EsiaError, missing_parameter
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
-from medmost_stand.signature import certificate_hash, from_base64, kind_of, raw_signed_by, signed_by
 
 
 class Parameters:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import date
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia.persons import ADULT_AGE, Citizen, age, document_id, seeded_rng, with_etag
 
 SCOPES: dict[str, frozenset[str]] = {

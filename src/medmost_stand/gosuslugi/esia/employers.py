@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import date
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia.persons import ADULT_AGE, Citizen, age, document_id, seeded_rng, with_etag
 
 EMPLOYED_SHARE, CHIEF_SHARE = 0.15, 0.3

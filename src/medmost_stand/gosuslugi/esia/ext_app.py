@@ -5,13 +5,13 @@ from __future__ import annotations
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
+from medmost_stand.auth.signature import from_base64, kind_of, signed_by
+from medmost_stand.auth.tokens import Tokens, bearer
+from medmost_stand.data.rejection import Reason, RequestRejected
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.signature import from_base64, kind_of, signed_by
-from medmost_stand.tokens import Tokens, bearer
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 
 class ExtApp:

@@ -12,8 +12,8 @@ from typing import Any, TypeVar
 import orjson
 
 from medmost_stand.clock import Clock
+from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.esia.permissions import Permission
-from medmost_stand.storage import Storage
 
 CODE_SECONDS = 180  # Assumed: the available sources do not give the real lifetime.
 REFRESH_SECONDS = 180 * 86_400  # Also assumed.

@@ -18,11 +18,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.x509.oid import NameOID
 
-from medmost_stand.credentials import gost_pair
+from medmost_stand.auth.credentials import gost_pair
+from medmost_stand.auth.openssl import ENGINE, openssl_now
+from medmost_stand.auth.signature import public_key_pem
+from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.openssl import ENGINE, openssl_now
-from medmost_stand.signature import public_key_pem
-from medmost_stand.storage import Storage
 
 _META = "esia-keys"
 RSA_NAME, GOST_NAME = "RSA_STAND.cer", "GOST_STAND.cer"

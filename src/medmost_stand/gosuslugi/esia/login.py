@@ -11,7 +11,6 @@ from urllib.parse import urlsplit
 
 from aiohttp import web
 
-from medmost_stand.call import Call
 from medmost_stand.gosuslugi.esia.authorize import (
     BROWSER_COOKIE,
     SESSION_COOKIE,
@@ -20,12 +19,13 @@ from medmost_stand.gosuslugi.esia.authorize import (
     redirect,
     redirect_with_error,
 )
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Session
 from medmost_stand.gosuslugi.esia.pages import style
 from medmost_stand.gosuslugi.esia.permissions import Permission
 from medmost_stand.gosuslugi.esia.persons import is_verified
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import PERSON_SCOPES
+from medmost_stand.server.call import Call
 
 CONSENTS = "/settings/third-party/agreements/acting"
 _MAX_LISTED_USERS = 8

@@ -11,7 +11,7 @@ from pathlib import Path
 from aiohttp import web
 from jinja2 import Environment, FileSystemLoader, select_autoescape
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 
 _HTML = Path(__file__).with_name("html")
 

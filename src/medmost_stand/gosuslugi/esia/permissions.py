@@ -12,9 +12,9 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
+from medmost_stand.auth.tokens import decoded
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import API_GEPS, API_ORDER, PERSON_SCOPES
-from medmost_stand.tokens import decoded
 
 YEAR_MINUTES = 525_600
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 
 Citizen = Mapping[str, Any]
 ADULT_AGE = 18

@@ -15,14 +15,14 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from multidict import MultiDict
 
-from medmost_stand.credentials import OGRN, ecdsa_pair
+from medmost_stand.auth.credentials import OGRN, ecdsa_pair
+from medmost_stand.auth.signature import certificate_hash
+from medmost_stand.auth.tokens import Tokens, encoded
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.checks import Parameters, signed_strings
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import InformationSystem
-from medmost_stand.signature import certificate_hash
-from medmost_stand.tokens import Tokens, encoded
 
 MNEMONIC, SCOPE = "PGU", "openid fullname"
 

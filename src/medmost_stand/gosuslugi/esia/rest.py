@@ -9,15 +9,15 @@ from datetime import date
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
-from medmost_stand.dialect import Body
+from medmost_stand.auth.tokens import Claims, Tokens, bearer
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia import documents, employers, persons
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.persons import Citizen, with_etag
 from medmost_stand.gosuslugi.esia.scopes import organization_id_in
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.tokens import Claims, Tokens, bearer
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 from medmost_stand.worlds import Population
 
 _EMBED = re.compile(r"\(?([^()]*)\)?")

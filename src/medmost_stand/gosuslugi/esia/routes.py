@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from medmost_stand.api import Parameter, Route
 from medmost_stand.gosuslugi.esia.build import Esia
 from medmost_stand.gosuslugi.esia.login import CONSENTS
-from medmost_stand.gosuslugi.esia.organisation_rest import COLLECTIONS
+from medmost_stand.gosuslugi.esia.organization_rest import COLLECTIONS
 from medmost_stand.gosuslugi.esia.rest import COLLECTION_SCOPES
+from medmost_stand.server.api import Parameter, Route
 
 _HTML = "text/html"
 _FORM = "application/x-www-form-urlencoded"

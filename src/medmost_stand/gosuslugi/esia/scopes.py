@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 
 API_ORDER, API_GEPS = "http://lk.gosuslugi.ru/api-order", "http://lk.gosuslugi.ru/api-geps"
 # Requested with client_credentials to get a token after the user has changed a consent.

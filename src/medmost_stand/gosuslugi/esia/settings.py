@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 
 ISSUER = "http://esia.gosuslugi.ru/"  # The production value, because clients validate it.
 

@@ -14,14 +14,14 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.api import json_response
-from medmost_stand.call import Call
+from medmost_stand.auth.tokens import Tokens, encoded
+from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.checks import Parameters, signed_strings
 from medmost_stand.gosuslugi.esia.employers import oid_of
+from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.grants import Grant
 from medmost_stand.gosuslugi.esia.persons import is_verified
-from medmost_stand.gosuslugi.esia.refusals import EsiaError
 from medmost_stand.gosuslugi.esia.scopes import (
     ORGANIZATION_SCOPE_PREFIX,
     changed_consent_of,
@@ -31,8 +31,8 @@ from medmost_stand.gosuslugi.esia.scopes import (
     split_scopes,
 )
 from medmost_stand.gosuslugi.partners import InformationSystem
-from medmost_stand.rejection import RequestRejected
-from medmost_stand.tokens import Tokens, encoded
+from medmost_stand.server.api import json_response
+from medmost_stand.server.call import Call
 
 GRANTS = ("authorization_code", "refresh_token", "client_credentials")
 _ID_TOKEN_SECONDS = 10_800  # The lifetime in recorded tokens.

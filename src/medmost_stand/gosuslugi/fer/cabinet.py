@@ -10,20 +10,20 @@ from typing import Any
 from aiohttp import web
 from lxml import etree
 
-from medmost_stand.call import Call
-from medmost_stand.desk import PersonDesk
-from medmost_stand.dialect import Body
-from medmost_stand.effects import Actor
-from medmost_stand.end import EndState
-from medmost_stand.gosuslugi.booking import DAYS, Choice
-from medmost_stand.gosuslugi.cabinet import HOME, Cabinet
+from medmost_stand.activity.user_writes import PersonDesk
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rules import PERSON
+from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.fer.client import HubSession, text_of
 from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
-from medmost_stand.gosuslugi.remd import DocumentRegister
-from medmost_stand.rejection import Reason, RequestRejected
-from medmost_stand.rules import PERSON
-from medmost_stand.screens import Form, Screens
-from medmost_stand.world.acts import CANCEL_REASONS
+from medmost_stand.gosuslugi.portal.account import HOME, Cabinet
+from medmost_stand.gosuslugi.portal.booking import DAYS, Choice
+from medmost_stand.gosuslugi.remd.registry import DocumentRegister
+from medmost_stand.server.base import EndState
+from medmost_stand.server.call import Call
+from medmost_stand.server.screens import Form, Screens
+from medmost_stand.world.actions.base import CANCEL_REASONS
 
 ADDRESS = "/fer/ErWebService"
 

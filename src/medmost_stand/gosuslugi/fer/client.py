@@ -9,8 +9,8 @@ from typing import Any
 import aiohttp
 from lxml import etree
 
+from medmost_stand.data.rejection import Reason, RequestRejected
 from medmost_stand.gosuslugi.fer.envelope import V2, build_request
-from medmost_stand.rejection import Reason, RequestRejected
 
 TIMEOUT_SECONDS = 15.0
 """Seconds that the hub waits for a response before it disconnects."""

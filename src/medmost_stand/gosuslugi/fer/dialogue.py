@@ -6,7 +6,7 @@ import uuid
 from dataclasses import dataclass
 
 from medmost_stand.clock import Clock
-from medmost_stand.dialect import Body
+from medmost_stand.data.schema import Body
 
 SESSION_LIFETIME_SECONDS = 15 * 60  # assumed, because the real session lifetime is not published
 CLEANUP_THRESHOLD = 10_000

@@ -11,11 +11,13 @@ from collections.abc import Callable, Mapping
 from datetime import date, datetime
 from typing import Any
 
+from medmost_stand.activity.user_writes import PersonDesk
 from medmost_stand.clock import MOSCOW
-from medmost_stand.desk import PersonDesk
-from medmost_stand.dialect import Body
-from medmost_stand.effects import Actor
-from medmost_stand.gosuslugi.booking import Booking
+from medmost_stand.data.effects import Actor
+from medmost_stand.data.record import Record
+from medmost_stand.data.rejection import RequestRejected
+from medmost_stand.data.schema import Body
+from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.fer.dialogue import (
     NO_DATA,
     NO_REFERRAL,
@@ -24,9 +26,7 @@ from medmost_stand.gosuslugi.fer.dialogue import (
     FerError,
 )
 from medmost_stand.gosuslugi.fer.envelope import V1, SoapRequest
-from medmost_stand.record import Record
-from medmost_stand.rejection import RequestRejected
-from medmost_stand.system import System
+from medmost_stand.gosuslugi.portal.booking import Booking
 
 ResponseFields = dict[str, Any]
 SUCCESS = {"Status": {"Status_Code": "SUCCESS"}}

@@ -22,11 +22,11 @@ import msgspec
 from aiohttp import web
 from lxml import etree
 
-from medmost_stand.api import Route, json_response
-from medmost_stand.call import Call
+from medmost_stand.data.rejection import Reason, RequestRejected
 from medmost_stand.gosuslugi.fer.client import TIMEOUT_SECONDS, HubSession, text_of
 from medmost_stand.gosuslugi.fer.envelope import V1, V2
-from medmost_stand.rejection import Reason, RequestRejected
+from medmost_stand.server.api import Route, json_response
+from medmost_stand.server.call import Call
 
 NAMESPACE_BY_VERSION: Final = {1: V1, 2: V2}
 MAX_RECORDED_CALLS: Final = 100

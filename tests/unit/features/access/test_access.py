@@ -20,7 +20,7 @@ from medmost.features.access.config_editor import Installation
 from medmost.features.access.questions import BY_KEY, read_answers, validate_answer
 from medmost.features.access.service import apply_answers, standing
 from medmost.systems.signing.signer import ECDSA_WARNING
-from medmost_stand.credentials import ecdsa_pair
+from medmost_stand.auth.credentials import ecdsa_pair
 from support.paths import ROOT
 
 ORGANIZATION = {

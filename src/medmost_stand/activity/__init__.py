@@ -1,0 +1,1 @@
+"""Background activity, in which simulated users change records."""

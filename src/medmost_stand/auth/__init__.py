@@ -1,0 +1,1 @@
+"""Accounts, client registration, tokens and signatures, which both systems use."""

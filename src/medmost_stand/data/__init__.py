@@ -1,0 +1,1 @@
+"""The records of a simulated system: their schemas, validation, storage and write log."""

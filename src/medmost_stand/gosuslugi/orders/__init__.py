@@ -1,0 +1,1 @@
+"""The order API (`/api/gusmev`). `build.py` assembles it."""

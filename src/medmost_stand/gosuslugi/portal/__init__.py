@@ -1,0 +1,1 @@
+"""The citizen's personal account on the portal."""

@@ -1,0 +1,1 @@
+"""РЭМД, the federal registry of medical documents, and its validation rules."""

@@ -1,0 +1,155 @@
+"""The HTTP server of one simulated system, and the components that both systems have in common."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import orjson
+from aiohttp import web
+
+from medmost_stand.activity.reserved_patients import Played
+from medmost_stand.activity.task import Living
+from medmost_stand.added import Added
+from medmost_stand.auth.tokens import HmacSigner, Tokens
+from medmost_stand.clock import Clock
+from medmost_stand.data.rejection import RequestRejected
+from medmost_stand.data.schema import Dialect
+from medmost_stand.data.storage import Storage
+from medmost_stand.data.system import System
+from medmost_stand.faults import Faults
+from medmost_stand.server.api import RequestGuards, Route, json_response, mount
+from medmost_stand.server.call import Call
+from medmost_stand.server.limits import CallLimit
+from medmost_stand.server.openapi import openapi
+from medmost_stand.webhooks.delivery import Webhooks
+from medmost_stand.webhooks.subscriptions import Subscriptions
+from medmost_stand.worlds import Population
+
+
+@dataclass(slots=True)
+class EndState:
+    """The runtime state of one simulated system."""
+
+    system: System
+    clock: Clock
+    faults: Faults
+    tokens: Tokens
+    subscriptions: Subscriptions
+    webhooks: Webhooks
+    population: Population
+    living: Living
+    client: str  # medmost's client ID in this system
+    foreign_client: str
+    calls: Counter[tuple[str, str, int]] = field(default_factory=Counter)
+    added: tuple[Added, ...] = ()  # collections defined in files, needed to regenerate the world
+    address: str = ""  # the base URL, set when the server starts listening
+    played: Played = field(default_factory=Played)
+    # Numbers of the policies that the portal displays as connected to EMIAS (`PUT /stand/connected`).
+    connected: frozenset[str] = frozenset()
+
+    def play(self, person: Mapping[str, Any]) -> None:
+        """Record that a user has logged in as this citizen, who can also act for their children.
+
+        Background activity leaves the records of these patients unchanged from then on.
+        """
+        children = (
+            patient for patient in self.population.citizens if patient.get("parent_oid") == person["oid"]
+        )
+        for citizen in (person, *children):
+            self.played.add(citizen["policy_number"])
+
+
+@dataclass(frozen=True, slots=True)
+class Core:
+    """The components of a system that do not depend on its HTTP server."""
+
+    storage: Storage
+    clock: Clock
+    system: System
+    faults: Faults
+    tokens: Tokens
+    subscriptions: Subscriptions
+    webhooks: Webhooks
+    played: Played
+
+
+def build_core(
+    dialect: Dialect, path: Path, played: Played, *, durable: bool, secret: bytes, token_life: int
+) -> Core:
+    """Open the database of a system and create its components.
+
+    Webhook messages are added to the outbox in the same transaction as the change that causes them.
+    """
+    clock = Clock()
+    storage = Storage(path, durable=durable)
+    system = System(dialect, storage, clock)
+    faults = Faults(system)
+    tokens = Tokens(f"http://{dialect.name}.stand/", HmacSigner(secret), token_life, clock)
+    faults.revoke_tokens = tokens.revoke_all
+    subscriptions = Subscriptions(storage, dialect.collections)
+    webhooks = Webhooks(dialect, storage, clock, subscriptions, faults)
+    system.listeners.append(webhooks.on_change)
+    return Core(storage, clock, system, faults, tokens, subscriptions, webhooks, played)
+
+
+@dataclass(frozen=True, slots=True)
+class Ways:
+    """The error format, authentication callbacks and rate limit of a system."""
+
+    refused: Callable[[RequestRejected], web.Response]
+    gate: Callable[[web.Request], str]
+    session: Callable[[web.Request], str] | None = None
+    account: Callable[[web.Request], str] | None = None
+    limit: CallLimit | None = None
+
+
+class End:
+    """The HTTP server of one system.
+
+    Call `prepare()` and then `start()`. `stop()` commits all pending writes to the database.
+    """
+
+    def __init__(self, state: EndState, routes: Sequence[Route], ways: Ways) -> None:
+        self.state = state
+        name = state.system.dialect.name
+        all_routes: list[Route] = []
+
+        async def describe(_: Call) -> web.Response:
+            return json_response(orjson.dumps(openapi(name, all_routes, state.address)))
+
+        all_routes += [
+            *routes,
+            Route("GET", "/health", _health, "Система отвечает", "open"),
+            Route("GET", "/openapi.json", describe, "Описание вызовов", "open"),
+        ]
+        guards = RequestGuards(
+            ways.refused, ways.gate, ways.session, ways.account, state.faults, ways.limit, state.calls
+        )
+        self.app = mount(all_routes, guards)
+        self._runner = web.AppRunner(self.app, access_log=None, shutdown_timeout=2)
+
+    async def prepare(self) -> web.AppRunner:
+        """Set up the application without listening yet."""
+        await self._runner.setup()
+        return self._runner
+
+    async def start(self, site: web.BaseSite, address: str) -> None:
+        """Start listening and start delivering the messages in the webhook outbox."""
+        self.state.address = address
+        await self.state.webhooks.start()
+        await site.start()
+
+    async def stop(self) -> None:
+        """Stop background activity, finish the requests in progress and close the database."""
+        await self.state.living.stop()
+        await self._runner.cleanup()
+        await self.state.webhooks.stop()
+        self.state.system.storage.close()
+
+
+async def _health(_: Call) -> web.Response:
+    return json_response(b'{"status":"ok"}')

@@ -1,0 +1,1 @@
+"""The actions of simulated users in each system."""

@@ -1,0 +1,1 @@
+"""Differences between the two systems that are planted in a world, by data type."""

@@ -1,0 +1,143 @@
+"""Planted differences in organizations, schedules and slots, which are synchronized only from EMIAS."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, time, timedelta
+from random import Random
+
+from medmost_stand.world import clinics, places
+from medmost_stand.world.clinics import Desk
+from medmost_stand.world.differences.entities import Maker, handful, share
+from medmost_stand.world.model import MOSCOW, Body, Entity, Part, Record
+
+INVALID_VALUES: dict[str, tuple[Body, ...]] = {
+    "organizations": ({"deleteDate": "2026-02-31"}, {"latitude": "на севере"}),
+    "schedules": (
+        {"period": {"dateFrom": "2026-02-31", "dateTo": "2026-12-31"}},
+        {"arSpecialityId": "терапевт"},
+    ),
+    "slots": ({"status": "HELD"}, {"endTime": "2026-02-31T10:00:00+03:00"}),
+}
+
+
+def stale_organization(rng: Random, record: Record) -> Record:
+    """Return the organization as it was before its phone, hours, or location and short name changed."""
+    variant = rng.randrange(3)
+    if variant == 0:
+        return {**record, "phone": f"+7499{rng.randrange(10**7):07d}"}
+    if variant == 1:
+        others = [hours for hours in places.HOURS if hours != record["hours"]]
+        return {**record, "hours": rng.choice(others)}
+    return {
+        **record,
+        "latitude": round(record["latitude"] + 0.0125, 6),
+        "short_name": f"{record['short_name']} (ДЗМ)",
+    }
+
+
+def stale_schedule(rng: Random, record: Record) -> Record:
+    """Return the schedule as it was before its room, end date or self-booking flag changed."""
+    variant = rng.randrange(3)
+    if variant == 0:
+        return {**record, "room": f"{rng.randrange(6, 10)}{rng.randrange(1, 30):02d}"}
+    if variant == 1:
+        return {**record, "to_date": record["to_date"] - timedelta(days=7)}
+    return {**record, "self_booking": not record["self_booking"]}
+
+
+def stale_slot(rng: Random, record: Record) -> Record:
+    """Return the slot as it was before its status or appointment type changed."""
+    if rng.random() < 0.3:
+        others = [code for code in places.RECEPTION_TYPES if code != record["reception_type"]]
+        return {**record, "reception_type": rng.choice(others)}
+    return {**record, "status": "busy" if record["status"] == "free" else "free"}
+
+
+def organizations(maker: Maker, records: list[Record], people: int, part: Part) -> list[Entity]:
+    """Build the organization entities: in sync, changed, newly opened, closed, foreign and invalid."""
+    rng = maker.rng
+    entities = [maker.level(record) for record in records]
+    for index in rng.sample(range(len(records)), share(len(records), 0.085)):
+        entities[index] = maker.differing("emias", records[index], stale_organization(rng, records[index]))
+    heads = [record for record in records if record["parent_oid"] is None]
+    for ordinal in range(share(len(records), 0.11)):
+        branch = clinics.extra_branch(rng, rng.choice(heads), ordinal)
+        entities.append(maker.only("emias", branch, "one_sided"))
+    closed = {
+        **clinics.extra_organization(rng, 90, part),
+        "deleted_on": maker.midnight.date() - timedelta(days=200),
+    }
+    entities.append(maker.level(closed))
+    entities += [
+        maker.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
+        for ordinal in range(handful(people, 4))
+    ]
+    for ordinal, overlay in enumerate(INVALID_VALUES["organizations"][: handful(people, 2)]):
+        entities.append(
+            maker.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
+        )
+    return entities
+
+
+def schedules(
+    maker: Maker, desks: list[Desk], new_desks: list[Desk], planted_desks: list[Desk], people: int
+) -> list[Entity]:
+    """Build the schedule entities.
+
+    `new_desks` exist only in EMIAS. `planted_desks` provide the foreign and invalid schedules, which no
+    other record refers to.
+    """
+    rng = maker.rng
+    entities = [maker.level(desk.schedule) for desk in desks]
+    for index in rng.sample(range(len(desks)), share(len(desks), 0.085)):
+        record = desks[index].schedule
+        entities[index] = maker.differing("emias", record, stale_schedule(rng, record))
+    entities += [maker.only("emias", desk.schedule, "one_sided") for desk in new_desks]
+    foreign, invalid = handful(people, 4), handful(people, 2)
+    entities += [maker.only("gosuslugi", desk.schedule, "foreign") for desk in planted_desks[:foreign]]
+    for desk, overlay in zip(
+        planted_desks[foreign : foreign + invalid], INVALID_VALUES["schedules"], strict=False
+    ):
+        entities.append(maker.only("emias", desk.schedule, "invalid", overlay))
+    return entities
+
+
+def slots(
+    maker: Maker,
+    records: list[Record],
+    new_slots: list[Record],
+    double_booked: list[Record],
+    people: int,
+    desk: Desk,
+) -> list[Entity]:
+    """Build the slot entities.
+
+    `new_slots` exist only in EMIAS. `double_booked` slots are busy in EMIAS but still free on Gosuslugi,
+    where a second patient has booked them (see `bookings.py`). Foreign and invalid slots belong to `desk`.
+    """
+    rng = maker.rng
+    special = {id(record) for record in (*new_slots, *double_booked)}
+    ordinary = [record for record in records if id(record) not in special]
+    entities = [maker.level(record) for record in ordinary]
+    for index in rng.sample(range(len(ordinary)), share(len(ordinary), 0.09)):
+        entities[index] = maker.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
+    entities += [maker.only("emias", record, "one_sided") for record in new_slots]
+    entities += [maker.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
+    for ordinal in range(handful(people, 4)):
+        entities.append(maker.only("gosuslugi", _planted_slot(maker, desk, 30 + ordinal), "foreign"))
+    for ordinal, overlay in enumerate(INVALID_VALUES["slots"][: handful(people, 2)]):
+        entities.append(maker.only("emias", _planted_slot(maker, desk, 40 + ordinal), "invalid", overlay))
+    return entities
+
+
+def _planted_slot(maker: Maker, desk: Desk, minute: int) -> Record:
+    """Generate a closed slot late in the evening two days from now, when no schedule has regular slots."""
+    day: date = maker.midnight.date() + timedelta(days=2)
+    starts_at = datetime.combine(day, time(21, minute), MOSCOW)
+    return {
+        "schedule_id": desk.schedule["schedule_id"],
+        "starts_at": starts_at,
+        "ends_at": starts_at + timedelta(minutes=desk.minutes),
+        "status": "closed",
+        "reception_type": places.RECEPTION_TYPES[0],
+    }

@@ -21,7 +21,7 @@ from medmost.auth.throttle import AttemptThrottle
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Fields, Observation, Side
-from medmost.features.booking.book import Bookings
+from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
 from medmost.features.booking.endpoint import FerEndpoint
@@ -74,7 +74,7 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
 
 def _create_endpoint(context: Context, database: SqliteDatabase) -> FerEndpoint:
     directory = Directory(context, load_posts())
-    bookings = Bookings(context, database, directory, None, Wakeup(), 8.0)  # type: ignore[arg-type]  # no booking is made
+    bookings = BookingHandler(context, database, directory, None, Wakeup(), 8.0)  # type: ignore[arg-type]  # no booking is made
     dialect = ResponseRenderer(Templates(), load_codes())
     return FerEndpoint(
         context, database, FerSettings(), directory, bookings, dialect, AttemptThrottle(context.clock.now)

@@ -12,7 +12,7 @@ import pytest
 from contract.system_ends import MemoryVault
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation
-from medmost.features.acceptance.system_probe import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped
@@ -267,11 +267,11 @@ async def test_trial_reports_guarantee_that_server_ignores(
 ) -> None:
     server = FhirServer()
     now, server.now = server.now, server.now - timedelta(days=1)
-    for number in range(FEW + 2):
+    for number in range(PAGE_SIZE + 2):
         server.put({**PATIENT, "identifier": [{"system": OMS, "value": str(number)}]})
     server.now = now
     server.ignores |= {ignored} if ignored else set()
-    small = connect(server, FEW)
-    trial = SystemTrial(connect(server), KINDS["policy"], file=FHIR, in_small_pages=small, now=now)
-    await trial.whole()
+    small = connect(server, PAGE_SIZE)
+    trial = SystemProbe(connect(server), KINDS["policy"], file=FHIR, in_small_pages=small, now=now)
+    await trial.run_all()
     assert next((step.en for step in trial.steps if step.broken), None) == expected_text

@@ -10,7 +10,7 @@ import pytest
 from contract.system_ends import MemoryVault, read_all
 from medmost.domain.errors import Stale, Transient
 from medmost.domain.record import Observation
-from medmost.features.acceptance.system_probe import SystemTrial
+from medmost.features.acceptance.system_probe import SystemProbe
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -52,8 +52,8 @@ async def test_clinic_passes_system_trial(name: str, steps: int) -> None:
     clinic = CLINICS[name]()
     async with serving(clinic) as address:
         system = connect(name, address)
-        trial = SystemTrial(system, mappings["policy"], file=load_system(file))
-        await trial.whole()
+        trial = SystemProbe(system, mappings["policy"], file=load_system(file))
+        await trial.run_all()
         await system.close()
     assert [(step.en, step.why) for step in trial.steps if step.broken] == []
     assert len(trial.steps) == steps

@@ -10,7 +10,7 @@ import pytest
 
 from contract.system_ends import MemoryVault
 from medmost.domain.record import Side
-from medmost.features.acceptance.system_probe import SystemTrial
+from medmost.features.acceptance.system_probe import SystemProbe
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.load import load_system
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -56,8 +56,8 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
     mapping = load_mappings(KindFolders(own=None, of_systems=(kinds,), kept=None))["policy"]
     async with clinic_server() as (clinic, address):
         system = connect(tmp_path, address)
-        trial = SystemTrial(system, mapping)
-        await trial.whole()
+        trial = SystemProbe(system, mapping)
+        await trial.run_all()
         await system.close()
     assert [(step.en, step.why) for step in trial.steps if not step.kept] == []
     assert len(trial.steps) == 17

@@ -657,7 +657,7 @@ async def test_lists_are_filtered_and_sorted(state: Database) -> None:
             detected = conflicts.DetectedConflict(pair, "policy", field, "a", "b", 1, 1)
             conflicts.record(tx, CIPHER, [detected], float(pair))
         clinics.save(tx, [(1, "1.2.1"), (2, "1.2.2"), (3, "1.2.2")])
-        assignments.save(tx, assignments.Assignment(2, "anna", 10.0, 100.0))
+        assignments.save(tx, assignments.AssignmentRow(2, "anna", 10.0, 100.0))
 
     def fields(tx: Transaction, after: int | None = None, **choice: object) -> list[int]:
         conflict_filter = conflicts.ConflictFilter(state="open", kinds=["policy", "visit"], **choice)

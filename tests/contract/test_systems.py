@@ -16,7 +16,7 @@ from contract.fhir_end import KINDS, FhirHarness, fhir_end
 from contract.system_ends import SystemHarness, change, creation, read_all, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.features.acceptance.system_probe import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
@@ -245,8 +245,8 @@ async def test_system_passes_trial(remote: AnyEnd) -> None:
     """Run the checks of `medmost system try --write`."""
     mappings = KINDS if isinstance(remote, FhirHarness) else load_mappings()
     file = shipped("fhir-r4" if isinstance(remote, FhirHarness) else remote.side.value)
-    small = remote.adapter(page_size=FEW, overlap=1)
-    trial = SystemTrial(remote.adapter(), mappings["policy"], file=file, in_small_pages=small)
-    await trial.whole()
+    small = remote.adapter(page_size=PAGE_SIZE, overlap=1)
+    trial = SystemProbe(remote.adapter(), mappings["policy"], file=file, in_small_pages=small)
+    await trial.run_all()
     assert [(step.en, step.why) for step in trial.steps if not step.kept] == []
     assert len(trial.steps) == 18

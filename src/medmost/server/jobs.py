@@ -59,7 +59,7 @@ def jobs(
     app.metrics.set_roles(roles)
     features: list[partial[Coroutine[Any, Any, None]]] = [
         partial(save_throughput, app, stop, schedules="schedule" in roles),
-        partial(SecretReloader(app).run_until, stop, tells="notify" in roles),
+        partial(SecretReloader(app).run_until, stop, notify="notify" in roles),
     ]
     if "schedule" in roles:
         features += [

@@ -29,7 +29,7 @@ from medmost.dispatch import operate
 from medmost.dispatch import run as run_operation
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
-from medmost.features.booking.runner import Booking
+from medmost.features.booking.runner import BookingRunner
 from medmost.features.citizen.service import Linking
 from medmost.features.documents.remd.callbacks import PATH, RemdEndpoint
 from medmost.features.documents.remd.client import load_error_actions
@@ -147,7 +147,7 @@ def operation_runner(app: App) -> Operate:
 async def serve_app(app: App, stop: asyncio.Event) -> None:
     """Run the engine, the console with its webhook receiver, notifications and the control socket."""
     control, config, linking = operation_runner(app), app.config, citizens_page(app)
-    booking = Booking(app) if app.context.books else None
+    booking = BookingRunner(app) if app.context.books else None
     async with serve_control(config.folder, control):
         console = make_console(console_ports(app, linking, booking))
         works = [*jobs(app, control, stop, ALL), serve_console(console, app, stop)]
@@ -198,7 +198,9 @@ def citizens_page(app: App) -> Linking:
     )
 
 
-def console_ports(app: App, linking: Linking | None = None, booking: Booking | None = None) -> ConsolePorts:
+def console_ports(
+    app: App, linking: Linking | None = None, booking: BookingRunner | None = None
+) -> ConsolePorts:
     """Return the queries and operations that the console can call."""
 
     last: list[tuple[float, dict[str, Any]]] = []
@@ -252,7 +254,7 @@ def console_ports(app: App, linking: Linking | None = None, booking: Booking | N
         trusted_proxies=app.config.console.trusted_proxies,
         linking=linking,
         provider=provider_of(app),
-        soap=registry_endpoint(app) | ({} if booking is None else {booking.settings.path: booking.door}),
+        soap=registry_endpoint(app) | ({} if booking is None else {booking.settings.path: booking.endpoint}),
         kinds={name: mapping.kind for name, mapping in app.context.mappings.items()},
         titles={name: mapping.kind.title for name, mapping in app.context.mappings.items()},
     )

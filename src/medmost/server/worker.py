@@ -11,7 +11,7 @@ from medmost.app import App
 from medmost.config import Config
 from medmost.console.app import make_console
 from medmost.domain.errors import Fatal
-from medmost.features.booking.runner import Booking
+from medmost.features.booking.runner import BookingRunner
 from medmost.server.control_socket import serve_control
 from medmost.server.jobs import SERVES, jobs, paused
 from medmost.server.recovering import serve_through_outages
@@ -70,7 +70,7 @@ async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None
         if roles & SERVES:
             linking = citizens_page(app)
             stack.push_async_callback(linking.close)
-            booking = Booking(app) if app.context.books else None
+            booking = BookingRunner(app) if app.context.books else None
             if booking is not None:
                 stack.push_async_callback(booking.close)
                 works.append(booking.run(stop))

@@ -28,7 +28,7 @@ async def test_truncated_export_is_marked(tmp_path: Path, monkeypatch: pytest.Mo
 
         await env.app.database.write(add_links)
         for limit, name, rows in ((3, "medmost-links.csv", 4), (2, "medmost-links-first-2.csv", 4)):
-            monkeypatch.setattr(exporting, "MOST", limit)
+            monkeypatch.setattr(exporting, "MAX_ROWS", limit)
             form = {"format": "csv", "_csrf": client.csrf_token}
             async with client.session.post(
                 "/exports/links", data=form, headers={"X-CSRF-Token": client.csrf_token}

@@ -18,7 +18,7 @@ from medmost.dispatch import operate
 from medmost.domain.errors import Refused
 from medmost.domain.record import BOTH, Side
 from medmost.features.citizen.service import Linking
-from medmost.features.citizen.sessions import Visit
+from medmost.features.citizen.sessions import CitizenSession
 from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
@@ -42,7 +42,7 @@ class Scenario:
     page: Linking
     refs: dict[Side, str] = field(default_factory=dict)
 
-    def sign_in(self, *numbers: str, oid: str = "1000000001") -> Visit:
+    def sign_in(self, *numbers: str, oid: str = "1000000001") -> CitizenSession:
         """Return a session for Anna's account `oid`, for which ESIA lists these policies."""
         policies = tuple(Policy(number=policy_number, verified=True) for policy_number in numbers)
         account = EsiaAccount(
@@ -50,12 +50,14 @@ class Scenario:
             trusted=True,
             holders=(EsiaPolicyHolder(oid=oid, child=False, policies=policies, **ANNA),),
         )
-        return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
+        return CitizenSession(
+            state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account
+        )
 
-    async def give_consent(self, visit: Visit, at: int = 0) -> None:
+    async def give_consent(self, visit: CitizenSession, at: int = 0) -> None:
         await self.page.agree(visit, at, self.page.document("ru").sha256, "ru")
 
-    async def link_states(self, visit: Visit) -> list[str]:
+    async def link_states(self, visit: CitizenSession) -> list[str]:
         return [
             "linked" if entry.link else "other" if entry.other else "free"
             for entry in await self.page.choices(visit)
@@ -72,9 +74,9 @@ class Scenario:
         system = self.env.gosuslugi
         return document in {system.doc("result", ref)["Номер документа"] for ref in system.refs("result")}
 
-    async def listed_results(self, visit: Visit) -> int:
+    async def listed_results(self, visit: CitizenSession) -> int:
         """Return the number of synchronized lab results listed on the page."""
-        history = await self.page.story(visit, 0, "ru")
+        history = await self.page.policy_history(visit, 0, "ru")
         return sum((entry.kind, entry.state) == ("result", "both") for entry in history.flowed)
 
 

@@ -131,7 +131,7 @@ async def test_each_fault_fails_its_requirement(tmp_path: Path) -> None:
         for system, fault, requirement in FAULTS:
             async with open_app(config) as app:
                 await systems.faults(system, {"path": PATHS[system], "seed": 1, **fault})
-                protocol = await accept(app.context, app.systems, patience=1.0)
+                protocol = await accept(app.context, app.systems, timeout_seconds=1.0)
                 fired = await systems.fired(system)
                 await systems.faults(system)
             failed = [result.id for result in protocol.tried if not result.passed]

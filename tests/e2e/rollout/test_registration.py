@@ -21,7 +21,7 @@ from medmost.config import write_defaults
 from medmost.domain.errors import MedmostError
 from medmost.features.access.config_editor import Installation
 from medmost.features.access.registration import register
-from medmost.features.access.service import RegistrationStatus, apply_answers, standing
+from medmost.features.access.service import RegistrationStatus, apply_answers, registration_status
 from stand.running import Running as InProcess
 from stand.running import running_simulator
 from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_simulator
@@ -97,7 +97,7 @@ class Registration:
         answers = self.answers | changed
         apply_answers(self.installation, answers)
         await register(self.installation, answers)
-        return standing(self.installation)
+        return registration_status(self.installation)
 
 
 @pytest.fixture
@@ -127,7 +127,7 @@ async def test_registration_is_resumable_and_idempotent(registration: Registrati
     for lost in ("gosuslugi.cert.pem", "gosuslugi.api-key", "emias.client-secret", "emias.api-key"):
         # Simulate a registration that was interrupted before it saved these secrets.
         (registration.installation.folder / "secrets" / lost).unlink()
-    pending = [step.code for step in standing(registration.installation).steps if not step.done]
+    pending = [step.code for step in registration_status(registration.installation).steps if not step.done]
     assert pending == ["CERTIFICATE", "GOSUSLUGI-KEY", "EMIAS-POINT", "EMIAS-KEY"]
     assert (await registration.register()).ready
     assert registration.secrets()["gosuslugi.key.pem"] == before["gosuslugi.key.pem"]
@@ -189,7 +189,7 @@ async def test_access_prompts_for_missing_values(tmp_path: Path) -> None:
     assert "с верной контрольной" in output
     assert "tajemstvi-0001" not in output
     assert (tmp_path / "secrets" / "emias.client-secret").read_text().strip() == "tajemstvi-0001"
-    pending = [step.code for step in standing(Installation(tmp_path)).steps if not step.done]
+    pending = [step.code for step in registration_status(Installation(tmp_path)).steps if not step.done]
     assert pending == [
         "CERTIFICATE",
         "GOSUSLUGI-KEY",

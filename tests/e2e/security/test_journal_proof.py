@@ -131,7 +131,7 @@ async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None
 async def test_incident_stays_open_until_checkpoint_is_fully_published(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(anchoring, "LOOKS_SECONDS", 0.05)
+    monkeypatch.setattr(anchoring, "CHECK_INTERVAL_SECONDS", 0.05)
     private_key = Ed25519PrivateKey.generate().private_bytes(
         Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
     )

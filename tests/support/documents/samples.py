@@ -10,7 +10,7 @@ from typing import Any
 
 from medmost.domain.record import Side
 from medmost.features.documents.cda.editions import Edition, edition_of, load_editions
-from medmost.features.documents.cda.render import Document, render
+from medmost.features.documents.cda.render import RenderedDocument, render
 from medmost.features.documents.cda.template_data import (
     DocumentNumber,
     PolicyHolder,
@@ -53,7 +53,7 @@ def make(
     dictionaries: dict[str, Dictionary] | None = None,
     editions: dict[str, Edition] = EDITIONS,
     among: tuple[str, ...] = ("186", "174", "170"),
-) -> tuple[Edition, Document]:
+) -> tuple[Edition, RenderedDocument]:
     edition = edition_of([editions[name] for name in among], kind, record)
     assert edition is not None
     clinic = organization or example("organization", oid=parent_oid(record["organization_oid"]))

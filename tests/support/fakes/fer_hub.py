@@ -23,7 +23,7 @@ from lxml import etree
 from medmost.auth.throttle import AttemptThrottle
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.booking.book import Bookings
+from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.channel import FerChannel
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
@@ -104,7 +104,7 @@ class HubCalls:
     """A client that calls medmost's endpoint as the hub does."""
 
     endpoint: FerEndpoint
-    bookings: Bookings
+    bookings: BookingHandler
     client: FakeHubClient
     sessions: dict[str, str] = field(default_factory=dict)
 
@@ -165,7 +165,9 @@ def connect_hub(
 ) -> HubCalls:
     """Create the booking endpoint for `env` and return a client for it."""
     directory = Directory(env.context, load_posts())
-    bookings = Bookings(env.context, env.database, directory, env.engine.deliverers[E], env.engine.wakeup)
+    bookings = BookingHandler(
+        env.context, env.database, directory, env.engine.deliverers[E], env.engine.wakeup
+    )
     renderer, throttle = ResponseRenderer(Templates(), load_codes()), AttemptThrottle(env.context.clock.now)
     endpoint = FerEndpoint(
         env.context,

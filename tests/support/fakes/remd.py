@@ -11,7 +11,7 @@ from pathlib import Path
 from lxml import etree
 
 from medmost.domain.record import Side
-from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.callbacks import RemdEndpoint
 from medmost.features.documents.remd.client import RemdClient, load_error_actions
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
@@ -115,8 +115,12 @@ class Register:
         if not criteria[1] and self.one_patient_at_a_time:
             error = f"<e:status>error</e:status>{_errors('e', 'NO_SNILS', 'Нужен СНИЛС')}"
             return _search_response(error)
-        matches = [uid for uid, file in self.registered.items() if criteria[1] in ("", whose(file)[1])]
-        matches = [uid for uid in matches if whose(self.registered[uid])[0] == criteria[0]]
+        matches = [
+            uid
+            for uid, file in self.registered.items()
+            if criteria[1] in ("", organization_and_patient(file)[1])
+        ]
+        matches = [uid for uid in matches if organization_and_patient(self.registered[uid])[0] == criteria[0]]
         numbers = [f"<e:emdrId>{self._number(uid)}</e:emdrId>" * self.returns_numbers for uid in matches]
         items = "".join(
             f"<e:item><e:localUid>{uid}</e:localUid>{number}</e:item>"
@@ -164,7 +168,7 @@ class Register:
         assert response.text("status") == ("success" if response.text("data") else "error")
         file = base64.b64decode(response.text("data"))
         if file:
-            self.on_receive(uid, whose(file)[1])
+            self.on_receive(uid, organization_and_patient(file)[1])
         return file
 
     async def send_result(self, uid: str, message_id: str, code: str = "", error_message: str = "") -> None:

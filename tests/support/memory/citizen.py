@@ -10,7 +10,7 @@ from typing import Any
 from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.record import Side
 from medmost.features.citizen.service import Linking
-from medmost.features.citizen.sessions import Visit
+from medmost.features.citizen.sessions import CitizenSession
 from medmost.features.links.consent_terms import Terms
 from medmost.features.status.collect import status
 from medmost.systems.gosuslugi.login import EsiaAccount
@@ -38,7 +38,9 @@ def citizen_pages(env: MemoryEnv, operator: str = "Стенд", **changes: Any) 
     )
 
 
-def session_of(env: MemoryEnv, number: str, oid: str = "", *, verified: bool = True, **changes: Any) -> Visit:
+def session_of(
+    env: MemoryEnv, number: str, oid: str = "", *, verified: bool = True, **changes: Any
+) -> CitizenSession:
     """Return a session for the holder of an EMIAS policy. The default account is that of `MemoryEnv.link`."""
     policies = (
         mappings()["policy"].read(Side.EMIAS, env.emias.doc("policy", ref))
@@ -53,7 +55,9 @@ def session_of(env: MemoryEnv, number: str, oid: str = "", *, verified: bool = T
         **{name: fields[name] for name in names} | changes,
     )
     account = EsiaAccount(oid=holder.oid, trusted=True, holders=(holder,))
-    return Visit(state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account)
+    return CitizenSession(
+        state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account
+    )
 
 
 def operator_app(env: MemoryEnv, folder: Path) -> Any:

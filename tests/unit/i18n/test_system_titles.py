@@ -59,7 +59,7 @@ def catalog_texts(label: type[Label]) -> list[str]:
 def user_facing_text() -> str:
     """Return the text of errors, pages, reports and tables in both languages."""
     mappings, findings = load_mappings(), FindingsBuilder(E)
-    findings.say("REACH", "ok", Message("отвечает", "responds"))
+    findings.add("REACH", "ok", Message("отвечает", "responds"))
     errors = [
         rejection_error(E, RemoteError("X", "")),
         stale_error(E),

@@ -15,7 +15,7 @@ from contract.system_ends import MemoryVault
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.acceptance import system_cli
-from medmost.features.acceptance.system_probe import SystemTrial
+from medmost.features.acceptance.system_probe import SystemProbe
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.sync.guards.environment import verify_rules
 from medmost.systems.adapter.definition.load import load_system
@@ -143,7 +143,7 @@ async def test_trial_detects_a_second_page_that_is_wrongly_empty(
     tmp_path: Path, supports_since: bool
 ) -> None:
     system = connect(tmp_path, RestServer(25, understands_since=supports_since))
-    trial = SystemTrial(
+    trial = SystemProbe(
         system, load_mappings()["policy"], file=load_system(tmp_path / "clinic.yaml"), now=NOW
     )
     await trial.read_only()

@@ -27,22 +27,22 @@ FOLLOWS = (
 NAMES = {G: pgettext("acceptance", "Gosuslugi"), E: _("EMIAS")}
 
 ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
-    (E, "organization", lambda rig: rig.objects.organization()),
-    (E, "schedule", lambda rig: rig.objects.schedule()),
-    (E, "slot", lambda rig: rig.objects.slot(1)),
-    (E, "policy", lambda rig: rig.objects.policy(rig.objects.patient)),
-    (G, "policy", lambda rig: rig.objects.policy(rig.objects.neighbour)),
-    (E, "visit", lambda rig: rig.objects.visit(rig.objects.patient, 1)),
-    (G, "visit", lambda rig: rig.objects.visit(rig.objects.neighbour, 3)),
-    (E, "result", lambda rig: rig.objects.result()),
-    (E, "vaccination", lambda rig: rig.objects.vaccination()),
+    (E, "organization", lambda workbench: workbench.objects.organization()),
+    (E, "schedule", lambda workbench: workbench.objects.schedule()),
+    (E, "slot", lambda workbench: workbench.objects.slot(1)),
+    (E, "policy", lambda workbench: workbench.objects.policy(workbench.objects.patient)),
+    (G, "policy", lambda workbench: workbench.objects.policy(workbench.objects.neighbour)),
+    (E, "visit", lambda workbench: workbench.objects.visit(workbench.objects.patient, 1)),
+    (G, "visit", lambda workbench: workbench.objects.visit(workbench.objects.neighbour, 3)),
+    (E, "result", lambda workbench: workbench.objects.result()),
+    (E, "vaccination", lambda workbench: workbench.objects.vaccination()),
 ]
 """The system in which each test record is created. Requests are omitted because only applicants file them."""
 
 
-async def _linked(rig: Workbench) -> list[Message]:
+async def _linked(workbench: Workbench) -> list[Message]:
     """Record consent for the two test patients, which is required before personal data is sent."""
-    await rig.link(rig.objects.patient, rig.objects.neighbour)
+    await workbench.link(workbench.objects.patient, workbench.objects.neighbour)
     return []
 
 
@@ -103,14 +103,14 @@ AFTER = [
         _("Gosuslugi rejects an incomplete record with a clear error"),
         _("enter a policy without surname and birth date"),
         _("rejected with a code and a description"),
-        requirements.refuses(G),
+        requirements.check_rejection(G),
     ),
     Requirement(
         "6.2",
         _("EMIAS rejects an incomplete record with a clear error"),
         _("enter a policy without surname and birth date"),
         _("rejected with a code and a description"),
-        requirements.refuses(E),
+        requirements.check_rejection(E),
     ),
     Requirement(
         "6.3",
@@ -161,18 +161,26 @@ def registry(mappings: dict[str, KindMapping]) -> Iterator[Requirement]:
         if kind == "visit" and side is E:
             yield consents
         yield _of_kind(
-            f"2.{number}", APPEARS, side, mappings[kind].kind, requirements.crosses(side, kind, make_fields)
+            f"2.{number}",
+            APPEARS,
+            side,
+            mappings[kind].kind,
+            requirements.check_create(side, kind, make_fields),
         )
     for number, (side, kind, make_fields) in enumerate(ENTERED, 1):
         yield _of_kind(
-            f"3.{number}", FOLLOWS, side, mappings[kind].kind, requirements.follows(side, kind, make_fields)
+            f"3.{number}",
+            FOLLOWS,
+            side,
+            mappings[kind].kind,
+            requirements.check_update(side, kind, make_fields),
         )
     yield from AFTER
 
 
 def _of_kind(
-    id_: str, texts: tuple[Message, Message, Message], side: Side, kind: Kind, act: CheckFunction
+    id_: str, texts: tuple[Message, Message, Message], side: Side, kind: Kind, check: CheckFunction
 ) -> Requirement:
     """Build a requirement from its text, method and result. The text takes the kind and the side."""
     text, method, expected = texts
-    return Requirement(id_, text.format(kind=kind.title, side=NAMES[side]), method, expected, act)
+    return Requirement(id_, text.format(kind=kind.title, side=NAMES[side]), method, expected, check)

@@ -16,7 +16,7 @@ from medmost.domain.record import Fields, Observation, Side
 from medmost.features.acceptance.isolation import TestRecordsOnly
 from medmost.mapping.compiler import KindMapping
 
-AHEAD = 6
+MAX_VERSION_GUESSES = 6
 """The number of versions to try, starting at the last known one. Only the test run changes its records."""
 RETRY_TIMEOUT_SECONDS = 35.0
 """The number of seconds to retry an unavailable system. Permanent failures do not cause a retry."""
@@ -39,10 +39,10 @@ async def clear(
             unclear = await _find_lost(system, mappings)
             retry = retry or bool(unclear)
             remaining += [f"{side} {kind} ?" for kind in unclear]
-            for kind, ref in sorted(system.made, key=lambda one: rank(one[0]), reverse=True):
+            for kind, ref in sorted(system.created, key=lambda item: rank(item[0]), reverse=True):
                 gone = await _removed(system, kind, ref)
                 if gone:
-                    system.made.pop((kind, ref))
+                    system.created.pop((kind, ref))
                 else:
                     remaining.append(f"{side} {kind} {ref}")
                     retry = retry or gone is None
@@ -73,19 +73,21 @@ async def _find_lost(end: TestRecordsOnly, mappings: Mapping[str, KindMapping]) 
                 unsearched.append(write.kind)
                 continue
         end.lost.remove(write)
-        end.made.update({(write.kind, record.ref): None for record in found if not record.gone})
+        end.created.update({(write.kind, record.ref): None for record in found if not record.gone})
     return unsearched
 
 
-def _same_key(mapping: KindMapping, fields: Fields, seen: Observation) -> bool:
-    shown = {} if seen.doc is None else mapping.read(seen.side, seen.doc).fields
-    return seen.doc is not None and all(shown.get(name) == fields.get(name) for name in mapping.kind.key)
+def _same_key(mapping: KindMapping, fields: Fields, observation: Observation) -> bool:
+    remote_fields = {} if observation.doc is None else mapping.read(observation.side, observation.doc).fields
+    return observation.doc is not None and all(
+        remote_fields.get(name) == fields.get(name) for name in mapping.kind.key
+    )
 
 
 async def _removed(end: TestRecordsOnly, kind: str, ref: str) -> bool | None:
     """Delete a record. Return True on success, False on a permanent failure, or None to retry later."""
     known, absent = end.versions.get((kind, ref), 0), False
-    versions = list(range(known, known + AHEAD))
+    versions = list(range(known, known + MAX_VERSION_GUESSES))
     try:
         record = await end.system.read(kind, ref)
         if record is not None and record.gone and record.ref == ref:

@@ -13,7 +13,7 @@ from medmost.systems.contract import Accepted, Cursor, Page, System, Unready, Wr
 from medmost.systems.proxy import SystemProxy
 from medmost.translation import gettext as _
 
-CUT = "MM-ACPT-CUT"
+DISCONNECTED = "MM-ACPT-CUT"
 
 
 class TestRecordsOnly(SystemProxy):
@@ -24,13 +24,13 @@ class TestRecordsOnly(SystemProxy):
 
     def __init__(self, system: System) -> None:
         super().__init__(system)  # `self.system` remains unfiltered, for cleanup
-        self._began = system.position_at(datetime.now(UTC) - timedelta(minutes=2))
-        self.made: dict[tuple[str, str], None] = {}  # (kind, ref) in creation order
+        self._start = system.position_at(datetime.now(UTC) - timedelta(minutes=2))
+        self.created: dict[tuple[str, str], None] = {}  # (kind, ref) in creation order
         self.versions: dict[tuple[str, str], int] = {}  # the latest known version of each record
         self.lost: list[Write] = []  # creates with an unknown outcome
         self.keys: dict[str, int] = {}  # the number of requests per idempotency key
         self.writes = 0  # writes by the engine that the system accepted
-        self.refusals: list[Refused] = []
+        self.rejections: list[Refused] = []
         self.cut = False
 
     # ------------------------------------------------------------ simulated user actions
@@ -56,7 +56,7 @@ class TestRecordsOnly(SystemProxy):
 
     async def changed(self, kind: str) -> AsyncIterator[Observation]:
         """Yield all records that changed since shortly before the run started, including non-test records."""
-        async for page in self.system.changes(kind, self._began):
+        async for page in self.system.changes(kind, self._start):
             for record in page.observations:
                 yield record
 
@@ -72,9 +72,11 @@ class TestRecordsOnly(SystemProxy):
             self._note(write.kind, result)
         return result
 
-    def _note(self, kind: str, seen: Observation) -> None:
-        self.made.setdefault((kind, seen.ref))
-        self.versions[kind, seen.ref] = max(seen.version, self.versions.get((kind, seen.ref), 0))
+    def _note(self, kind: str, observation: Observation) -> None:
+        self.created.setdefault((kind, observation.ref))
+        self.versions[kind, observation.ref] = max(
+            observation.version, self.versions.get((kind, observation.ref), 0)
+        )
 
     # ------------------------------------------------------------ the interface used by the engine
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:  # noqa: ARG002  # test records are few, so all are returned
@@ -85,13 +87,13 @@ class TestRecordsOnly(SystemProxy):
 
     async def _page(self, kind: str) -> Page:
         records = await asyncio.gather(
-            *(self.read(kind, ref) for known, ref in list(self.made) if known == kind)
+            *(self.read(kind, ref) for known, ref in list(self.created) if known == kind)
         )
         return Page(tuple(record for record in records if record is not None), {})
 
     async def read(self, kind: str, ref: str) -> Observation | None:
         self._reach()
-        record = await self.system.read(kind, ref) if (kind, ref) in self.made else None
+        record = await self.system.read(kind, ref) if (kind, ref) in self.created else None
         if record is not None and record.ref == ref:
             self._note(kind, record)
         return record
@@ -102,7 +104,7 @@ class TestRecordsOnly(SystemProxy):
         try:
             result = await self._write(write)
         except Refused as refused:
-            self.refusals.append(refused)
+            self.rejections.append(refused)
             raise
         self.writes += 1
         return result
@@ -120,8 +122,8 @@ class TestRecordsOnly(SystemProxy):
         found = await self.system.find(kind, origin=origin, natural=natural)
         # The origin ID belongs to this run, so this is a create whose response was lost.
         if origin is not None:
-            self.made.update({(kind, record.ref): None for record in found})
-        return [record for record in found if (kind, record.ref) in self.made]
+            self.created.update({(kind, record.ref): None for record in found})
+        return [record for record in found if (kind, record.ref) in self.created]
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
         """Do nothing, because test records are polled."""
@@ -131,4 +133,4 @@ class TestRecordsOnly(SystemProxy):
 
     def _reach(self) -> None:
         if self.cut:
-            raise Transient(CUT, _("disconnected by the test"), arrived=False)
+            raise Transient(DISCONNECTED, _("disconnected by the test"), arrived=False)

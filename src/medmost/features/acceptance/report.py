@@ -15,7 +15,7 @@ from medmost.files.reports import page
 from medmost.i18n.system_titles import TitledTexts
 from medmost.translation import gettext as _
 
-WORDS = {
+LABELS = {
     "title": _("medmost test protocol"),
     "passed": _("The tests are passed"),
     "failed": _("The tests are not passed"),
@@ -88,7 +88,7 @@ def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: str) -> s
         "medmost.features.acceptance",
         told=protocol,
         facts=facts,
-        words=TitledTexts({name: word.text(lang) for name, word in WORDS.items()}),
+        words=TitledTexts({name: label.text(lang) for name, label in LABELS.items()}),
         lang=lang,
         place=0 if lang == "ru" else 1,
     )

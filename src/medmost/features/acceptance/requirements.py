@@ -10,9 +10,9 @@ import msgspec
 from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Fields, Side
-from medmost.features.acceptance.isolation import CUT
+from medmost.features.acceptance.isolation import DISCONNECTED
 from medmost.features.acceptance.sample_records import CHANGES, differing
-from medmost.features.acceptance.sandbox import LONGEST, WHOLE, Workbench
+from medmost.features.acceptance.sandbox import MAX_RUN_SECONDS, MAX_WAIT_SECONDS, Workbench
 from medmost.features.checks.connectivity import check
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.logging import correlation
@@ -32,19 +32,19 @@ class Requirement(msgspec.Struct, frozen=True):
     text: Message
     method: Message
     expected: Message
-    act: CheckFunction
+    check: CheckFunction
 
 
 # ---------------------------------------------------------------- comparing the systems
-def carried(kind: Kind) -> list[str]:
+def synchronized_fields(kind: Kind) -> list[str]:
     return [field.name for field in kind.fields if field.only is None]
 
 
-async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Message]:
+async def same_at_both(workbench: Workbench, kind: str, entered: Fields) -> list[Message]:
     """Check that each system has exactly one such record, with the field values that were entered."""
-    names, failures = carried(rig.context.mappings[kind].kind), []
+    names, failures = synchronized_fields(workbench.context.mappings[kind].kind), []
     for side in BOTH:
-        found = await rig.shown(side, kind, entered)
+        found = await workbench.find_records(side, kind, entered)
         if len(found) != 1:
             failures.append(
                 _("{kind}: {count} at {system}, not one").format(kind=kind, count=len(found), system=side)
@@ -57,35 +57,35 @@ async def same_at_both(rig: Workbench, kind: str, entered: Fields) -> list[Messa
     return failures
 
 
-def crosses(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> CheckFunction:
+def check_create(side: Side, kind: str, make_fields: Callable[[Workbench], Fields]) -> CheckFunction:
     """Return a test that a record created in `side` appears in both systems with all its fields."""
 
-    async def act(rig: Workbench) -> list[Message]:
-        entered = made(rig)
-        rig.refs[f"{side} {kind}"] = await rig.enter(side, kind, entered)
-        await rig.level(kind)
-        return await same_at_both(rig, kind, entered)
+    async def check(workbench: Workbench) -> list[Message]:
+        entered = make_fields(workbench)
+        workbench.refs[f"{side} {kind}"] = await workbench.enter(side, kind, entered)
+        await workbench.synchronize(kind)
+        return await same_at_both(workbench, kind, entered)
 
-    return act
+    return check
 
 
-def follows(side: Side, kind: str, made: Callable[[Workbench], Fields]) -> CheckFunction:
+def check_update(side: Side, kind: str, make_fields: Callable[[Workbench], Fields]) -> CheckFunction:
     """Return a test that a later change in `side` is propagated to the other system."""
 
-    async def act(rig: Workbench) -> list[Message]:
+    async def check(workbench: Workbench) -> list[Message]:
         changed = CHANGES[kind]
-        await rig.change(side, kind, rig.refs[f"{side} {kind}"], changed)
-        await rig.level(kind)
-        return await same_at_both(rig, kind, made(rig) | changed)
+        await workbench.change(side, kind, workbench.refs[f"{side} {kind}"], changed)
+        await workbench.synchronize(kind)
+        return await same_at_both(workbench, kind, make_fields(workbench) | changed)
 
-    return act
+    return check
 
 
 # ---------------------------------------------------------------- individual requirements
-async def _access(rig: Workbench) -> list[Message]:
-    report = await check(rig.context.mappings, rig.ends, environment="stand")
+async def _access(workbench: Workbench) -> list[Message]:
+    report = await check(workbench.context.mappings, workbench.ends, environment="stand")
     reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
-    rig.silent = [side for side in BOTH if side not in reachable]
+    workbench.silent = [side for side in BOTH if side not in reachable]
     return [
         verbatim("{system}: {finding}").format(system=finding.system, finding=finding)
         for finding in report.findings
@@ -93,12 +93,12 @@ async def _access(rig: Workbench) -> list[Message]:
     ]
 
 
-async def _requests(rig: Workbench) -> list[Message]:
+async def _requests(workbench: Workbench) -> list[Message]:
     """Check that existing requests survive a mapping round trip, because only applicants can file them."""
-    mapping, failures = rig.context.mappings["request"], []
+    mapping, failures = workbench.context.mappings["request"], []
     for side in BOTH:
-        async for page in rig.ends[side].everything("request"):
-            listed = [await complete_record(rig.ends[side], record) for record in page.observations]
+        async for page in workbench.ends[side].everything("request"):
+            listed = [await complete_record(workbench.ends[side], record) for record in page.observations]
             bodies = [record.doc for record in listed if record is not None and record.doc is not None]
             readings = [(body, mapping.read(side, body)) for body in bodies]
             bad = [reading for __, reading in readings if reading.problems]
@@ -115,47 +115,49 @@ async def _requests(rig: Workbench) -> list[Message]:
                 )
                 failures += [
                     _("request.{name}: changes when written at {system}").format(name=name, system=side)
-                    for name in differing(reading.fields, again.fields, carried(mapping.kind))
+                    for name in differing(reading.fields, again.fields, synchronized_fields(mapping.kind))
                 ]
             break
     return failures
 
 
-async def _listed(rig: Workbench) -> list[Message]:
+async def _listed(workbench: Workbench) -> list[Message]:
     """Check that every test record appears in the change feed, on which synchronization depends."""
     failures = []
-    for side, system in rig.systems.items():
-        for kind in dict.fromkeys(kind for kind, __ in system.made):
+    for side, system in workbench.systems.items():
+        for kind in dict.fromkeys(kind for kind, __ in system.created):
             listed = {record.ref async for record in system.changed(kind)}
-            if not {ref for created_kind, ref in system.made if created_kind == kind} <= listed:
+            if not {ref for created_kind, ref in system.created if created_kind == kind} <= listed:
                 failures.append(
                     _("{kind}: the list of changes in {system} is incomplete").format(kind=kind, system=side)
                 )
     return failures
 
 
-async def _put_back(rig: Workbench) -> list[Message]:
+async def _put_back(workbench: Workbench) -> list[Message]:
     """Check that a change to an organization in Gosuslugi is reverted, because EMIAS is authoritative."""
-    (ref,) = await rig.shown(G, "organization", rig.objects.organization())
-    await rig.change(G, "organization", ref, {"short_name": "Не то"})
-    await rig.level("organization")
-    return await same_at_both(rig, "organization", rig.objects.organization() | CHANGES["organization"])
+    (ref,) = await workbench.find_records(G, "organization", workbench.objects.organization())
+    await workbench.change(G, "organization", ref, {"short_name": "Не то"})
+    await workbench.synchronize("organization")
+    return await same_at_both(
+        workbench, "organization", workbench.objects.organization() | CHANGES["organization"]
+    )
 
 
-async def _nothing_twice(rig: Workbench) -> list[Message]:
+async def _nothing_twice(workbench: Workbench) -> list[Message]:
     failures = []
-    if writes := await rig.level() + await rig.level():
+    if writes := await workbench.synchronize() + await workbench.synchronize():
         failures.append(_("{writes} writes for records in sync").format(writes=writes))
-    for side, system in rig.systems.items():
+    for side, system in workbench.systems.items():
         counts: dict[tuple[str, str], int] = {}
-        for kind, ref in system.made:
-            record = await rig.ends[side].read(kind, ref)
+        for kind, ref in system.created:
+            record = await workbench.ends[side].read(kind, ref)
             reading = (
                 None
                 if record is None or record.doc is None
-                else rig.context.mappings[kind].read(side, record.doc)
+                else workbench.context.mappings[kind].read(side, record.doc)
             )
-            key = None if reading is None else rig.context.mappings[kind].kind.key_of(reading.fields)
+            key = None if reading is None else workbench.context.mappings[kind].kind.key_of(reading.fields)
             if key is not None:
                 counts[kind, key] = counts.get((kind, key), 0) + 1
         failures += [
@@ -166,108 +168,114 @@ async def _nothing_twice(rig: Workbench) -> list[Message]:
     return failures
 
 
-async def _same_key(rig: Workbench) -> list[Message]:
+async def _same_key(workbench: Workbench) -> list[Message]:
     """Check that repeating a create with the same idempotency key produces a single record."""
     failures = []
     for side in BOTH:
         fields, key = (
-            rig.objects.policy(rig.objects.stranger) | {"snils": None},
-            f"acpt-{rig.objects.tag}-{side}",
+            workbench.objects.policy(workbench.objects.unlinked) | {"snils": None},
+            f"acpt-{workbench.objects.tag}-{side}",
         )
-        refs = {await rig.enter(side, "policy", fields, key) for __ in range(2)}
+        refs = {await workbench.enter(side, "policy", fields, key) for __ in range(2)}
         if len(refs) != 1:
             failures.append(_("{system}: a repeated request made a second record").format(system=side))
-    await rig.level()
+    await workbench.synchronize()
     return failures
 
 
-def refuses(side: Side) -> CheckFunction:
+def check_rejection(side: Side) -> CheckFunction:
     """Return a test that a record without its required fields is rejected with a code and a reason."""
 
-    async def act(rig: Workbench) -> list[Message]:
-        fields = {**rig.objects.policy(rig.objects.stranger), "last_name": None, "birth_date": None}
+    async def check(workbench: Workbench) -> list[Message]:
+        fields = {
+            **workbench.objects.policy(workbench.objects.unlinked),
+            "last_name": None,
+            "birth_date": None,
+        }
         try:
-            await rig.enter(side, "policy", fields)
+            await workbench.enter(side, "policy", fields)
         except Refused as refused:
             if refused.said and refused.reason.strip():
                 return []
             return [_("{system}: rejected without a code or a message").format(system=side)]
         return [_("{system}: an incomplete record was accepted").format(system=side)]
 
-    return act
+    return check
 
 
-async def _slot_taken(rig: Workbench) -> list[Message]:
+async def _slot_taken(workbench: Workbench) -> list[Message]:
     """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
-    await rig.enter(E, "slot", rig.objects.slot(10) | {"status": "closed"})
-    ref = await rig.enter(G, "visit", rig.objects.visit(rig.objects.neighbour, 10))
-    await rig.level("visit")
-    record = await rig.ends[G].read("visit", ref)
+    await workbench.enter(E, "slot", workbench.objects.slot(10) | {"status": "closed"})
+    ref = await workbench.enter(G, "visit", workbench.objects.visit(workbench.objects.neighbour, 10))
+    await workbench.synchronize("visit")
+    record = await workbench.ends[G].read("visit", ref)
     fields = (
         {}
         if record is None or record.doc is None
-        else rig.context.mappings["visit"].read(G, record.doc).fields
+        else workbench.context.mappings["visit"].read(G, record.doc).fields
     )
     if fields.get("status") != "rejected" or not fields.get("cancel_reason"):
         return [_("visit: a booking of a taken slot was not rejected with a reason")]
     return []
 
 
-async def _conflict(rig: Workbench) -> list[Message]:
+async def _conflict(workbench: Workbench) -> list[Message]:
     """Check that conflicting changes to a field are held for manual review and overwrite nothing."""
     for side, name in ((G, "Первая"), (E, "Вторая")):
-        (ref,) = await rig.shown(side, "policy", rig.objects.policy(rig.objects.patient))
-        await rig.change(side, "policy", ref, {"last_name": name})
-    writes = await rig.level("policy")
-    states = await rig.states("policy")
+        (ref,) = await workbench.find_records(
+            side, "policy", workbench.objects.policy(workbench.objects.patient)
+        )
+        await workbench.change(side, "policy", ref, {"last_name": name})
+    writes = await workbench.synchronize("policy")
+    states = await workbench.states("policy")
     if writes or not states.get("conflict"):
         return [_("policy: a conflict was not held for review")]
     return []
 
 
-async def _no_consent(rig: Workbench) -> list[Message]:
-    entered = rig.objects.visit(rig.objects.stranger, 5)
-    await rig.enter(E, "visit", entered)
-    await rig.level("visit")
-    if await rig.shown(G, "visit", entered):
+async def _no_consent(workbench: Workbench) -> list[Message]:
+    entered = workbench.objects.visit(workbench.objects.unlinked, 5)
+    await workbench.enter(E, "visit", entered)
+    await workbench.synchronize("visit")
+    if await workbench.find_records(G, "visit", entered):
         return [_("visit: transferred to Gosuslugi without consent")]
     return []
 
 
-async def _outage(rig: Workbench) -> list[Message]:
+async def _outage(workbench: Workbench) -> list[Message]:
     """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
-    entered = rig.objects.visit(rig.objects.patient, 8)
-    rig.systems[E].cut = True
+    entered = workbench.objects.visit(workbench.objects.patient, 8)
+    workbench.systems[E].cut = True
     try:
-        await rig.enter(G, "visit", entered)
-        with correlation(expected=CUT):
-            await rig.level("visit", patience=0.0)
+        await workbench.enter(G, "visit", entered)
+        with correlation(expected=DISCONNECTED):
+            await workbench.synchronize("visit", timeout_seconds=0.0)
     finally:
-        rig.systems[E].cut = False
-    await rig.level("visit")
-    return await same_at_both(rig, "visit", entered)
+        workbench.systems[E].cut = False
+    await workbench.synchronize("visit")
+    return await same_at_both(workbench, "visit", entered)
 
 
-async def _delete(rig: Workbench) -> list[Message]:
-    ref = rig.refs[f"{E} vaccination"]
-    await rig.systems[E].remove("vaccination", ref, f"acpt-{rig.objects.tag}-d")
-    await rig.level("vaccination")
-    if await rig.shown(G, "vaccination", rig.objects.vaccination()):
+async def _delete(workbench: Workbench) -> list[Message]:
+    ref = workbench.refs[f"{E} vaccination"]
+    await workbench.systems[E].remove("vaccination", ref, f"acpt-{workbench.objects.tag}-d")
+    await workbench.synchronize("vaccination")
+    if await workbench.find_records(G, "vaccination", workbench.objects.vaccination()):
         return [_("vaccination: deleted at EMIAS, still at Gosuslugi").map(apply_system_titles)]
     return []
 
 
-async def run_requirement(requirement: Requirement, rig: Workbench) -> list[Message]:
+async def run_requirement(requirement: Requirement, workbench: Workbench) -> list[Message]:
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
-    if rig.silent:
-        return [_("not tried: {system} is not responding").format(system=side) for side in rig.silent]
+    if workbench.silent:
+        return [_("not tried: {system} is not responding").format(system=side) for side in workbench.silent]
     started = time.monotonic()
-    if rig.waited > LONGEST or started - rig.began > WHOLE:
+    if workbench.waited > MAX_WAIT_SECONDS or started - workbench.started_at > MAX_RUN_SECONDS:
         return [_("not tried: the systems respond too slowly")]
     try:
-        return await requirement.act(rig)
+        return await requirement.check(workbench)
     except MedmostError as error:
-        rig.waited += time.monotonic() - started if isinstance(error, Transient) else 0.0
+        workbench.waited += time.monotonic() - started if isinstance(error, Transient) else 0.0
         return [Message(error.text("ru"), error.text("en"))]
     except (LookupError, ValueError):
         return [_("a previous test did not create its record")]

@@ -13,7 +13,7 @@ from medmost.domain.record import Side
 from medmost.features.acceptance.catalog import registry
 from medmost.features.acceptance.requirements import run_requirement
 from medmost.features.acceptance.sample_records import TestRecords
-from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_rig
+from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_workbench
 from medmost.features.acceptance.schemas import RequirementResult
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
@@ -37,7 +37,7 @@ class Protocol(msgspec.Struct):
 
     @property
     def passed(self) -> bool:
-        return all(one.passed for one in self.tried)
+        return all(result.passed for result in self.tried)
 
 
 async def accept(
@@ -45,33 +45,33 @@ async def accept(
     ends: Mapping[Side, System],
     *,
     read_only: bool = False,
-    patience: float = DELIVERY_TIMEOUT_SECONDS,
+    timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
     progress: Callable[[str, int, int | None], None] = lambda *__: None,
 ) -> Protocol:
     """Test every requirement in order, continuing after failures.
 
-    `patience` is the number of seconds to wait for pending deliveries. Test records are always cleaned up,
-    and the last requirement lists any that could not be deleted.
+    `timeout_seconds` is the number of seconds to wait for pending deliveries. Test records are always cleaned
+    up, and the last requirement lists any that could not be deleted.
     """
     tag = secrets.token_hex(4)
     protocol = Protocol(_now(context), tag, read_only=read_only)
     requirements = [
         item for item in registry(dict(context.mappings)) if not read_only or item.id in READ_ONLY
     ]
-    async with open_rig(
-        context, ends, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), patience
-    ) as rig:
+    async with open_workbench(
+        context, ends, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
+    ) as workbench:
         remaining: list[str] = []
         try:
             for number, requirement in enumerate(requirements, 1):
                 started = time.monotonic()
-                failures = await run_requirement(requirement, rig)
+                failures = await run_requirement(requirement, workbench)
                 seconds = round(time.monotonic() - started, 2)
                 texts = (requirement.text, requirement.method, requirement.expected)
                 protocol.tried.append(_result(requirement.id, texts, seconds, failures))
                 progress(requirement.id, number, len(requirements))
         finally:
-            remaining = await rig.clear()
+            remaining = await workbench.clear()
     if not read_only:
         failures = [_("not removed: {item}").format(item=item) for item in remaining]
         texts = (_("Test records are removed"), _("remove all entered records"), _("none is left"))

@@ -68,8 +68,10 @@ class TestRecords:
         self.oid = f"1.2.643.5.1.13.13.12.2.77.99999.0.{self._draw.randrange(10**6, 10**7)}"
         self.schedule_id = f"acpt-{tag}"
         self.doctor = self._snils()
-        self.patient, self.neighbour, self.stranger = self._policy(), self._policy(), self._policy()
-        self._people = {number: self._snils() for number in (self.patient, self.neighbour, self.stranger)}
+        self.patient, self.neighbour, self.unlinked = self._policy(), self._policy(), self._policy()
+        self._snils_by_policy = {
+            number: self._snils() for number in (self.patient, self.neighbour, self.unlinked)
+        }
 
     def organization(self) -> Fields:
         return {
@@ -104,7 +106,7 @@ class TestRecords:
         return {
             "policy_number": number, "policy_type": "single", "last_name": SURNAME, "first_name": "Алёна",
             "patronymic": "Игоревна", "birth_date": "1985-03-15", "sex": "female",
-            "snils": self._people[number],
+            "snils": self._snils_by_policy[number],
             "phone": "+79102206415", "email": f"acpt-{self.tag}@example.ru", "insurer_code": "77013",
             "insurer_name": "АО «Страховая компания»", "valid_from": "2012-05-01", "valid_to": "2040-12-31",
             "clinic_oid": self.oid, "status": "active",
@@ -159,11 +161,11 @@ class TestRecords:
 
     def _snils(self) -> str:
         number = self._draw.randrange(900_000_000, 999_000_000)
-        total = sum(int(digit) * (9 - place) for place, digit in enumerate(f"{number:09}")) % 101 % 100
+        total = sum(int(digit) * (9 - index) for index, digit in enumerate(f"{number:09}")) % 101 % 100
         return f"{number:09}{total:02}"
 
 
-def differing(ours: Fields, theirs: Fields | None, names: list[str]) -> list[str]:
+def differing(expected: Fields, actual: Fields | None, names: list[str]) -> list[str]:
     """Return the fields in `names` whose values differ between the two records."""
-    other: dict[str, Any] = theirs or {}
-    return [name for name in names if ours.get(name) != other.get(name)]
+    other: dict[str, Any] = actual or {}
+    return [name for name in names if expected.get(name) != other.get(name)]

@@ -32,11 +32,11 @@ from medmost.systems.contract import System, Write
 DELIVERY_TIMEOUT_SECONDS = 20.0
 """The number of seconds to wait for pending deliveries. Correctly working systems need no wait."""
 ROUNDS = 6
-ALONG = {"visit": ("slot",)}
+AFFECTED_KINDS = {"visit": ("slot",)}
 """The other kinds that a change to a kind affects. Booking a visit occupies its slot."""
-LONGEST, WHOLE = 60.0, 600.0
+MAX_WAIT_SECONDS, MAX_RUN_SECONDS = 60.0, 600.0
 """Limits in seconds on the total wait for failed requests and on the run. Later tests are skipped."""
-LATER = 1.0
+SHORT_TIMEOUT_SECONDS = 1.0
 """The value that replaces `DELIVERY_TIMEOUT_SECONDS` once a system has used more than half of it."""
 
 
@@ -48,11 +48,11 @@ class Workbench:
     engine: Engine
     objects: TestRecords
     ends: Mapping[Side, System]  # unfiltered, for read-only checks
-    patience: float = DELIVERY_TIMEOUT_SECONDS
+    timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS
     # Change feeds that have already failed an earlier requirement.
     broken: set[tuple[Side, str]] = field(default_factory=set)
     waited: float = 0.0  # seconds spent on tests that ended in a transient error
-    began: float = field(default_factory=time.monotonic)
+    started_at: float = field(default_factory=time.monotonic)
     silent: list[Side] = field(default_factory=list)  # unreachable systems, which prevent all tests
     refs: dict[str, str] = field(default_factory=dict)  # records that later requirements use
 
@@ -75,19 +75,24 @@ class Workbench:
             Write(kind=kind, ref=ref, doc=doc, base=record.doc, expected=record.version, key=key, origin=None)
         )
 
-    async def level(self, kind: str | None = None, patience: float | None = None) -> int:
+    async def synchronize(self, kind: str | None = None, timeout_seconds: float | None = None) -> int:
         """Poll and deliver until a cycle finds no changes, and return the number of accepted writes.
 
         If `kind` is given, poll only that kind and the kinds it affects, because real systems can be slow.
         """
-        kinds = None if kind is None else [kind, *ALONG.get(kind, ())]
-        before, deadline = self.writes, time.monotonic() + (self.patience if patience is None else patience)
+        kinds = None if kind is None else [kind, *AFFECTED_KINDS.get(kind, ())]
+        before, deadline = (
+            self.writes,
+            time.monotonic() + (self.timeout_seconds if timeout_seconds is None else timeout_seconds),
+        )
         for _ in range(ROUNDS):
             polls = await self.engine.poll_once(kinds)
             errors = {feed: poll.error for feed, poll in polls.items() if poll.error is not None}
             await self._deliver(deadline)
-            if patience is None and deadline - time.monotonic() < self.patience / 2:
-                self.patience = min(self.patience, LATER)  # wait for a slow system only once
+            if timeout_seconds is None and deadline - time.monotonic() < self.timeout_seconds / 2:
+                self.timeout_seconds = min(
+                    self.timeout_seconds, SHORT_TIMEOUT_SECONDS
+                )  # wait for a slow system only once
             if not any(system.cut for system in self.systems.values()):
                 # Report each error once, so that it does not fail later requirements too.
                 for feed in errors.keys() - self.broken:
@@ -105,10 +110,10 @@ class Workbench:
     def writes(self) -> int:
         return sum(end.writes for end in self.systems.values())
 
-    async def shown(self, side: Side, kind: str, like: Fields) -> dict[str, Fields]:
+    async def find_records(self, side: Side, kind: str, like: Fields) -> dict[str, Fields]:
         """Return the canonical fields, by ref, of undeleted test records with the same key as `like`."""
         mapping, found = self.context.mappings[kind], {}
-        for known, ref in list(self.systems[side].made):
+        for known, ref in list(self.systems[side].created):
             record = await self.ends[side].read(kind, ref) if known == kind else None
             if record is None or record.doc is None:
                 continue
@@ -139,16 +144,16 @@ class Workbench:
     async def clear(self) -> list[str]:
         """Delete the test records, and return the remaining ones as `side kind ref`."""
         return await clear(
-            self.systems, self.context.mappings, self.context.kind_order, min(self.patience / 10, 1.0)
+            self.systems, self.context.mappings, self.context.kind_order, min(self.timeout_seconds / 10, 1.0)
         )
 
 
 @asynccontextmanager
-async def open_rig(
+async def open_workbench(
     context: Context,
     ends: Mapping[Side, System],
     objects: TestRecords,
-    patience: float = DELIVERY_TIMEOUT_SECONDS,
+    timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
 ) -> AsyncIterator[Workbench]:
     """Yield a workbench for `ends`, with a temporary state database encrypted with a throwaway key."""
     test_context = replace(
@@ -160,7 +165,7 @@ async def open_rig(
             await database.write(lambda tx: _open_all(tx, test_context))
             systems = {side: TestRecordsOnly(ends[side]) for side in BOTH}
             engine = Engine(test_context, database, systems, Wakeup(), PollInterval(300.0, 900.0))
-            yield Workbench(test_context, database, systems, engine, objects, ends, patience)
+            yield Workbench(test_context, database, systems, engine, objects, ends, timeout_seconds)
         finally:
             await database.close()
 

@@ -12,7 +12,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.acceptance.runner import accept
 from medmost.features.acceptance.schemas import Acceptance, AcceptSystems, TriedSystem, TrySystem
-from medmost.features.acceptance.system_probe import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.operations.progress import Progress
 from medmost.store.controls import stages
@@ -31,19 +31,19 @@ async def try_system(app: App, request: TrySystem) -> TriedSystem:
     if write:
         await _may_write(app, kind, consent=request.yes)
     exchanges = await connect_exchanges(
-        app.config, app.context, app.database, app.engine.leaders, page_size=FEW, overlap=1.0
+        app.config, app.context, app.database, app.engine.leaders, page_size=PAGE_SIZE, overlap=1.0
     )
     exchanged = (
         side is Side.EMIAS or app.config.systems.gosuslugi.channels.get(kind, EXCHANGE) in EXCHANGE_CHANNELS
     )
-    trial = SystemTrial(
+    trial = SystemProbe(
         app.systems[side],
         app.context.mappings[kind],
         file=systems_of(app.config)[side],
         in_small_pages=exchanges[side] if exchanged else None,
     )
     try:
-        await (trial.whole() if write else trial.read_only())
+        await (trial.run_all() if write else trial.read_only())
     finally:
         for system in exchanges.values():
             await system.close()

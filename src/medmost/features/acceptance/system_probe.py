@@ -24,18 +24,18 @@ from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import EMPTY, Message, verbatim
 from medmost.translation import gettext as _
 
-MOST_PAGES: Final = 50
-FEW: Final = 3
+MAX_PAGES: Final = 50
+PAGE_SIZE: Final = 3
 """The page size for pagination tests. It is small because few systems have enough records for a full page."""
 FIRST_PAGES: Final = 4
 """The number of pages to read when testing pagination."""
 OVERLAP: Final = timedelta(minutes=2)
 """How long before the test the change feed is read from, to allow for clock skew."""
-OLD: Final = timedelta(hours=6)
+MAX_RECORD_AGE: Final = timedelta(hours=6)
 """A feed that returns records this much older than the requested start time is ignoring that time."""
 
 
-class SystemTrial:
+class SystemProbe:
     """A test of one kind in one system. Results accumulate in `steps`, and the test record is cleaned up."""
 
     def __init__(
@@ -50,14 +50,14 @@ class SystemTrial:
         """Prepare the test.
 
         `file` declares which capabilities the system has. Without it, all are expected. `in_small_pages` is a
-        client for the same system with a page size of `FEW`.
+        client for the same system with a page size of `PAGE_SIZE`.
         """
         self.steps: list[Step] = []
         self._system, self._mapping, self._kind = system, mapping, mapping.kind.name
         self._in_small_pages = in_small_pages or system
         self._file = file
         self._tag = secrets.token_hex(4)
-        self._began = (now or datetime.now(UTC)) - OVERLAP
+        self._start = (now or datetime.now(UTC)) - OVERLAP
         records = TestRecords(self._tag, now or datetime.now(UTC))
         self._fields = _fields_of(self._kind, records, mapping)
 
@@ -77,12 +77,12 @@ class SystemTrial:
         await self._pages_follow()
         await self._key_filters()
 
-    async def whole(self) -> None:
+    async def run_all(self) -> None:
         """Run all steps, using a test record that is deleted afterward."""
         await self.read_only()
         if not all(step.kept for step in self.steps):
             return
-        record = await self._made()
+        record = await self._created()
         if record is None:
             return
         try:
@@ -92,7 +92,7 @@ class SystemTrial:
         finally:
             await self._remove(record.ref)
 
-    async def _made(self) -> Observation | None:
+    async def _created(self) -> Observation | None:
         system, side = self._system, self._system.side
         doc = self._mapping.write(side, self._fields, None)
         origin = f"medmost-try-{self._tag}"
@@ -105,14 +105,14 @@ class SystemTrial:
         repeated = await self._attempt(
             _("a repeated create returns the same record"),
             lambda: system.write(write),
-            lambda answer: isinstance(answer, Observation) and answer.ref == created.ref,
+            lambda result: isinstance(result, Observation) and result.ref == created.ref,
             promised=self._file is None or repeats_creates_safely(self._file),
         )
         if isinstance(repeated, Observation) and repeated.ref != created.ref:
             await self._remove(repeated.ref)
         return created
 
-    async def _found(self, made: Observation) -> Observation:
+    async def _found(self, record: Observation) -> Observation:
         system, side = self._system, self._system.side
         await self._attempt(
             _("a search for an unused marker finds nothing"),
@@ -121,12 +121,12 @@ class SystemTrial:
         )
 
         def is_the_record(rows: Any) -> bool:
-            return isinstance(rows, list) and [row.ref for row in rows] == [made.ref]
+            return isinstance(rows, list) and [row.ref for row in rows] == [record.ref]
 
-        if made.origin is not None:
+        if record.origin is not None:
             await self._attempt(
                 _("is found by medmost's marker"),
-                lambda: system.find(self._kind, origin=made.origin),
+                lambda: system.find(self._kind, origin=record.origin),
                 is_the_record,
                 promised=self._file is None or self._file.find.origin is not None,
             )
@@ -142,18 +142,18 @@ class SystemTrial:
         wanted = self._mapping.read(side, self._mapping.write(side, self._fields, None)).fields
         read = await self._attempt(
             _("reads as it was written"),
-            lambda: system.read(self._kind, made.ref),
-            lambda shown: _is_record(shown) and self._mapping.read(side, shown.doc).fields == wanted,
+            lambda: system.read(self._kind, record.ref),
+            lambda current: _is_record(current) and self._mapping.read(side, current.doc).fields == wanted,
         )
         await self._lists(
-            made.ref,
+            record.ref,
             _("the list of changes shows it, with three records a page"),
             system=self._in_small_pages,
-            since=made.stamp,
+            since=record.stamp,
         )
-        return read if isinstance(read, Observation) else made
+        return read if isinstance(read, Observation) else record
 
-    async def _changed(self, made: Observation) -> Observation:
+    async def _changed(self, record: Observation) -> Observation:
         change = next(
             (
                 {name: value}
@@ -163,27 +163,27 @@ class SystemTrial:
             None,
         )
         if change is None:
-            return made
-        await self._next_tick(made)
+            return record
+        await self._next_tick(record)
         system = self._system
         changed = await self._attempt(
             _("a change gives it a newer version"),
-            lambda: self._put(made, change, "change"),
-            lambda answer: isinstance(answer, Observation) and answer.version > made.version,
+            lambda: self._put(record, change, "change"),
+            lambda result: isinstance(result, Observation) and result.version > record.version,
         )
-        if not isinstance(changed, Observation) or changed.version <= made.version:
-            return made
+        if not isinstance(changed, Observation) or changed.version <= record.version:
+            return record
         await self._attempt(
             _("an update of an outdated version is rejected"),
             # The FHIR connector compares versions itself, which would hide a server that does not.
             lambda: (
-                system.update_unchecked(made)
+                system.update_unchecked(record)
                 if isinstance(system, FhirSystem)
-                else self._put(made, change, "late")
+                else self._put(record, change, "late")
             ),
-            lambda answer: isinstance(answer, Stale),
+            lambda result: isinstance(result, Stale),
         )
-        await self._lists(made.ref, _("the list shows the change"), version=changed.version)
+        await self._lists(record.ref, _("the list shows the change"), version=changed.version)
         return changed
 
     async def _next_tick(self, made: Observation) -> None:
@@ -194,29 +194,29 @@ class SystemTrial:
             if made.stamp.microsecond == 0:
                 await asyncio.sleep(60.0 if to_the_minute else 1.0)
 
-    async def _deleted(self, made: Observation) -> None:
+    async def _deleted(self, record: Observation) -> None:
         system = self._system
-        now = await system.read(self._kind, made.ref)
+        now = await system.read(self._kind, record.ref)
         if now is None:
             return
         old = now.version - 1 if now.version > 0 else now.version + 1
         await self._attempt(
             _("a delete of an outdated version is rejected"),
-            lambda: system.delete(self._kind, made.ref, old, f"early-{self._tag}"),
-            lambda answer: isinstance(answer, Stale),
+            lambda: system.delete(self._kind, record.ref, old, f"early-{self._tag}"),
+            lambda result: isinstance(result, Stale),
         )
         await self._attempt(
             _("it can be deleted"),
-            lambda: system.delete(self._kind, made.ref, now.version, f"delete-{self._tag}"),
-            lambda answer: isinstance(answer, Observation) and answer.gone,
+            lambda: system.delete(self._kind, record.ref, now.version, f"delete-{self._tag}"),
+            lambda result: isinstance(result, Observation) and result.gone,
         )
         await self._attempt(
             _("reads as deleted afterwards"),
-            lambda: system.read(self._kind, made.ref),
-            lambda shown: shown is None or (isinstance(shown, Observation) and shown.gone),
+            lambda: system.read(self._kind, record.ref),
+            lambda current: current is None or (isinstance(current, Observation) and current.gone),
         )
         promised = self._file is None or reports_deletes(self._file)
-        await self._lists(made.ref, _("the list shows the delete"), gone=True, promised=promised)
+        await self._lists(record.ref, _("the list shows the delete"), gone=True, promised=promised)
 
     async def _put(self, onto: Observation, change: Fields, name: str) -> Any:
         doc = self._mapping.write(self._system.side, change, onto.doc)
@@ -244,18 +244,18 @@ class SystemTrial:
     ) -> None:
         """Look for the record in the change feed, starting at `since` or at the start of the test."""
         system = system or self._system
-        position: Cursor = system.position_at(since or self._began)
+        position: Cursor = system.position_at(since or self._start)
         listed, pages = False, 0
         try:
             async for page in system.changes(self._kind, position):
                 pages += 1
                 for record in page.observations:
-                    if record.stamp is not None and record.stamp < self._began - OLD:
+                    if record.stamp is not None and record.stamp < self._start - MAX_RECORD_AGE:
                         why = _("the list ignores the requested start time")
                         self._note(message, False, why)
                         return
                     listed |= record.ref == ref and record.version >= version and (record.gone or not gone)
-                if listed or ref is None or pages == MOST_PAGES:
+                if listed or ref is None or pages == MAX_PAGES:
                     break
         except MedmostError as error:
             self._note(message, False, _why(error))
@@ -304,7 +304,7 @@ class SystemTrial:
         pages = 0
         async for page in self._system.changes(self._kind, self._system.position_at(record.stamp)):
             pages += 1
-            if pages == MOST_PAGES or any(row.ref == record.ref for row in page.observations):
+            if pages == MAX_PAGES or any(row.ref == record.ref for row in page.observations):
                 return True
         return False
 
@@ -331,12 +331,12 @@ class SystemTrial:
     ) -> Any:
         """Make a call, and record whether `good` accepts its result or the error that it raised."""
         try:
-            answer: Any = await call()
+            result: Any = await call()
         except MedmostError as error:
-            answer = error
-        passed = good(answer)
-        self._note(message, passed, _why(answer), promised=promised)
-        return answer
+            result = error
+        passed = good(result)
+        self._note(message, passed, _why(result), promised=promised)
+        return result
 
     async def _remove(self, ref: str) -> None:
         """Delete a test record at its current version, with up to three attempts."""
@@ -349,20 +349,20 @@ class SystemTrial:
             except MedmostError:
                 await asyncio.sleep(0.5)
 
-    def _note(self, message: Message, kept: bool, why: Message = EMPTY, *, promised: bool = True) -> None:
+    def _note(self, message: Message, passed: bool, why: Message = EMPTY, *, promised: bool = True) -> None:
         """Record the result of a step. `why` is the failure reason."""
-        reason = EMPTY if kept else why
-        self.steps.append(Step(*message, kept, reason.en, promised, reason.ru))
+        reason = EMPTY if passed else why
+        self.steps.append(Step(*message, passed, reason.en, promised, reason.ru))
 
 
-def _why(answer: Any) -> Message:
+def _why(result: Any) -> Message:
     """Return an error's message in both languages, including the system's reason for a rejection."""
-    if not isinstance(answer, MedmostError):
+    if not isinstance(result, MedmostError):
         return EMPTY
-    message = Message(answer.text("ru"), answer.text("en"))
-    if isinstance(answer, Refused) and answer.reason:
-        message = verbatim("{message}: {reason}").format(message=message, reason=answer.reason)
-    if isinstance(answer, Refused) and answer.means == "unknown_parent":
+    message = Message(result.text("ru"), result.text("en"))
+    if isinstance(result, Refused) and result.reason:
+        message = verbatim("{message}: {reason}").format(message=message, reason=result.reason)
+    if isinstance(result, Refused) and result.means == "unknown_parent":
         message = _(
             "{reason}; the test record references records that do not exist. "
             "Try --kind policy, which has no references"
@@ -370,8 +370,8 @@ def _why(answer: Any) -> Message:
     return message
 
 
-def _is_record(answer: Any) -> bool:
-    return isinstance(answer, Observation) and not answer.gone
+def _is_record(result: Any) -> bool:
+    return isinstance(result, Observation) and not result.gone
 
 
 def _fields_of(kind: str, records: TestRecords, mapping: KindMapping) -> Fields:

@@ -55,7 +55,7 @@ class RegistrationStatus(msgspec.Struct, frozen=True, kw_only=True):
         return all(step.done for step in self.steps if step.required)
 
 
-def standing(installation: Installation) -> RegistrationStatus:
+def registration_status(installation: Installation) -> RegistrationStatus:
     """Return the registration status without modifying anything."""
     warnings = []
     if installation.value("systems.toml", "gosuslugi", "signer") == "ecdsa":
@@ -96,7 +96,7 @@ def apply_answers(installation: Installation, answers: Mapping[str, str]) -> Reg
     if value := answers.get("gosuslugi.certificate"):
         store_certificate(installation, value)
     write_information_sheets(installation)
-    return standing(installation)
+    return registration_status(installation)
 
 
 def store_certificate(installation: Installation, pem: str) -> None:

@@ -36,7 +36,7 @@ async def take_record(app: App, request: TakeRecord) -> Assignment:
         Fatal: MM-CLI-NOPAIR if there is no such open pair. MM-RECORD-TAKEN if another user has the record.
     """
     now = app.context.clock.now()
-    assignment = assignments.Assignment(request.pair, request.actor, now, now + ASSIGNMENT_SECONDS)
+    assignment = assignments.AssignmentRow(request.pair, request.actor, now, now + ASSIGNMENT_SECONDS)
 
     def write(tx: Transaction) -> None:
         if pairs.still_open(tx, request.pair) is None:
@@ -76,7 +76,7 @@ def check_not_assigned_to_other(tx: Transaction, app: App, pair: int, request: W
         raise _already_assigned_error(current)
 
 
-def _already_assigned_error(assignment: assignments.Assignment) -> Fatal:
+def _already_assigned_error(assignment: assignments.AssignmentRow) -> Fatal:
     since = f"{datetime.fromtimestamp(assignment.since, UTC).astimezone(MOSCOW):%H:%M}"
     return Fatal(
         "MM-RECORD-TAKEN",

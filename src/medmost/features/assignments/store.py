@@ -8,7 +8,7 @@ from typing import NamedTuple
 from medmost.store.transaction import Transaction
 
 
-class Assignment(NamedTuple):
+class AssignmentRow(NamedTuple):
     """The assignment of a record to a user. It expires at the Unix timestamp `until`."""
 
     pair: int
@@ -17,17 +17,17 @@ class Assignment(NamedTuple):
     until: float
 
 
-def list_active(tx: Transaction, now: float) -> list[Assignment]:
+def list_active(tx: Transaction, now: float) -> list[AssignmentRow]:
     """Return all current assignments. There is no limit, because assignments expire after an hour."""
     query = "SELECT pair, person, since, until FROM assignment WHERE until > ? ORDER BY since, pair"
-    return [Assignment(*row) for row in tx.execute(query, (now,))]
+    return [AssignmentRow(*row) for row in tx.execute(query, (now,))]
 
 
-def get_for_pair(tx: Transaction, pair: int, now: float) -> Assignment | None:
+def get_for_pair(tx: Transaction, pair: int, now: float) -> AssignmentRow | None:
     """Return the current assignment of a pair, or None if it is unassigned."""
     query = "SELECT pair, person, since, until FROM assignment WHERE pair = ? AND until > ?"
     row = tx.execute(query, (pair, now)).fetchone()
-    return Assignment(*row) if row else None
+    return AssignmentRow(*row) if row else None
 
 
 def mark(tx: Transaction, now: float) -> tuple[int, float]:
@@ -38,7 +38,7 @@ def mark(tx: Transaction, now: float) -> tuple[int, float]:
     return int(count), float(latest or 0)
 
 
-def save(tx: Transaction, assignment: Assignment) -> None:
+def save(tx: Transaction, assignment: AssignmentRow) -> None:
     """Store an assignment, replacing any previous one for the record, and delete expired assignments."""
     tx.execute("DELETE FROM assignment WHERE until <= ? OR pair = ?", (assignment.since, assignment.pair))
     tx.execute("INSERT INTO assignment (pair, person, since, until) VALUES (?,?,?,?)", assignment)

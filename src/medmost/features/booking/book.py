@@ -55,7 +55,7 @@ BY_PATIENT: Final = "Отменена пациентом"
 ReplyCode = Literal["done", "slot_taken", "time_passed", "refused", "not_cancelled", "later", "not_found"]
 
 
-class Reply(msgspec.Struct, frozen=True):
+class BookingReply(msgspec.Struct, frozen=True):
     """The result to report to the hub, and the booking ID that the hub uses."""
 
     answer: ReplyCode
@@ -78,7 +78,7 @@ class _Call(msgspec.Struct, frozen=True, kw_only=True):
     request: OutboundRequest | None = None
 
 
-class Bookings:
+class BookingHandler:
     """The handler for the hub's booking and cancellation requests.
 
     The caller must set `IncomingCall.gone` when the deadline passes, as if the hub had disconnected.
@@ -104,11 +104,11 @@ class Bookings:
         self._outcomes: dict[int, asyncio.Future[CallOutcome | None]] = {}  # None if storing failed
 
     # ------------------------------------------------------------ public interface
-    async def book(self, policy: int, schedule: str, at: int, hub: IncomingCall) -> Reply:
+    async def book(self, policy: int, schedule: str, at: int, hub: IncomingCall) -> BookingReply:
         """Book a slot for a policy holder (`policy` is the pair ID). The operation is idempotent."""
         return await self._handle(hub, lambda tx: self._start_booking(tx, hub, policy, schedule, at))
 
-    async def cancel(self, booking: str, hub: IncomingCall) -> Reply:
+    async def cancel(self, booking: str, hub: IncomingCall) -> BookingReply:
         """Cancel a visit by its booking ID."""
         return await self._handle(hub, lambda tx: self._start_cancellation(tx, hub, booking))
 
@@ -155,56 +155,62 @@ class Bookings:
 
     def _start_booking(
         self, tx: Transaction, hub: IncomingCall, policy: int, schedule: str, at: int
-    ) -> _Call | Reply:
+    ) -> _Call | BookingReply:
         if self._is_too_late(hub) or self._is_suspended(tx):
-            return Reply("later")
+            return BookingReply("later")
         policy_row = self._context.stored(tx, [policy]).get(policy)
         schedule_fields = self._directory.schedule(tx, schedule)
         person = identifying_fields(policy_row.pair) if policy_row is not None else None
         if schedule_fields is None or person is None:
-            return Reply("not_found")
+            return BookingReply("not_found")
         if policy_row is not None and not self._directory.may_serve(tx, policy_row):
-            return Reply("later")
+            return BookingReply("later")
         fields = self._visits.visit(tx, person, schedule_fields, at)
         existing = self._find_existing(tx, fields)
         if existing is not None:
             return existing
         if at <= self._context.clock.now():
-            return Reply("time_passed")
+            return BookingReply("time_passed")
         if availability.slot_at(tx, schedule, at) is None:
-            return Reply("slot_taken")
+            return BookingReply("slot_taken")
         ref = str(uuid4())
         self._visits.show(tx, ref, fields)
         pair = refs.pair_id_for(tx, VISIT, G.value, ref)
-        return Reply("later") if pair is None else self._start_call(tx, hub, pair, "book", ref)
+        return BookingReply("later") if pair is None else self._start_call(tx, hub, pair, "book", ref)
 
-    def _start_cancellation(self, tx: Transaction, hub: IncomingCall, booking: str) -> _Call | Reply:
+    def _start_cancellation(self, tx: Transaction, hub: IncomingCall, booking: str) -> _Call | BookingReply:
         if self._is_too_late(hub) or self._is_suspended(tx):
-            return Reply("later")
+            return BookingReply("later")
         pair = refs.pair_id_for(tx, VISIT, G.value, booking)
         row = self._context.stored(tx, [pair]).get(pair) if pair is not None else None
         if row is None or row.pair.gosuslugi.now is None:
-            return Reply("not_found")
+            return BookingReply("not_found")
         if not self._directory.may_serve(tx, row):
-            return Reply("later")
+            return BookingReply("later")
         if (call := bookings.call_in_progress(tx, row.pair.id)) is not None:
             if call.act != "cancel":
-                return Reply("later")
+                return BookingReply("later")
             bookings.join(tx, call.id)
             return _Call(id=call.id, pair=call.pair, act=call.act, ref=booking)
         if row.pair.gosuslugi.now["status"] != "booked":
-            return Reply("done" if _has_confirmed_status(row, "cancelled") else "not_cancelled", booking)
+            return BookingReply(
+                "done" if _has_confirmed_status(row, "cancelled") else "not_cancelled", booking
+            )
         self._visits.change(tx, row, status="cancelled", cancel_reason=BY_PATIENT)
         return self._start_call(tx, hub, row.pair.id, "cancel", booking)
 
     def _start_call(
-        self, tx: Transaction, hub: IncomingCall, pair: int, act: BookingAction, ref: str
+        self, tx: Transaction, hub: IncomingCall, pair: int, action: BookingAction, ref: str
     ) -> _Call:
         """Record the call and claim its delivery, so that the request is committed before it is sent."""
         now, monotonic_now = self._context.clock.now(), time.monotonic()
         received_at, deadline = now - (monotonic_now - hub.since), now + (hub.until - monotonic_now)
-        id_ = bookings.start_call(tx, pair, act, received_at, deadline + LOST_AFTER_SECONDS)
-        entry = {"act": f"booking.{act}", "basis": self._basis} if self._basis else {"act": f"booking.{act}"}
+        id_ = bookings.start_call(tx, pair, action, received_at, deadline + LOST_AFTER_SECONDS)
+        entry = (
+            {"act": f"booking.{action}", "basis": self._basis}
+            if self._basis
+            else {"act": f"booking.{action}"}
+        )
         journal.append(tx, self._context.writer, now, entry, [pair])
 
         def choose_this_pair(
@@ -214,13 +220,13 @@ class Bookings:
 
         requests = claim(tx, self._context, E, 1, choose=choose_this_pair).requests
         request = requests[0] if requests else None
-        return _Call(id=id_, pair=pair, act=act, ref=ref, is_owner=True, request=request)
+        return _Call(id=id_, pair=pair, act=action, ref=ref, is_owner=True, request=request)
 
-    def _find_existing(self, tx: Transaction, fields: Fields) -> _Call | Reply | None:
+    def _find_existing(self, tx: Transaction, fields: Fields) -> _Call | BookingReply | None:
         """Find the patient's booking for this slot, because the hub retries after a lost response."""
         key = self._context.key_index(self._context.kind(VISIT), fields)
         if key is None:
-            return Reply("not_found")
+            return BookingReply("not_found")
         for row in pairs.by_ids(
             tx, self._context.cipher, pairs.ids_by_keys(tx, VISIT, [key]).get(key, ())
         ).values():
@@ -233,19 +239,21 @@ class Bookings:
                 continue
             if (call := bookings.call_in_progress(tx, row.pair.id)) is not None:
                 if call.act != "book":
-                    return Reply("later")
+                    return BookingReply("later")
                 bookings.join(tx, call.id)
                 return _Call(id=call.id, pair=call.pair, act=call.act, ref=visit.ref)
-            return Reply("done" if _has_confirmed_status(row, "booked") else "later", visit.ref)
+            return BookingReply("done" if _has_confirmed_status(row, "booked") else "later", visit.ref)
         return None
 
     # ------------------------------------------------------------ completing a call
-    async def _handle(self, hub: IncomingCall, start: Callable[[Transaction], _Call | Reply]) -> Reply:
+    async def _handle(
+        self, hub: IncomingCall, start: Callable[[Transaction], _Call | BookingReply]
+    ) -> BookingReply:
         """Start or join a call and wait for its outcome, regardless of which process executes it."""
         if self._context.in_maintenance(E):
-            return Reply("later")
+            return BookingReply("later")
         call = await self._database.write(start)
-        if isinstance(call, Reply):
+        if isinstance(call, BookingReply):
             return call
         if call.is_owner:
             self._outcomes[call.id] = asyncio.get_running_loop().create_future()
@@ -255,14 +263,14 @@ class Bookings:
         outcome = await self._wait_for_outcome(call, hub.gone)
         if hub.gone.is_set() or outcome is None:
             await self._abandon(call, CallOutcome.LATE if hub.past(1) else CallOutcome.HUNG_UP)
-            return Reply("later")
+            return BookingReply("later")
         if outcome is CallOutcome.DONE:
-            return Reply("done", call.ref)
+            return BookingReply("done", call.ref)
         if outcome is CallOutcome.TAKEN:
-            return Reply("slot_taken")
+            return BookingReply("slot_taken")
         if outcome is CallOutcome.REFUSED:
-            return Reply("refused" if call.act == "book" else "not_cancelled")
-        return Reply("later")
+            return BookingReply("refused" if call.act == "book" else "not_cancelled")
+        return BookingReply("later")
 
     async def _wait_for_outcome(self, call: _Call, gone: asyncio.Event) -> CallOutcome | None:
         """Wait for a call's outcome. Return None if the hub disconnects first."""
@@ -341,13 +349,13 @@ class Bookings:
         return outcome
 
     # ------------------------------------------------------------ the Gosuslugi record
-    def _roll_back(self, tx: Transaction, pair: int, act: BookingAction) -> None:
+    def _roll_back(self, tx: Transaction, pair: int, action: BookingAction) -> None:
         """Revert the Gosuslugi record after a failed call to match what the citizen was told."""
         row = self._context.stored(tx, [pair]).get(pair)
         status = None if row is None else (row.pair.gosuslugi.now or {}).get("status")
-        if row is not None and act == "book" and status == "booked":
+        if row is not None and action == "book" and status == "booked":
             self._visits.change(tx, row, status="rejected", cancel_reason=NOT_CONFIRMED)
-        elif row is not None and act == "cancel" and status == "cancelled":
+        elif row is not None and action == "cancel" and status == "cancelled":
             self._visits.change(tx, row, status="booked", cancel_reason=None)
 
 

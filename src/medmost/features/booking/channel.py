@@ -34,7 +34,7 @@ class Hub:
     def __init__(self, client: SoapClient | None, templates: Templates, codes: Codes) -> None:
         self._client, self._templates, self._codes = client, templates, codes
 
-    async def tell(self, booking: str, status: str, comment: str = "") -> None:
+    async def report_status(self, booking: str, status: str, comment: str = "") -> None:
         """Report a visit's status. Raise Transient if the hub does not respond, or Refused on an error."""
         if self._client is None:
             return
@@ -104,15 +104,19 @@ class FerChannel:
         after = self._fields_of(write.kind, write.doc)
         if after.get("starts_at") != before.get("starts_at"):
             starts = datetime.fromisoformat(str(after["starts_at"]))
-            await self._hub.tell(write.ref, "cancelled", f"Приём перенесён на {starts:%d.%m.%Y %H:%M}")
+            await self._hub.report_status(
+                write.ref, "cancelled", f"Приём перенесён на {starts:%d.%m.%Y %H:%M}"
+            )
         elif after.get("status") != before.get("status"):
-            await self._hub.tell(write.ref, str(after["status"]), str(after.get("cancel_reason") or ""))
+            await self._hub.report_status(
+                write.ref, str(after["status"]), str(after.get("cancel_reason") or "")
+            )
         return self._next_observation(write.kind, write.ref, write.expected, write.doc)
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         """Report a visit as canceled because its record was deleted in EMIAS."""
         await self._check_version(kind, ref, expected)
-        await self._hub.tell(ref, "cancelled")
+        await self._hub.report_status(ref, "cancelled")
         return self._next_observation(kind, ref, expected, None)
 
     async def find(

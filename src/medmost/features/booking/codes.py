@@ -36,7 +36,7 @@ class Codes(msgspec.Struct, frozen=True):
     """The code tables. `booking_statuses` has the `Status` of a rejected booking or cancellation."""
 
     statuses: dict[str, str]
-    refusals: dict[str, HubError]
+    rejections: dict[str, HubError]
     booking_statuses: dict[str, HubError]
 
 
@@ -52,13 +52,13 @@ def load_codes(own: Path | None = None) -> Codes:
         ("reason", "code", "text"),
         [name for name in get_args(Reason) if name != "time_passed"],
     )
-    refusals = read_codes("fer-codes.csv", columns, own, error_code, required)
-    refusals.setdefault(
-        "time_passed", refusals["slot_taken"]
+    rejections = read_codes("fer-codes.csv", columns, own, error_code, required)
+    rejections.setdefault(
+        "time_passed", rejections["slot_taken"]
     )  # the error code that earlier releases returned
-    booking_statuses = refusals | read_codes("fer-booking-status.csv", columns, own, error_code)
+    booking_statuses = rejections | read_codes("fer-booking-status.csv", columns, own, error_code)
     return Codes(
         {status: code for status, (code,) in statuses.items()},
-        {reason: HubError(*row) for reason, row in refusals.items()},
+        {reason: HubError(*row) for reason, row in rejections.items()},
         {reason: HubError(*row) for reason, row in booking_statuses.items()},
     )

@@ -18,7 +18,7 @@ from medmost.domain.record import Fields, Side
 from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.booking.periods import Span
+from medmost.features.booking.periods import QueryPeriod
 from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, read_crosswalk
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
@@ -47,7 +47,7 @@ class PatientIdentity(msgspec.Struct, frozen=True, kw_only=True):
     patronymic: str = ""
 
 
-class Organization(msgspec.Struct, frozen=True):
+class DirectoryOrganization(msgspec.Struct, frozen=True):
     oid: str
     name: str
     address: str
@@ -60,7 +60,7 @@ class Post(msgspec.Struct, frozen=True):
     clinic: str = ""
 
 
-class Doctor(msgspec.Struct, frozen=True, kw_only=True):
+class DirectoryDoctor(msgspec.Struct, frozen=True, kw_only=True):
     """A doctor with the days that have free slots. `schedule` is the ID of one of the doctor's schedules."""
 
     last_name: str
@@ -126,14 +126,14 @@ class Directory:
     # ------------------------------------------------------------ availability
     def organizations(
         self, tx: Transaction, attached: str = "", posts: Iterable[str] = ()
-    ) -> list[Organization]:
+    ) -> list[DirectoryOrganization]:
         """Return the organizations with open schedules for `posts`, the patient's own clinic first."""
         oids = self._clinics(tx, posts)
         organizations = []
         for fields in self._load_fields(tx, availability.by_names(tx, "organization", oids)).values():
             name = str(fields["short_name"] or fields["full_name"])
             organizations.append(
-                Organization(
+                DirectoryOrganization(
                     str(fields["oid"]), name, str(fields["address"] or ""), str(fields["phone"] or "")
                 )
             )
@@ -152,17 +152,19 @@ class Directory:
             for post in sorted(posts_by_id.values(), key=lambda post: post.name)
         ]
 
-    def doctors(self, tx: Transaction, oid: str, posts: Iterable[str], span: Span) -> list[Doctor]:
+    def doctors(
+        self, tx: Transaction, oid: str, posts: Iterable[str], span: QueryPeriod
+    ) -> list[DirectoryDoctor]:
         """Return an organization's doctors in these positions, each with the days that have free slots."""
         schedules = self._schedules(tx, oid, posts)
         days = availability.days(tx, [offer.name for offer in schedules], span.since, span.until)
-        fields_by_pair, by_snils = self._load_fields(tx, schedules), dict[str, Doctor]()
+        fields_by_pair, by_snils = self._load_fields(tx, schedules), dict[str, DirectoryDoctor]()
         for offer in schedules:
             if (fields := fields_by_pair.get(offer.pair)) is None:
                 continue
             free_days = {FIRST_DAY + timedelta(day) for day in days.get(offer.name, ())}
             previous = by_snils.get(str(fields["doctor_snils"]))
-            doctor = Doctor(
+            doctor = DirectoryDoctor(
                 last_name=str(fields["doctor_last_name"] or ""),
                 first_name=str(fields["doctor_first_name"] or ""),
                 patronymic=str(fields["doctor_patronymic"] or ""),
@@ -174,7 +176,7 @@ class Directory:
         return sorted(by_snils.values(), key=lambda item: (item.last_name, item.first_name, item.snils))
 
     def times(
-        self, tx: Transaction, oid: str, snils: str, posts: Iterable[str], span: Span
+        self, tx: Transaction, oid: str, snils: str, posts: Iterable[str], span: QueryPeriod
     ) -> list[FreeSlot]:
         """Return a doctor's free slots in an organization, or in all organizations if `oid` is empty."""
         posts = list(posts)
@@ -188,13 +190,17 @@ class Directory:
         ]
         return self._free_slots(tx, matching, fields_by_pair, span)
 
-    def times_of(self, tx: Transaction, schedules: Iterable[str], span: Span) -> list[FreeSlot]:
+    def times_of(self, tx: Transaction, schedules: Iterable[str], span: QueryPeriod) -> list[FreeSlot]:
         """Return the free slots of the schedules with these IDs."""
         offers = availability.by_names(tx, "schedule", schedules)
         return self._free_slots(tx, offers, self._load_fields(tx, offers), span)
 
     def _free_slots(
-        self, tx: Transaction, schedules: Sequence[Offer], fields_by_pair: Mapping[int, Fields], span: Span
+        self,
+        tx: Transaction,
+        schedules: Sequence[Offer],
+        fields_by_pair: Mapping[int, Fields],
+        span: QueryPeriod,
     ) -> list[FreeSlot]:
         slots = [
             (

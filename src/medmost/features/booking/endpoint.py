@@ -17,11 +17,17 @@ from msgspec import structs
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.stages import Stage
 from medmost.domain.states import PairState
-from medmost.features.booking.book import Bookings, Reply
+from medmost.features.booking.book import BookingHandler, BookingReply
 from medmost.features.booking.citizen_visits import VISIT
 from medmost.features.booking.codes import Reason
-from medmost.features.booking.directory import Directory, Doctor, PatientIdentity, moscow_time, parse_slot_id
-from medmost.features.booking.periods import Span, span_of
+from medmost.features.booking.directory import (
+    Directory,
+    DirectoryDoctor,
+    PatientIdentity,
+    moscow_time,
+    parse_slot_id,
+)
+from medmost.features.booking.periods import QueryPeriod, span_of
 from medmost.features.booking.protocol import HubRequest, ResponseRenderer
 from medmost.features.booking.proxied_calls import ProxiedCallObserver
 from medmost.store.channels import bookings as calls
@@ -92,7 +98,7 @@ class FerEndpoint:
         database: Database,
         settings: FerSettings,
         directory: Directory,
-        bookings: Bookings,
+        bookings: BookingHandler,
         dialect: ResponseRenderer,
         guesses: LookupThrottle,
         forward: SoapClient | None = None,
@@ -167,7 +173,7 @@ class FerEndpoint:
                 return await self._proxy(request, call, stage)
         else:
             log.warning("hub request timed out", method=request.method)
-            body = self._dialect.refusal(request, "later")
+            body = self._dialect.render_rejection(request, "later")
         return SoapResponse(200, CONTENT_TYPES[request.message.version], body)
 
     async def _dispatch(self, request: HubRequest, call: IncomingCall) -> tuple[Stage, bytes | None]:
@@ -183,7 +189,7 @@ class FerEndpoint:
         except _Forward:
             return stage, None
         except _Reject as rejection:
-            return stage, self._dialect.refusal(request, rejection.reason)
+            return stage, self._dialect.render_rejection(request, rejection.reason)
 
     async def _proxy(self, request: HubRequest, call: IncomingCall, stage: Stage) -> SoapResponse:
         """Forward the request to the existing service and return its response unchanged.
@@ -205,7 +211,7 @@ class FerEndpoint:
             if error.arrived:  # the booking may have succeeded, so a rejection could be wrong
                 return SoapResponse(504, CONTENT_TYPES["1.1"], b"")
             version = request.message.version
-            return SoapResponse(200, CONTENT_TYPES[version], self._dialect.refusal(request, "later"))
+            return SoapResponse(200, CONTENT_TYPES[version], self._dialect.render_rejection(request, "later"))
         if stage.compares:
             await self._observer.note(request, response, _patient_identity(request))
         return SoapResponse(
@@ -233,7 +239,7 @@ class FerEndpoint:
             await self._database.write(
                 lambda tx: calls.start_session(tx, session, policy, now, now + SESSION_TTL_SECONDS)
             )
-        return self._dialect.answer(request, patient=policy)
+        return self._dialect.render(request, patient=policy)
 
     async def _organizations(self, request: HubRequest, _: IncomingCall, __: Stage) -> bytes:
         policy = await self._session_policy(request)
@@ -244,7 +250,7 @@ class FerEndpoint:
         )
         if not organizations:
             raise _Reject("not_found")
-        return self._dialect.answer(request, organizations=organizations)
+        return self._dialect.render(request, organizations=organizations)
 
     async def _posts(self, request: HubRequest, _: IncomingCall, __: Stage) -> bytes:
         await self._session_policy(request)
@@ -252,7 +258,7 @@ class FerEndpoint:
         posts = await self._database.read(lambda tx: self._directory.posts(tx, clinic))
         if not posts:
             raise _Reject("not_found")
-        return self._dialect.answer(request, posts=posts)
+        return self._dialect.render(request, posts=posts)
 
     async def _doctors(self, request: HubRequest, _: IncomingCall, stage: Stage) -> bytes:
         await self._session_policy(request)
@@ -265,7 +271,7 @@ class FerEndpoint:
             request.text("End_Date_Range"),
         )
 
-        def load(tx: Transaction) -> dict[str, list[Doctor]]:
+        def load(tx: Transaction) -> dict[str, list[DirectoryDoctor]]:
             by_clinic = {oid: self._directory.doctors(tx, oid, posts, span) for oid in dict.fromkeys(clinics)}
             return {oid: staff for oid, staff in by_clinic.items() if staff}
 
@@ -276,7 +282,7 @@ class FerEndpoint:
             doctors = {
                 oid: [structs.replace(doctor, days=()) for doctor in staff] for oid, staff in doctors.items()
             }
-        return self._dialect.answer(request, doctors=doctors)
+        return self._dialect.render(request, doctors=doctors)
 
     async def _times(self, request: HubRequest, _: IncomingCall, stage: Stage) -> bytes:
         await self._session_policy(request)
@@ -301,7 +307,7 @@ class FerEndpoint:
         )
         if not slots or not stage.share:
             raise _Reject("no_time")
-        return self._dialect.answer(request, times=slots)
+        return self._dialect.render(request, times=slots)
 
     # ------------------------------------------------------------ booking
     async def _book(self, request: HubRequest, call: IncomingCall, stage: Stage) -> bytes:
@@ -330,16 +336,16 @@ class FerEndpoint:
         return self._render_reply(request, await self._bookings.cancel(booking, call))
 
     def _render_reply(
-        self, request: HubRequest, reply: Reply, slot: str = "", at: str = "", room: str = ""
+        self, request: HubRequest, reply: BookingReply, slot: str = "", at: str = "", room: str = ""
     ) -> bytes:
         if reply.answer != "done":
             raise _Reject(reply.answer)
-        return self._dialect.answer(
+        return self._dialect.render(
             request, booked={"id": reply.booking, "slot": slot, "at": at, "room": room}
         )
 
     # ------------------------------------------------------------ helpers
-    def _span(self, *limits: str) -> Span:
+    def _span(self, *limits: str) -> QueryPeriod:
         try:
             return span_of(self._context.clock.now(), *limits)
         except ValueError:

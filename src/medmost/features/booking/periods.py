@@ -14,7 +14,7 @@ _DATE_WITH_ZONE: Final = re.compile(r"(\d{4}-\d\d-\d\d)(?:Z|[+-]\d\d:\d\d)")
 _DEFAULT_PERIOD: Final = timedelta(days=366)
 
 
-class Span(msgspec.Struct, frozen=True):
+class QueryPeriod(msgspec.Struct, frozen=True):
     """The period of a query (Unix timestamps), and the earliest and latest time of day in Moscow."""
 
     since: float
@@ -26,13 +26,13 @@ class Span(msgspec.Struct, frozen=True):
         return self.early <= datetime.fromtimestamp(at, MOSCOW).time() <= self.late
 
 
-def span_of(now: float, first: str, last: str, early: str = "", late: str = "") -> Span:
+def span_of(now: float, first: str, last: str, early: str = "", late: str = "") -> QueryPeriod:
     """Parse the period of a query, excluding the past. An empty value sets no limit.
 
     Raises:
         ValueError: A date or time is invalid.
     """
-    return Span(
+    return QueryPeriod(
         max(now, _midnight(_parse_date(first))) if first else now,
         _midnight(_parse_date(last)) + 86_400 if last else now + _DEFAULT_PERIOD.total_seconds(),
         _parse_time(early) if early else time.min,

@@ -61,22 +61,22 @@ class ResponseRenderer:
     def __init__(self, templates: Templates, codes: Codes) -> None:
         self._templates, self._codes = templates, codes
 
-    def answer(self, question: HubRequest, **content: Any) -> bytes:
+    def render(self, request: HubRequest, **content: Any) -> bytes:
         """Render a response. `content` is one of the payloads that the template supports, such as `times`."""
-        message = question.message
+        message = request.message
         template = "fer-v1" if message.namespace == VERSION_1 else "fer-v2"
         body = self._templates.fill(
             template,
             namespace=message.namespace or VERSION_2,
-            method=question.method,
-            session=question.session,
+            method=request.method,
+            session=request.session,
             **content,
         )
         return build_envelope(str(body), message.version, relates_to=message.header("MessageID"))
 
-    def refusal(self, question: HubRequest, reason: Reason) -> bytes:
-        status = self._codes.booking_statuses[reason] if question.method in BOOKING_METHODS else None
-        return self.answer(question, error=self._codes.refusals[reason], status=status)
+    def render_rejection(self, request: HubRequest, reason: Reason) -> bytes:
+        status = self._codes.booking_statuses[reason] if request.method in BOOKING_METHODS else None
+        return self.render(request, error=self._codes.rejections[reason], status=status)
 
     def wsdl(self, address: str) -> SoapResponse:
         """Return the WSDL of protocol version 2."""

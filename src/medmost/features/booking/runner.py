@@ -9,7 +9,7 @@ from typing import Final
 from medmost.app import TEMPLATES_DIR, App, soap_client
 from medmost.auth.throttle import AttemptThrottle
 from medmost.domain.record import Side
-from medmost.features.booking.book import Bookings
+from medmost.features.booking.book import BookingHandler
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
 from medmost.features.booking.endpoint import FerEndpoint
@@ -19,7 +19,7 @@ from medmost.systems.soap.envelope import Templates
 SWEEP_SECONDS: Final = 2.0
 
 
-class Booking:
+class BookingRunner:
     """The components that serve the hub if visits use the `fer` channel."""
 
     def __init__(self, app: App) -> None:
@@ -28,7 +28,7 @@ class Booking:
         config_dir = app.config.folder
         deliverer, templates_dir = app.engine.deliverers[Side.EMIAS], config_dir / TEMPLATES_DIR
         self.directory = Directory(app.context, load_posts(config_dir / "kinds"))
-        self.bookings = Bookings(
+        self.bookings = BookingHandler(
             app.context,
             app.database,
             self.directory,
@@ -37,7 +37,7 @@ class Booking:
             basis=app.config.legal.booking_basis,
         )
         self._forward = soap_client(app.config, self.settings.forward) if self.settings.forward else None
-        self.door = FerEndpoint(
+        self.endpoint = FerEndpoint(
             app.context,
             app.database,
             self.settings,
@@ -58,7 +58,7 @@ class Booking:
 
     async def close(self) -> None:
         """Wait for background work to finish. The endpoint must no longer receive requests."""
-        await self.door.close()
+        await self.endpoint.close()
         await self.bookings.close()
         if self._forward is not None:
             await self._forward.close()

@@ -13,7 +13,7 @@ from medmost.web.guards import WebRequest
 from medmost.web.params import After, Id, Ports, current_user
 from medmost.web.responses import route_options
 
-Shown = TypeVar("Shown", bound=Bulk)
+BulkT = TypeVar("BulkT", bound=Bulk)
 
 
 @get("/api/v1/bulk", **route_options(ListBulks, "bulk"))
@@ -26,6 +26,6 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id, after: After = No
     return _redact(request, await ports.run(ShowBulk(id_, after)))
 
 
-def _redact(request: WebRequest, bulk: Shown) -> Shown:
+def _redact(request: WebRequest, bulk: BulkT) -> BulkT:
     """Remove the decision and its reason unless the user may view values. They can contain personal data."""
     return bulk if current_user(request).may(Right.VALUES) else structs.replace(bulk, how={})

@@ -51,9 +51,9 @@ from medmost.translation import gettext as _
 ACTIONS: Final = ("conflicts.resolve", "dead.retry", "dead.drop", "pairs.release")
 TWO_USER_ACTIONS: Final = ("conflicts.resolve", "dead.drop", brakes.RELEASE_ACTION)
 """Actions that permanently discard a value or a record, so their author cannot approve them."""
-BY_ONE: Final = 100
+MAX_WITHOUT_APPROVAL: Final = 100
 """The maximum number of similar conflicts that one user can resolve without approval."""
-MOST: Final = 5000
+MAX_RECORDS: Final = 5000
 BATCH_SIZE: Final = 50
 """The number of items per transaction. Synchronization can run between the transactions."""
 PAGE_SIZE: Final = 50
@@ -189,7 +189,8 @@ async def execute_proposal(app: App, id_: int, actor: str, *, undo: bool = False
 async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
     """Apply one decision to a conflict and all similar conflicts.
 
-    Up to `BY_ONE` conflicts are resolved immediately. A larger group needs approval by a second user.
+    Up to `MAX_WITHOUT_APPROVAL` conflicts are resolved immediately. A larger group needs approval by a second
+    user.
 
     Raises:
         Fatal: MM-CONFLICT-GONE if the conflict is no longer open.
@@ -212,7 +213,9 @@ async def resolve_alike(app: App, request: ResolveAlike) -> Bulk:
     )
     bulk = await propose_bulk(app, proposal)
     return (
-        await execute_proposal(app, bulk.id, request.actor, undo=request.undo) if len(ids) <= BY_ONE else bulk
+        await execute_proposal(app, bulk.id, request.actor, undo=request.undo)
+        if len(ids) <= MAX_WITHOUT_APPROVAL
+        else bulk
     )
 
 
@@ -305,16 +308,16 @@ def _eligible_items(tx: Transaction, app: App, request: ProposeBulk, kinds: list
         conflict_filter = conflicts.ConflictFilter(
             state="open", kinds=kinds, field=request.field, record_filter=record_filter
         )
-        return dict(conflicts.matching_ids(tx, conflict_filter, MOST))
+        return dict(conflicts.matching_ids(tx, conflict_filter, MAX_RECORDS))
     if request.act == "pairs.release":
         return {
             id_: kind
             for kind in kinds
             for id_ in pairs.ids_in_states(
-                tx, [kind], MANUAL_REVIEW_STATES, MOST, record_filter=record_filter
+                tx, [kind], MANUAL_REVIEW_STATES, MAX_RECORDS, record_filter=record_filter
             )
         }
-    rows = deliveries.list_dead(tx, limit=MOST, kinds=kinds, record_filter=record_filter)
+    rows = deliveries.list_dead(tx, limit=MAX_RECORDS, kinds=kinds, record_filter=record_filter)
     return {f"{row.pair}.{row.side}": row.kind for row in rows}
 
 

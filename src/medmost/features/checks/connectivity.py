@@ -115,7 +115,7 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
         findings.add_error(code, error, message)
         return False
     if not health.reachable and error is None:
-        findings.say("UNREACHABLE", "problem", _("cannot be reached"))
+        findings.add("UNREACHABLE", "problem", _("cannot be reached"))
         return False
     if error is not None:
         code = "ANSWER" if health.reachable else "UNREACHABLE"
@@ -126,7 +126,7 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
             (unexpected_response if health.reachable else _("cannot be reached")),
         )
         return False
-    findings.say("REACHABLE", "ok", _("responds"))
+    findings.add("REACHABLE", "ok", _("responds"))
     return True
 
 
@@ -134,11 +134,11 @@ def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -
     if health.signer is None:
         return
     if health.warning is None:
-        findings.say("SIGNER", "ok", _("requests are signed with {signer}").format(signer=health.signer))
+        findings.add("SIGNER", "ok", _("requests are signed with {signer}").format(signer=health.signer))
         return
     severity: Severity = "warning" if environment == "stand" else "problem"
     en = health.warning_en or health.warning
-    findings.say(
+    findings.add(
         "SIGNER",
         severity,
         _("Not a GOST signature: {reason}").format(reason=Message(health.warning, en)),
@@ -151,18 +151,18 @@ def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
     if days is None:
         return
     if days < 0:
-        findings.say("CERTIFICATE", "problem", _("the signing certificate has expired"))
+        findings.add("CERTIFICATE", "problem", _("the signing certificate has expired"))
         return
     severity: Severity = "warning" if days < CERTIFICATE_WARNING_DAYS else "ok"
-    findings.say("CERTIFICATE", severity, _("certificate: {days} days left").format(days=days))
+    findings.add("CERTIFICATE", severity, _("certificate: {days} days left").format(days=days))
 
 
 def _check_token(findings: FindingsBuilder, health: Health) -> None:
     seconds = health.token_seconds
     if seconds is None:
-        findings.say("TOKEN", "warning", _("there is no token"))
+        findings.add("TOKEN", "warning", _("there is no token"))
         return
-    findings.say("TOKEN", "ok", _("the token is accepted, {seconds} s left").format(seconds=seconds))
+    findings.add("TOKEN", "ok", _("the token is accepted, {seconds} s left").format(seconds=seconds))
 
 
 def _check_clock(findings: FindingsBuilder, health: Health) -> None:
@@ -172,7 +172,7 @@ def _check_clock(findings: FindingsBuilder, health: Health) -> None:
     severity: Severity = "ok"
     if abs(skew) > SKEW_WARNING_SECONDS:
         severity = "problem" if abs(skew) > SKEW_PROBLEM_SECONDS else "warning"
-    findings.say("CLOCK", severity, _("its clock is off by {skew:+.1f} s").format(skew=skew))
+    findings.add("CLOCK", severity, _("its clock is off by {skew:+.1f} s").format(skew=skew))
 
 
 # ---------------------------------------------------------------- samples
@@ -218,7 +218,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
             kind_kind=Message(_format_errors(kind, errors, "ru"), _format_errors(kind, errors, "en")),
         )
     by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
-    findings.say("SAMPLE", severity, message, kind=kind.name, fields=by_name)
+    findings.add("SAMPLE", severity, message, kind=kind.name, fields=by_name)
     return len(records)
 
 
@@ -244,14 +244,14 @@ async def _check_webhooks(findings: FindingsBuilder, system: System, subscribe: 
     except MedmostError as error:
         findings.add_error("WEBHOOKS", error, _("not subscribed to changes"))
     else:
-        findings.say("WEBHOOKS", "ok", _("subscribed to changes"))
+        findings.add("WEBHOOKS", "ok", _("subscribed to changes"))
 
 
 async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_size: int) -> None:
     """Report how the system handles concurrent requests, and the size of the largest sampled page."""
     measurement = await measure(system)
     if measurement.held_back:
-        findings.say(
+        findings.add(
             "LIMITS",
             "warning",
             _("out of {concurrent_probes} concurrent calls, {held_back} were rate limited").format(
@@ -260,7 +260,7 @@ async def _check_rate_limit(findings: FindingsBuilder, system: System, max_page_
         )
         return
     total_ms, slowest_ms = round(measurement.seconds * 1000), round(measurement.slowest * 1000)
-    findings.say(
+    findings.add(
         "LIMITS",
         "ok",
         _(

@@ -80,7 +80,7 @@ class FindingsBuilder:
         self.side = side
         self.findings: list[CheckFinding] = []
 
-    def say(
+    def add(
         self,
         code: str,
         severity: Severity,
@@ -107,7 +107,7 @@ class FindingsBuilder:
 
     def add_error(self, code: str, error: MedmostError, message: Message, *, kind: str | None = None) -> None:
         """Add a problem, with the code and message of the underlying error appended."""
-        self.say(
+        self.add(
             code,
             "problem",
             verbatim("{reason} ({code}: {error})").format(reason=message, code=error.code, error=error),

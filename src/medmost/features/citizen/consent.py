@@ -19,7 +19,7 @@ from medmost.store import settings
 from medmost.store.transaction import Transaction
 
 
-class Document(msgspec.Struct, frozen=True):
+class ConsentDocument(msgspec.Struct, frozen=True):
     """The document that a citizen reads and accepts.
 
     Attributes:
@@ -36,15 +36,17 @@ class Document(msgspec.Struct, frozen=True):
     template_digest: str
 
 
-def document(lang: Lang, terms: Terms) -> Document:
+def document(lang: Lang, terms: Terms) -> ConsentDocument:
     """Return the current consent. Raises Fatal MM-LINK-TEMPLATE if the deployment's template is invalid."""
     template = load_template(terms.file)
     text = consent_text(terms, template, lang)
     digest = hashlib.sha256(text.encode()).hexdigest()
-    return Document(str(template.version), lang, text, digest, terms.recipients, template.digest)
+    return ConsentDocument(str(template.version), lang, text, digest, terms.recipients, template.digest)
 
 
-def given(tx: Transaction, read: Document, at: datetime, *, representative: str | None) -> dict[str, Any]:
+def record_consent(
+    tx: Transaction, read: ConsentDocument, at: datetime, *, representative: str | None
+) -> dict[str, Any]:
     """Return the consent details to store with a link, and store the text once under its hash.
 
     `representative` is the account that consents on behalf of a child.

@@ -10,8 +10,8 @@ import msgspec
 
 from medmost.domain.record import Side
 from medmost.features.citizen import history
-from medmost.features.citizen.history import Flowed
-from medmost.features.citizen.policies import Choice
+from medmost.features.citizen.history import SentRecord
+from medmost.features.citizen.policies import PolicyChoice
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
 from medmost.store.records import pairs
@@ -26,15 +26,18 @@ CLINIC_FIELDS: Final = ("organization_oid", "clinic_oid")
 class PolicyCopy(msgspec.Struct, frozen=True):
     """The data of one policy. Without a link, only the policy record is included."""
 
-    choice: Choice
-    policies: list[Flowed]
-    records: list[Flowed]
+    choice: PolicyChoice
+    policies: list[SentRecord]
+    records: list[SentRecord]
     rows: dict[int, PairRow]
     clinics: dict[str, str]  # the names of the organizations that the records refer to, by OID
 
 
 def collect(
-    tx: Transaction, context: Context, choices: Iterable[Choice], standing: dict[str, Any] | None = None
+    tx: Transaction,
+    context: Context,
+    choices: Iterable[PolicyChoice],
+    sync_status: dict[str, Any] | None = None,
 ) -> list[PolicyCopy]:
     """Return the data that the citizen may see, for each policy that has any."""
     copies = []
@@ -49,8 +52,8 @@ def collect(
             copies.append(
                 PolicyCopy(
                     choice,
-                    history.describe(tx, context, policies, standing),
-                    history.describe(tx, context, records, standing),
+                    history.describe(tx, context, policies, sync_status),
+                    history.describe(tx, context, records, sync_status),
                     {row.pair.id: row for row in (*policies, *records)},
                     _clinic_names(tx, context, [*policies, *records]),
                 )
@@ -120,7 +123,7 @@ def _policy(copy: PolicyCopy) -> dict[str, Any]:
     }
 
 
-def _record(record: Flowed, row: PairRow) -> dict[str, Any]:
+def _record(record: SentRecord, row: PairRow) -> dict[str, Any]:
     sides = {side.value: row.pair.side(side).now for side in Side if row.pair.side(side).now is not None}
     summary = {
         "kind": record.kind,

@@ -12,7 +12,7 @@ from medmost.domain.stages import Stage
 from medmost.domain.states import DeliveryState, DocumentState, Hold, PairState, Presence
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.domain.wait_reasons import WaitReason
-from medmost.features.citizen.policies import Choice
+from medmost.features.citizen.policies import PolicyChoice
 from medmost.features.links.matching import person_of_holder
 from medmost.store.channels import documents
 from medmost.store.records import deliveries, links, pairs
@@ -25,7 +25,7 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.working_set import WorkingSet
 
-SHOWN: Final = 100  # records on the page, newest first; the export includes all
+MAX_PAGE_RECORDS: Final = 100  # records on the page, newest first; the export includes all
 _WHEN: Final = {
     "visit": ("starts_at",),
     "result": ("issued_at", "taken_at"),
@@ -64,7 +64,7 @@ _BY_WAIT_REASON: Final[dict[str, str]] = {
 }
 
 
-class Flowed(msgspec.Struct, frozen=True, kw_only=True):
+class SentRecord(msgspec.Struct, frozen=True, kw_only=True):
     """One record as the citizen sees it.
 
     Attributes:
@@ -83,7 +83,7 @@ class Flowed(msgspec.Struct, frozen=True, kw_only=True):
     fields: Fields
 
 
-class Why(msgspec.Struct, frozen=True):
+class MissingReason(msgspec.Struct, frozen=True):
     """The reason why records of a kind may be missing: a message key and an optional count or time."""
 
     kind: str
@@ -92,26 +92,31 @@ class Why(msgspec.Struct, frozen=True):
 
 
 class PolicyHistory(msgspec.Struct, frozen=True):
-    flowed: list[Flowed]
+    flowed: list[SentRecord]
     more: int  # the number of records that are not listed
-    why: list[Why]
-    policy: Flowed | None = None
+    why: list[MissingReason]
+    policy: SentRecord | None = None
 
 
 def policy_history(
-    tx: Transaction, context: Context, choice: Choice, standing: dict[str, Any], lang: str
+    tx: Transaction, context: Context, choice: PolicyChoice, sync_status: dict[str, Any], lang: str
 ) -> PolicyHistory:
-    """Return a policy's history. `standing` is the result of `sync.engine.status.status`."""
+    """Return a policy's history. `sync_status` is the result of `sync.engine.status.status`."""
     rows, withheld = visible_rows(tx, context, choice)
-    flowed = describe(tx, context, rows, standing)
+    flowed = describe(tx, context, rows, sync_status)
     why = [
-        _missing_reason(context, kind, flowed, withheld, standing, lang) for kind in personal_kinds(context)
+        _missing_reason(context, kind, flowed, withheld, sync_status, lang)
+        for kind in personal_kinds(context)
     ]
-    policy = describe(tx, context, policy_rows(tx, context, choice), standing)
-    return PolicyHistory(flowed[:SHOWN], max(0, len(flowed) - SHOWN), why, next(iter(policy), None))
+    policy = describe(tx, context, policy_rows(tx, context, choice), sync_status)
+    return PolicyHistory(
+        flowed[:MAX_PAGE_RECORDS], max(0, len(flowed) - MAX_PAGE_RECORDS), why, next(iter(policy), None)
+    )
 
 
-def visible_rows(tx: Transaction, context: Context, choice: Choice) -> tuple[list[PairRow], list[PairRow]]:
+def visible_rows(
+    tx: Transaction, context: Context, choice: PolicyChoice
+) -> tuple[list[PairRow], list[PairRow]]:
     """Return the records that the citizen may see, and those that are under review and only counted."""
     work, viewer = WorkingSet(tx, context), person_of_holder(choice.holder, choice.number)
     index = links.patient_index(context.cipher, choice.number)
@@ -129,7 +134,7 @@ def visible_rows(tx: Transaction, context: Context, choice: Choice) -> tuple[lis
     return by_access[Access.ALLOWED], by_access[Access.HELD]
 
 
-def policy_rows(tx: Transaction, context: Context, choice: Choice) -> list[PairRow]:
+def policy_rows(tx: Transaction, context: Context, choice: PolicyChoice) -> list[PairRow]:
     """Return the citizen's own policy records, which are stored and synchronized without a link."""
     if choice.obstacle or not (choice.verified or choice.link):
         return []
@@ -141,8 +146,8 @@ def policy_rows(tx: Transaction, context: Context, choice: Choice) -> list[PairR
 
 
 def describe(
-    tx: Transaction, context: Context, rows: Iterable[PairRow], standing: dict[str, Any] | None = None
-) -> list[Flowed]:
+    tx: Transaction, context: Context, rows: Iterable[PairRow], sync_status: dict[str, Any] | None = None
+) -> list[SentRecord]:
     """Return the existing records among `rows` with their delivery status, newest first."""
     existing = [row for row in rows if row.state not in (PairState.CLOSED, PairState.NO_CONSENT)]
     pending = {
@@ -152,14 +157,14 @@ def describe(
     for row in existing:
         kind, fields = row.pair.kind, _readable_fields(context, row)
         state, sent_at = _delivery_status(tx, context, row, pending.get(row.pair.id))
-        if state == "coming" and standing is not None:
-            state = _obstacle_to_sending(kind, standing)[0] or state
+        if state == "coming" and sync_status is not None:
+            state = _obstacle_to_sending(kind, sync_status)[0] or state
         definition = context.mappings[kind].kind
         summary = _WHAT.get(kind) or [
             name for name in definition.key if name != context.patient_field(definition)
         ]
         records.append(
-            Flowed(
+            SentRecord(
                 id=row.pair.id,
                 kind=kind,
                 when=next((str(fields[name]) for name in _WHEN.get(kind, ()) if fields.get(name)), ""),
@@ -230,29 +235,29 @@ def _obstacle_to_sending(kind: str, status: dict[str, Any]) -> tuple[str, str]:
 def _missing_reason(
     context: Context,
     kind: str,
-    records: list[Flowed],
+    records: list[SentRecord],
     withheld: list[PairRow],
     status: dict[str, Any],
     lang: str,
-) -> Why:
+) -> MissingReason:
     """Return the most severe reason that applies."""
     channel = context.mappings[kind].kind.channel
     if channel == "none":
-        return Why(kind, "not_sent")
+        return MissingReason(kind, "not_sent")
     if cause := _obstacle_to_sending(kind, status)[1]:
-        return Why(kind, cause)
+        return MissingReason(kind, cause)
     states = [record.state for record in records if record.kind == kind]
     held = sum(row.pair.kind == kind and row.state in _HELD for row in withheld)
     if held := held + sum(state in ("checked", "invalid", "refused") for state in states):
-        return Why(kind, "checked", str(held))
+        return MissingReason(kind, "checked", str(held))
     for code, matching in (
         ("signature", ("signature",)),
         ("coming", ("coming", "registry", "delayed", "paused", "waiting")),
         ("not_final", ("not_final",)),
     ):
         if count := sum(state in matching for state in states):
-            return Why(kind, code, str(count))
+            return MissingReason(kind, code, str(count))
     if channel == "fer":
-        return Why(kind, "booked_only")
+        return MissingReason(kind, "booked_only")
     age = status["kinds"].get(kind, {}).get("freshness_seconds")
-    return Why(kind, "all", "" if age is None else moscow_time(context.clock.now() - age, lang))
+    return MissingReason(kind, "all", "" if age is None else moscow_time(context.clock.now() - age, lang))

@@ -19,7 +19,7 @@ from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 
 
-class Choice(msgspec.Struct, frozen=True, kw_only=True):
+class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
     """A policy on the page. `number` is only displayed, and forms refer to the policy by its index, `at`."""
 
     at: int
@@ -34,9 +34,9 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True):
     """Why nothing is sent, or why this account cannot consent: `suspended`, `ended`, `too_young`, `adult`."""
 
 
-def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[Choice]:
+def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[PolicyChoice]:
     """Return the holders' policies in ЕСИА order. A policy with several numbers is listed only once."""
-    choices: list[Choice] = []
+    choices: list[PolicyChoice] = []
     work = WorkingSet(tx, context)
     for holder in holders:
         account_link = next(iter(links.of_accounts(tx, context.cipher, [holder.oid])), None)
@@ -60,7 +60,7 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
                 else None
             )
             choices.append(
-                Choice(
+                PolicyChoice(
                     at=len(choices),
                     number=number,
                     insurer=policy.insurer,

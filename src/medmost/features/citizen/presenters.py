@@ -21,8 +21,8 @@ from medmost.features.citizen.choices import (
     STATUS_LABELS,
 )
 from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
-from medmost.features.citizen.history import Flowed, PolicyHistory
-from medmost.features.citizen.policies import Choice, can_renew
+from medmost.features.citizen.history import PolicyHistory, SentRecord
+from medmost.features.citizen.policies import PolicyChoice, can_renew
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
 from medmost.features.links.consent_terms import SERVICES, Consequences, Terms, unnamed_recipients
@@ -54,7 +54,7 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     updatable: bool  # this account can accept the current text in place of the link's consent
 
 
-def choices_of(choices: list[Choice], lang: Lang, terms: Terms) -> list[ChoiceView]:
+def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[ChoiceView]:
     return [
         ChoiceView(
             at=choice.at,
@@ -81,7 +81,7 @@ def part_of(number: str) -> str:
     return f"{number[:4]} ···· ···· {number[-4:]}" if len(number) > 8 else f"···· {number[-4:]}"
 
 
-def what_comes(terms: Terms, lang: Lang) -> list[str]:
+def describe_sent_kinds(terms: Terms, lang: Lang) -> list[str]:
     """Return a sentence about each built-in kind that is sent, according to its channel."""
     sentences = (
         SENT_KIND_LABELS[lang].get(f"{kind.name}_{kind.channel}") or SENT_KIND_LABELS[lang].get(kind.name)
@@ -99,7 +99,7 @@ def paragraphs(text: str) -> list[tuple[bool, list[str]]]:
     ]
 
 
-class FlowedView(msgspec.Struct, frozen=True, kw_only=True):
+class SentRecordView(msgspec.Struct, frozen=True, kw_only=True):
     id: int
     kind: str
     when: str
@@ -110,8 +110,8 @@ class FlowedView(msgspec.Struct, frozen=True, kw_only=True):
     sent: str
 
 
-def record_of(record: Flowed, lang: Lang, titles: Titles) -> FlowedView:
-    return FlowedView(
+def record_of(record: SentRecord, lang: Lang, titles: Titles) -> SentRecordView:
+    return SentRecordView(
         id=record.id,
         kind=_kind(record.kind, lang, titles),
         when=_when(record.when, lang),
@@ -123,7 +123,7 @@ def record_of(record: Flowed, lang: Lang, titles: Titles) -> FlowedView:
     )
 
 
-class WhyView(msgspec.Struct, frozen=True, kw_only=True):
+class MissingReasonView(msgspec.Struct, frozen=True, kw_only=True):
     """A status message. `kind` lists all the kinds to which it applies."""
 
     kind: str
@@ -131,23 +131,25 @@ class WhyView(msgspec.Struct, frozen=True, kw_only=True):
     good: bool
 
 
-class StoryView(msgspec.Struct, frozen=True, kw_only=True):
-    flowed: list[FlowedView]
+class HistoryView(msgspec.Struct, frozen=True, kw_only=True):
+    flowed: list[SentRecordView]
     more: int
-    why: list[WhyView]
+    why: list[MissingReasonView]
     policy: int | None  # the ID under which an error in the policy can be reported
 
 
-def story_of(story: PolicyHistory, lang: Lang, titles: Titles = MappingProxyType({})) -> StoryView:
-    flowed = [record_of(item, lang, titles) for item in story.flowed]
+def history_view(history: PolicyHistory, lang: Lang, titles: Titles = MappingProxyType({})) -> HistoryView:
+    flowed = [record_of(item, lang, titles) for item in history.flowed]
     why: dict[tuple[str, bool], list[str]] = {}
-    for item in story.why:
+    for item in history.why:
         code = item.code if item.detail or item.code != "all" else "soon"
         text = STATUS_LABELS[lang][code].format(detail=item.detail)
         why.setdefault((text, item.code == "all"), []).append(kind_name(item.kind, lang, titles))
-    grouped = [WhyView(kind=" · ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()]
-    return StoryView(
-        flowed=flowed, more=story.more, why=grouped, policy=story.policy.id if story.policy else None
+    grouped = [
+        MissingReasonView(kind=" · ".join(kinds), text=text, good=good) for (text, good), kinds in why.items()
+    ]
+    return HistoryView(
+        flowed=flowed, more=history.more, why=grouped, policy=history.policy.id if history.policy else None
     )
 
 
@@ -220,7 +222,7 @@ def reports_of(reports: Iterable[OwnReport], lang: Lang, titles: Titles) -> list
 class RecordCopy(msgspec.Struct, frozen=True):
     """A record with the label and the lines of each field that has a value."""
 
-    summary: FlowedView
+    summary: SentRecordView
     fields: list[tuple[str, list[str]]]
 
 
@@ -281,7 +283,7 @@ def _full_name(holder: EsiaPolicyHolder) -> str:
     return " ".join(name for name in (holder.last_name, holder.first_name, holder.patronymic) if name)
 
 
-def _state(choice: Choice) -> str:
+def _state(choice: PolicyChoice) -> str:
     if choice.obstacle:
         return choice.obstacle
     if choice.link is not None:

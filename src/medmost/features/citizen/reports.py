@@ -18,8 +18,8 @@ from medmost.app import App
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.states import PairState
 from medmost.features.citizen import history
-from medmost.features.citizen.history import Flowed
-from medmost.features.citizen.policies import Choice, accessible_holders
+from medmost.features.citizen.history import SentRecord
+from medmost.features.citizen.policies import PolicyChoice, accessible_holders
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH, CitizenReport, DecideReport, ListReports
 from medmost.features.common.service import deliver
 from medmost.store.channels import citizen_reports
@@ -60,7 +60,9 @@ def clean_text(text: str, *, required: bool) -> str:
 
 
 # ---------------------------------------------------------------- the citizen's side
-def reportable_row(tx: Transaction, context: Context, choice: Choice, pair: int, topic: Topic) -> PairRow:
+def reportable_row(
+    tx: Transaction, context: Context, choice: PolicyChoice, pair: int, topic: Topic
+) -> PairRow:
     """Return a record that the citizen can see. A policy can be reported only for an error.
 
     Raises Refused MM-REPORT-RECORD otherwise, without revealing whether the record exists.
@@ -75,7 +77,14 @@ def reportable_row(tx: Transaction, context: Context, choice: Choice, pair: int,
 
 
 def submit(
-    tx: Transaction, context: Context, choice: Choice, *, author: str, pair: int, topic: Topic, text: str
+    tx: Transaction,
+    context: Context,
+    choice: PolicyChoice,
+    *,
+    author: str,
+    pair: int,
+    topic: Topic,
+    text: str,
 ) -> int:
     """Store a report and return its ID. Submitting the same form again returns the same report.
 
@@ -151,7 +160,7 @@ class OwnReport(msgspec.Struct, frozen=True):
 
     report: Report
     holder: EsiaPolicyHolder
-    record: Flowed | None
+    record: SentRecord | None
 
 
 def own_reports(
@@ -159,7 +168,7 @@ def own_reports(
     context: Context,
     author: str,
     holders: Iterable[EsiaPolicyHolder],
-    choices: Sequence[Choice],
+    choices: Sequence[PolicyChoice],
 ) -> list[OwnReport]:
     """Return an account's reports about the patients for whom it can still act, newest first."""
     by_account = {holder.oid: holder for holder in accessible_holders(tx, context, holders)}

@@ -15,12 +15,12 @@ from medmost.domain.errors import Fatal, Refused, Transient
 from medmost.domain.record import BOTH, Side
 from medmost.features.citizen import consent, export, history, reports
 from medmost.features.citizen.choices import POLICY_HELP_LABELS
-from medmost.features.citizen.consent import Document
+from medmost.features.citizen.consent import ConsentDocument
 from medmost.features.citizen.export import PolicyCopy
-from medmost.features.citizen.policies import Choice, can_renew, choices_of
+from medmost.features.citizen.policies import PolicyChoice, can_renew, choices_of
 from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports import OwnReport
-from medmost.features.citizen.sessions import Visit, Visits
+from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
 from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
 from medmost.features.links.create import LinkRequest, open_link, refused
 from medmost.features.links.matching import matches, person_of_holder, policy_at
@@ -46,42 +46,44 @@ class Linking:
     """The service behind the citizen's pages.
 
     `console` is the console's public URL, and `portal` is the only origin to which a citizen may be
-    redirected back. `standing` returns the synchronization status (`sync.engine.status.status`).
+    redirected back. `sync_status` returns the synchronization status (`sync.engine.status.status`).
     """
 
     def __init__(
         self,
         engine: Engine,
         login: EsiaLogin,
-        standing: Callable[[], Awaitable[dict[str, Any]]],
+        sync_status: Callable[[], Awaitable[dict[str, Any]]],
         *,
         console: str,
         portal: str,
         terms: Terms,
     ) -> None:
-        self._engine, self._login, self._standing = engine, login, standing
+        self._engine, self._login, self._sync_status = engine, login, sync_status
         self._context, self._database = engine.context, engine.database
         self._back, self._portal = console + RETURN, _origin(portal)
         self.terms, self.mappings = terms, engine.context.mappings
         self.home, self.secure = console + "/link", console.startswith("https://")
-        self._visits = Visits()
+        self._sessions = CitizenSessions()
 
     # Authentication
-    def visit(self, cookie: str | None) -> Visit | None:
+    def visit(self, cookie: str | None) -> CitizenSession | None:
         """Return the browser's authenticated session, or None."""
-        session = self._visits.find(cookie, self._context.clock.now())
+        session = self._sessions.find(cookie, self._context.clock.now())
         return session if session is not None and session.account is not None else None
 
-    def allowed_return(self, wish: str) -> str | None:
+    def allowed_return(self, requested: str) -> str | None:
         """Return the URL if it has the configured Gosuslugi origin, or None. This prevents open redirects."""
-        return wish if wish and "\\" not in wish and _origin(wish) == self._portal else None
+        return (
+            requested if requested and "\\" not in requested and _origin(requested) == self._portal else None
+        )
 
-    async def begin(self, back: str | None, lang: Lang) -> tuple[str, str]:
+    async def start_login(self, back: str | None, lang: Lang) -> tuple[str, str]:
         """Start a login, and return the session cookie and the ЕСИА URL.
 
         Raises Refused MM-LINK-CROWDED if the rate limit is reached. Signing errors are propagated.
         """
-        started = self._visits.begin(back, lang, self._context.clock.now())
+        started = self._sessions.start(back, lang, self._context.clock.now())
         if started is None:
             raise refused(
                 "MM-LINK-CROWDED", _("too many people are logging in just now: try again in a minute")
@@ -95,7 +97,7 @@ class Linking:
         Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA or MM-LINK-TOKEN)
         if the login fails, and Transient if ЕСИА does not respond.
         """
-        visit = self._visits.find(cookie, self._context.clock.now())
+        visit = self._sessions.find(cookie, self._context.clock.now())
         state = query.get("state", "")
         if visit is None or cookie is None or not visit.state or not _equal(visit.state, state):
             raise _no_session()
@@ -104,21 +106,21 @@ class Linking:
             raise login_error(query.get("error_description", query.get("error", "")))
         account = await self._login.account(query["code"], verifier, self._back)
         if not account.trusted:
-            self._visits.leave(cookie)
+            self._sessions.end(cookie)
             raise unverified_account_error()
-        return self._visits.enter(cookie, account)
+        return self._sessions.sign_in(cookie, account)
 
     def leave(self, cookie: str | None) -> str:
         """End the session and return the ЕСИА logout URL."""
-        self._visits.leave(cookie)
+        self._sessions.end(cookie)
         return self._login.logout(self.home)
 
     # Queries
-    async def choices(self, visit: Visit) -> list[Choice]:
+    async def choices(self, visit: CitizenSession) -> list[PolicyChoice]:
         """Return the policies of the citizen and their children, with their link status."""
         return await self._database.read(lambda tx: choices_of(tx, self._context, _holders(visit)))
 
-    def document(self, lang: Lang) -> Document:
+    def document(self, lang: Lang) -> ConsentDocument:
         # A consent must name the data controller. Existing consents can still be withdrawn without one.
         if not self.terms.legal.operator:
             raise refused(
@@ -134,17 +136,17 @@ class Linking:
                 _("policies cannot be linked now because the text of the consent is unavailable"),
             ) from error
 
-    async def story(self, visit: Visit, at: int, lang: Lang) -> history.PolicyHistory:
+    async def policy_history(self, visit: CitizenSession, at: int, lang: Lang) -> history.PolicyHistory:
         """Return the records of a linked policy and the reasons why some may be missing."""
         choice = _chosen(await self.choices(visit), at)
         if choice.obstacle or choice.link is None:
             return history.PolicyHistory([], 0, [])
-        status = await self._standing()
+        status = await self._sync_status()
         return await self._database.read(
             lambda tx: history.policy_history(tx, self._context, choice, status, lang)
         )
 
-    async def paper(self, visit: Visit, at: int) -> tuple[Choice, links.StoredLink, str]:
+    async def paper(self, visit: CitizenSession, at: int) -> tuple[PolicyChoice, links.StoredLink, str]:
         """Return a policy, its current or last withdrawn link, and the text of an online consent."""
         choice = _chosen(await self.choices(visit), at)
         link = choice.link or next(
@@ -163,32 +165,32 @@ class Linking:
         """Return the accepted text of a consent, which is empty for a paper consent."""
         return await self._database.read(lambda tx: consent.text_of(tx, link.consent)) or ""
 
-    async def receipts(self, visit: Visit) -> list[Receipt]:
+    async def receipts(self, visit: CitizenSession) -> list[Receipt]:
         return await self._database.read(lambda tx: receipts_of(tx, self._context, _holders(visit)))
 
-    async def reports(self, visit: Visit) -> list[OwnReport]:
+    async def reports(self, visit: CitizenSession) -> list[OwnReport]:
         def read(tx: Transaction) -> list[OwnReport]:
             choices = choices_of(tx, self._context, _holders(visit))
             return reports.own_reports(tx, self._context, _account(visit), _holders(visit), choices)
 
         return await self._database.read(read)
 
-    async def reportable(self, visit: Visit, at: int, pair: int, topic: Topic) -> history.Flowed:
+    async def reportable(self, visit: CitizenSession, at: int, pair: int, topic: Topic) -> history.SentRecord:
         """Return the record that the citizen is about to report. Raises Refused if they cannot see it."""
         choice = self._linked(await self.choices(visit), at)
 
-        def read(tx: Transaction) -> history.Flowed:
+        def read(tx: Transaction) -> history.SentRecord:
             row = reports.reportable_row(tx, self._context, choice, pair, topic)
             return history.describe(tx, self._context, [row])[0]
 
         return await self._database.read(read)
 
-    async def copies(self, visit: Visit) -> list[PolicyCopy]:
+    async def copies(self, visit: CitizenSession) -> list[PolicyCopy]:
         """Return the stored policies and records of the citizen and their children."""
-        choices, status = await self.choices(visit), await self._standing()
+        choices, status = await self.choices(visit), await self._sync_status()
         return await self._database.read(lambda tx: export.collect(tx, self._context, choices, status))
 
-    async def export(self, visit: Visit) -> dict[str, Any]:
+    async def export(self, visit: CitizenSession) -> dict[str, Any]:
         """Return the stored data of the citizen and their children for a JSON export."""
         copies, receipts = await self.copies(visit), await self.receipts(visit)
         return export.as_json(copies, self.now(), receipts, await self.reports(visit))
@@ -197,7 +199,7 @@ class Linking:
         return self._context.clock.now()
 
     # Actions
-    async def agree(self, visit: Visit, at: int, digest: str, lang: Lang) -> int:
+    async def agree(self, visit: CitizenSession, at: int, digest: str, lang: Lang) -> int:
         """Verify and link a policy after the citizen accepts the document with the hash `digest`.
 
         Raises Refused (MM-LINK-CONSENT, MM-LINK-ATTEMPTS, MM-LINK-NOT-CONFIRMED, MM-LINK-OTHER and others) if
@@ -224,7 +226,7 @@ class Linking:
         await self._catch_up(choice.number)
         return id_
 
-    async def withdraw(self, visit: Visit, at: int) -> None:
+    async def withdraw(self, visit: CitizenSession, at: int) -> None:
         """Revoke the link and store its receipt. Medical records are erased, but the policy still syncs."""
         link = self._linked(await self.choices(visit), at).link
         if link is not None:
@@ -232,7 +234,7 @@ class Linking:
             await withdraw_durably(self._context, self._database, link.id, CITIZEN, receipt)
             log.info("a citizen withdrew", link=link.id)
 
-    async def report(self, visit: Visit, at: int, pair: int, topic: Topic, text: str) -> int:
+    async def report(self, visit: CitizenSession, at: int, pair: int, topic: Topic, text: str) -> int:
         """Report a record and return the report's ID. Raises Refused (see `reports.submit`)."""
         choice = self._linked(await self.choices(visit), at)
         id_ = await self._database.write(
@@ -248,7 +250,7 @@ class Linking:
         await self._login.close()
 
     # Helpers
-    async def _verify_holder(self, account: str, choice: Choice) -> None:
+    async def _verify_holder(self, account: str, choice: PolicyChoice) -> None:
         """Verify the policy holder, or raise Refused.
 
         The error does not reveal which detail did not match.
@@ -256,7 +258,7 @@ class Linking:
         if choice.other:
             raise refused("MM-LINK-OTHER", _("another policy of this person is linked: unlink it first"))
         now = self._context.clock.now()
-        if not self._visits.may_try(account, now):
+        if not self._sessions.may_try(account, now):
             raise refused("MM-LINK-ATTEMPTS", _("too many attempts: try again in an hour or contact support"))
         policy = None
         if choice.verified:
@@ -265,13 +267,17 @@ class Linking:
             )
         verdict = matches(policy, person_of_holder(choice.holder, choice.number))
         if verdict.answer != "same" or policy is None or policy.get("status") == "closed":
-            self._visits.refused(account, now)
+            self._sessions.record_rejection(account, now)
             log.info("a policy was not confirmed", answer=verdict.answer, reasons=list(verdict.reasons))
             raise _not_confirmed()
 
-    def _open(self, tx: Transaction, choice: Choice, read: Document, representative: str | None) -> int:
+    def _open(
+        self, tx: Transaction, choice: PolicyChoice, read: ConsentDocument, representative: str | None
+    ) -> int:
         now = self._context.clock.now()
-        consented = consent.given(tx, read, datetime.fromtimestamp(now, UTC), representative=representative)
+        consented = consent.record_consent(
+            tx, read, datetime.fromtimestamp(now, UTC), representative=representative
+        )
         request = LinkRequest(
             account=choice.holder.oid,
             policy_number=choice.number,
@@ -296,7 +302,12 @@ class Linking:
         return opened.id
 
     def _renew(
-        self, tx: Transaction, link_id: int, choice: Choice, read: Document, representative: str | None
+        self,
+        tx: Transaction,
+        link_id: int,
+        choice: PolicyChoice,
+        read: ConsentDocument,
+        representative: str | None,
     ) -> None:
         """Replace an outdated consent without interrupting the link. The previous consent is retained."""
         lock_exclusive(tx)
@@ -305,7 +316,9 @@ class Linking:
             return
         if link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link):
             return
-        consented = consent.given(tx, read, datetime.fromtimestamp(now, UTC), representative=representative)
+        consented = consent.record_consent(
+            tx, read, datetime.fromtimestamp(now, UTC), representative=representative
+        )
         link.consent = consented | {"previous": link.consent}
         links.save(tx, self._context.cipher, [link])
         links.set_recipients(tx, link_id, read.recipients)
@@ -323,24 +336,24 @@ class Linking:
             self._engine.pending_reads.update(BOTH)
 
     @staticmethod
-    def _linked(choices: list[Choice], at: int) -> Choice:
+    def _linked(choices: list[PolicyChoice], at: int) -> PolicyChoice:
         choice = _chosen(choices, at)
         if choice.link is None:
             raise _not_linked()
         return choice
 
 
-def _chosen(choices: list[Choice], at: int) -> Choice:
+def _chosen(choices: list[PolicyChoice], at: int) -> PolicyChoice:
     if not 0 <= at < len(choices):
         raise _not_confirmed()
     return choices[at]
 
 
-def _holders(visit: Visit) -> tuple[EsiaPolicyHolder, ...]:
+def _holders(visit: CitizenSession) -> tuple[EsiaPolicyHolder, ...]:
     return visit.account.holders if visit.account is not None else ()
 
 
-def _account(visit: Visit) -> str:
+def _account(visit: CitizenSession) -> str:
     return visit.account.oid if visit.account is not None else ""
 
 

@@ -22,10 +22,10 @@ from medmost.domain.errors import MedmostError, Refused, Transient
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.features.citizen import presenters
 from medmost.features.citizen.choices import TEMPLATE_LABELS
-from medmost.features.citizen.presenters import choices_of, paper_of, story_of
+from medmost.features.citizen.presenters import choices_of, history_view, paper_of
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
 from medmost.features.citizen.service import Linking
-from medmost.features.citizen.sessions import WHOLE, Visit
+from medmost.features.citizen.sessions import LIFETIME_SECONDS, CitizenSession
 from medmost.features.links.consent_terms import consequences_of
 from medmost.features.links.create import refused
 from medmost.i18n.labels import CitizenLabel
@@ -89,7 +89,7 @@ async def login(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Set the session cookie and redirect to ЕСИА."""
     linking = _open(ports)
     back = linking.allowed_return(request.query_params.get("return", ""))
-    cookie, address = await linking.begin(back, _lang(request, None))
+    cookie, address = await linking.start_login(back, _lang(request, None))
     return Redirect(address, status_code=303, cookies=[_session_cookie(linking, cookie)])
 
 
@@ -109,7 +109,10 @@ async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> 
     """Show the consent document."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
-    choice, comes = await _choice(linking, visit, at, lang), presenters.what_comes(linking.terms, lang)
+    choice, comes = (
+        await _choice(linking, visit, at, lang),
+        presenters.describe_sent_kinds(linking.terms, lang),
+    )
     return _page(
         request, ports, visit, "consent.html", choice=choice, document=linking.document(lang), comes=comes
     )
@@ -140,7 +143,7 @@ async def policy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> R
     """Show the synchronized records and the reasons why some may be missing."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
-    story = story_of(await linking.story(visit, at, lang), lang, ports.titles)
+    story = history_view(await linking.policy_history(visit, at, lang), lang, ports.titles)
     choice, show_all = await _choice(linking, visit, at, lang), request.query_params.get("all") == "1"
     if show_all:
         copies = [copy for copy in await linking.copies(visit) if copy.choice.at == at]
@@ -288,7 +291,7 @@ def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
 def _page(
     request: CitizenRequest,
     ports: ConsolePorts,
-    visit: Visit | None,
+    visit: CitizenSession | None,
     template: str,
     *,
     status_code: int = 200,
@@ -312,7 +315,7 @@ def _open(ports: ConsolePorts) -> Linking:
     return ports.linking
 
 
-def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, Visit]:
+def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, CitizenSession]:
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
     if visit is None:
@@ -320,7 +323,7 @@ def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, Visit
     return linking, visit
 
 
-async def _form(request: CitizenRequest, visit: Visit) -> dict[str, str]:
+async def _form(request: CitizenRequest, visit: CitizenSession) -> dict[str, str]:
     """Return the form fields after verifying the CSRF token."""
     form = {name: value for name, value in (await request.form()).items() if isinstance(value, str)}
     if not hmac.compare_digest(form.get("mark", "").encode(), visit.mark.encode()):
@@ -328,7 +331,7 @@ async def _form(request: CitizenRequest, visit: Visit) -> dict[str, str]:
     return form
 
 
-async def _choice(linking: Linking, visit: Visit, at: int, lang: Lang) -> presenters.ChoiceView:
+async def _choice(linking: Linking, visit: CitizenSession, at: int, lang: Lang) -> presenters.ChoiceView:
     for choice in choices_of(await linking.choices(visit), lang, linking.terms):
         if choice.at == at:
             return choice
@@ -355,7 +358,7 @@ def _invalid_form() -> Refused:
     return refused("MM-LINK-FORM", _("reload the page and try again"))
 
 
-def _lang(request: CitizenRequest, visit: Visit | None) -> Lang:
+def _lang(request: CitizenRequest, visit: CitizenSession | None) -> Lang:
     requested = request.query_params.get("lang")
     if visit is not None and requested in ("ru", "en"):
         visit.lang = requested
@@ -376,7 +379,7 @@ def _session_cookie(linking: Linking, value: str) -> Cookie:
         _cookie_name(linking),
         path="/",
         value=value,
-        max_age=int(WHOLE),
+        max_age=int(LIFETIME_SECONDS),
         secure=linking.secure,
         httponly=True,
         samesite="lax",

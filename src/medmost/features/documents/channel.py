@@ -18,7 +18,7 @@ from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import DocumentState
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.documents import signing_queue
-from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.imported import WrongPatient, check_file, import_signed_file
 from medmost.features.documents.remd import blocked_organizations, outcomes
@@ -177,7 +177,7 @@ class RemdChannel:
         if self._registration is None or document is None:
             return False
         with suppress(Stale):
-            await self._registration.again(document)
+            await self._registration.resubmit(document)
             return True
         return False
 
@@ -208,7 +208,7 @@ class RemdChannel:
         if response is None:
             reserve_attempt = partial(
                 blocked_organizations.reserve_probe,
-                organization=whose(document.contents.file)[0],
+                organization=organization_and_patient(document.contents.file)[0],
                 now=self._context.clock.now(),
             )
             if await self._database.read(blocked_organizations.active_blocks) and (
@@ -217,7 +217,7 @@ class RemdChannel:
                 return Unready(WaitReason.ORGANIZATION, wait_seconds)
             response = await registration.submit_document(document, None if outdated else write)
         record_response = partial(
-            outcomes.store_response, context=self._context, document=document, answer=response
+            outcomes.store_response, context=self._context, document=document, response=response
         )
         updated = await self._database.write(record_response)
         if response.what == "taken":

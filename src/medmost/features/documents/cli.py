@@ -81,8 +81,8 @@ def show_(
     code, response = perform(config, request)
     if json:
         finish((code, response), json)
-    for lack in response["lacks"]:
-        err.print(lack["why"][lang()], style="red")
+    for problem in response["lacks"]:
+        err.print(problem["why"][lang()], style="red")
     if not response["lacks"]:
         _write(response["file"].encode(), file)
     raise typer.Exit(code)

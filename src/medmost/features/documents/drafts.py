@@ -107,7 +107,7 @@ class DraftBuilder:
             catalog, today = self.catalog(tx), self._time(None).date()
             in_use = [edition.number for edition in self.in_use(tx, kind)]
             for number in self._configured.get(kind, in_use):
-                if obstacle := catalog.obstacle(number, today):
+                if obstacle := catalog.rejection_reason(number, today):
                     raise _edition_error(number, obstacle)
 
     def catalog(self, tx: Transaction) -> EditionCatalog:
@@ -152,11 +152,11 @@ class DraftBuilder:
         candidates = [
             edition
             for edition in editions
-            if edition.fits(kind, fields)
+            if edition.applies_to(kind, fields)
             and (edition.number not in _PREVIOUS_EDITIONS or self._is_usable(tx, edition))
         ]
         for edition in candidates:
-            if edition.number == registered and catalog.obstacle(edition.number, day) is None:
+            if edition.number == registered and catalog.rejection_reason(edition.number, day) is None:
                 return edition
         return catalog.best(candidates, day)
 
@@ -176,13 +176,13 @@ class DraftBuilder:
         tx: Transaction,
         row: PairRow,
         version: int,
-        carried: Fields | None = None,
+        sent_fields: Fields | None = None,
         created_at: float | None = None,
     ) -> Draft:
         """Render the file for the current EMIAS version of a record.
 
         Args:
-            carried: The field values that are being sent. They override the values read from EMIAS.
+            sent_fields: The field values that are being sent. They override the values read from EMIAS.
             created_at: The date of the document, in UTC seconds. The default is the current time.
 
         Raises:
@@ -192,7 +192,7 @@ class DraftBuilder:
         doc = row.pair.emias.doc
         if doc is None:
             raise _no_document_error(_("the patient is not linked, or the record was deleted"))
-        record = context.mappings[kind].read(Side.EMIAS, doc).fields | (carried or {})
+        record = context.mappings[kind].read(Side.EMIAS, doc).fields | (sent_fields or {})
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         if (edition := self._edition(tx, kind, record, created.date(), registered)) is None:
@@ -209,15 +209,15 @@ class DraftBuilder:
         )
         dictionaries = self._dictionaries(tx, self._dictionary_oids(edition))
         rendered = render(edition, data, dictionaries, document_titles(self._kinds(), kind))
-        lacks = rendered.lacks or self._date_errors(tx, edition, rendered.body)
+        problems = rendered.lacks or self._date_errors(tx, edition, rendered.body)
         doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
         return Draft(
             edition=edition.number,
             number=number,
-            body=b"" if lacks else rendered.body,
+            body=b"" if problems else rendered.body,
             doctor=str(record.get("doctor_snils") or ""),
             doctor_name=doctor,
-            lacks=lacks,
+            lacks=problems,
             ready=edition.is_ready(record),
             cancels=edition.cancels(record),
         )
@@ -227,7 +227,7 @@ class DraftBuilder:
         created = parse_timestamp(creation_time(file))
         if created is None:
             return (DataProblem("", *_("the document date (effectiveTime) has no time or time zone")),)
-        if obstacle := self.catalog(tx).obstacle(edition.number, created.date()):
+        if obstacle := self.catalog(tx).rejection_reason(edition.number, created.date()):
             return (
                 DataProblem(
                     "",

@@ -25,7 +25,7 @@ from medmost.sync.engine.engine import Engine
 CHECK_INTERVAL_SECONDS: Final = 30.0
 AGAIN_SECONDS: Final = 3600.0
 """The cache lifetime. All documents are then rendered again, because a policy or clinic may have changed."""
-MOST: Final = 20_000
+MAX_RECORDS: Final = 20_000
 """The maximum number of planned documents to check per data type, newest first."""
 BATCH_SIZE: Final = 50
 SETTING_PREFIX: Final = "documents.planned"
@@ -89,18 +89,18 @@ def _pending_versions(tx: Transaction, kind: str) -> dict[int, int]:
         "SELECT pair.id, pair.e_version FROM delivery JOIN pair ON pair.id = delivery.pair "
         "WHERE delivery.kind = ? AND delivery.side = ? ORDER BY pair.id DESC LIMIT ?"
     )
-    return dict(tx.execute(query, (kind, Side.GOSUSLUGI.value, MOST)).fetchall())
+    return dict(tx.execute(query, (kind, Side.GOSUSLUGI.value, MAX_RECORDS)).fetchall())
 
 
 def _summarize(now: float, results: Sequence[tuple[DataProblem, ...] | None]) -> PlannedCounts:
     """Summarize validation results as counts and messages, with the most frequent error first."""
     checked = [errors for errors in results if errors is not None]
-    error_counts = Counter(lack for errors in checked for lack in set(errors))
+    error_counts = Counter(problem for errors in checked for problem in set(errors))
     return PlannedCounts(
         at=now,
         whole=sum(not errors for errors in checked),
         lacking=sum(bool(errors) for errors in checked),
-        lacks=[DocumentLack(lack.ru, lack.en, count) for lack, count in error_counts.most_common()],
+        lacks=[DocumentLack(problem.ru, problem.en, count) for problem, count in error_counts.most_common()],
     )
 
 

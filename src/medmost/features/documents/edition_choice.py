@@ -38,7 +38,7 @@ class EditionCatalog(msgspec.Struct, frozen=True):
             portal = None
         return cls(kinds, portal)
 
-    def obstacle(self, number: str, day: date) -> Message | None:
+    def rejection_reason(self, number: str, day: date) -> Message | None:
         """Return the reason (Russian, English) why РЭМД would reject this edition on `day`, or None."""
         if self.kinds is None:
             return None
@@ -68,7 +68,9 @@ class EditionCatalog(msgspec.Struct, frozen=True):
         If there is none, return the first registrable one, or else the first, so that the caller can report
         why it cannot be used.
         """
-        registrable = [edition for edition in candidates if self.obstacle(edition.number, day) is None]
+        registrable = [
+            edition for edition in candidates if self.rejection_reason(edition.number, day) is None
+        ]
         shown = [edition for edition in registrable if self.is_shown(edition.number)]
         return next(iter((*shown, *registrable, *candidates)), None)
 

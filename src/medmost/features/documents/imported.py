@@ -160,7 +160,7 @@ def _check_date(
     created = parse_timestamp(header.created)
     if created is None:
         return _invalid_file(_("its date has no time or time zone"))
-    if obstacle := drafts.catalog(tx).obstacle(edition, created.date()):
+    if obstacle := drafts.catalog(tx).rejection_reason(edition, created.date()):
         return _invalid_file(
             _("edition {edition} cannot be used for its date: {obstacle}").format(
                 edition=edition, obstacle=obstacle

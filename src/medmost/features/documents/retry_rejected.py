@@ -76,7 +76,7 @@ class RejectedRecords:
         )
         record = rejected.contents.record if rejected is not None else None
         sent_fields = (
-            signing_queue.carried(self._context, row.pair.kind, record) if record is not None else None
+            signing_queue.fields_to_send(self._context, row.pair.kind, record) if record is not None else None
         )
         try:
             version, created_at = (rejected.version, rejected.made_at) if rejected else (1, None)

@@ -42,7 +42,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 from medmost.translation import gettext as _
 
-MOST = 1000
+MAX_PAGE_SIZE = 1000
 MAX_DOCTORS = 300
 """The maximum number of doctors offered in the list filter."""
 BATCH_SIZE = 50
@@ -70,7 +70,9 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
             since=request.since,
             before=request.before,
         )
-        page = documents.in_state(tx, cipher, state, min(request.limit, MOST), request.after or 0, filters)
+        page = documents.in_state(
+            tx, cipher, state, min(request.limit, MAX_PAGE_SIZE), request.after or 0, filters
+        )
         rows = pairs.by_ids(tx, app.context.cipher, {document.pair for document in page})
         lines = [_list_row(app, document, rows.get(document.pair)) for document in page]
         return DocumentList(
@@ -159,7 +161,7 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
             version=draft.number.version,
             state=None,
             file=draft.body.decode(),
-            lacks=[_to_field_lack(lack) for lack in draft.lacks],
+            lacks=[_to_field_problem(problem) for problem in draft.lacks],
         )
 
     return await app.database.read(preview)
@@ -175,10 +177,10 @@ async def check_documents(app: App, request: CheckDocuments) -> DocumentCheck:
             batch = ids[start : start + BATCH_SIZE]
             for errors in (await app.database.read(partial(app.drafts.validate_pairs, ids=batch))).values():
                 valid, invalid = valid + (not errors), invalid + bool(errors)
-                error_counts.update((kind, lack) for lack in set(errors))
+                error_counts.update((kind, problem) for problem in set(errors))
     summary = [
-        LackCount(kind=kind, why={"ru": lack.ru, "en": lack.en}, records=count)
-        for (kind, lack), count in error_counts.most_common()
+        LackCount(kind=kind, why={"ru": problem.ru, "en": problem.en}, records=count)
+        for (kind, problem), count in error_counts.most_common()
     ]
     warnings = await app.database.read(partial(visibility_warnings, drafts=app.drafts, kinds=kinds))
     return DocumentCheck(whole=valid, lacking=invalid, lacks=summary, warnings=warnings)
@@ -198,8 +200,8 @@ def _load_if_consented(tx: Transaction, app: App, id_: int, signer: str | None) 
     return document
 
 
-def _to_field_lack(lack: DataProblem) -> FieldLack:
-    return FieldLack(field=lack.field, why={"ru": lack.ru, "en": lack.en})
+def _to_field_problem(problem: DataProblem) -> FieldLack:
+    return FieldLack(field=problem.field, why={"ru": problem.ru, "en": problem.en})
 
 
 def _not_found(id_: int) -> Fatal:

@@ -73,7 +73,7 @@ def get_or_create_document(
         (document.version for document in versions if document.contents.number_taken), default=0
     )
     version = max(1 if write.ref is None else write.expected + 1, last_taken_version + 1)
-    now, fields = context.clock.now(), carried(context, write.kind, write.doc)
+    now, fields = context.clock.now(), fields_to_send(context, write.kind, write.doc)
     draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
     draft = draft or drafts.make(tx, row, version, fields, now)
     if not draft.ready and not (draft.cancels and write.ref is not None):
@@ -128,7 +128,7 @@ def _unchanged_draft(
     return None
 
 
-def carried(context: Context, kind: str, doc: Doc) -> Fields:
+def fields_to_send(context: Context, kind: str, doc: Doc) -> Fields:
     """Return the field values that are being sent, except for fields that exist in only one system.
 
     Fields that Gosuslugi does not have are read from the EMIAS record instead.
@@ -154,7 +154,7 @@ async def sign(
     database: Database,
     context: Context,
     document: StoredDocument,
-    given: bytes,
+    uploaded: bytes,
     actor: str,
     *,
     gost_only: bool = False,
@@ -173,7 +173,7 @@ async def sign(
     if document.state is not DocumentState.UNSIGNED:
         raise document_changed_error(document.id)
     file, doctor = document.contents.file, document.contents.doctor
-    signature = await asyncio.to_thread(validate_signature, given, file, doctor, gost_only=gost_only)
+    signature = await asyncio.to_thread(validate_signature, uploaded, file, doctor, gost_only=gost_only)
     signature.check_valid_at(context.clock.now())
     return await database.write(
         partial(_store_signature, context=context, document=document, signature=signature, actor=actor)

@@ -6,7 +6,7 @@ import msgspec
 from litestar import get, post
 from litestar.params import FromPath, JSONBody
 
-from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
+from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureCertificate
 from medmost.operations.base import Short
 from medmost.web.params import Ports
 from medmost.web.responses import route_options
@@ -24,6 +24,6 @@ async def erase(ports: Ports, data: JSONBody[Erasure]) -> ErasedPerson:
     return await ports.run(ErasePerson(data.policy, reason=data.reason))
 
 
-@get("/api/v1/links/acts/{name:str}", **route_options(ShowErasureAct, "links"))
+@get("/api/v1/links/acts/{name:str}", **route_options(ShowErasureCertificate, "links"))
 async def act(ports: Ports, name: FromPath[str]) -> dict[str, str]:
-    return {"act": await ports.run(ShowErasureAct(name))}
+    return {"act": await ports.run(ShowErasureCertificate(name))}

@@ -11,7 +11,7 @@ import orjson
 from medmost.domain.values.moscow_time import MOSCOW
 
 
-class ErasureAct(msgspec.Struct, kw_only=True):
+class ErasureCertificate(msgspec.Struct, kw_only=True):
     """The contents of a certificate of destruction.
 
     Attributes:
@@ -36,32 +36,33 @@ class ErasureAct(msgspec.Struct, kw_only=True):
     story: list[str]
 
 
-def write_act(act: ErasureAct) -> str:
+def render_certificate(certificate: ErasureCertificate) -> str:
     """Return the certificate text, with blanks for the details that must be filled in by hand."""
+    clear_from = certificate.clear_from.astimezone(MOSCOW)
     lines = [
-        f"АКТ об уничтожении персональных данных № {act.id}",
+        f"АКТ об уничтожении персональных данных № {certificate.id}",
         "",
-        f"Дата и время уничтожения: {_moscow(act.at)}",
-        f"Оператор (наименование, адрес): {act.operator or '______________________________'}",
+        f"Дата и время уничтожения: {_moscow(certificate.at)}",
+        f"Оператор (наименование, адрес): {certificate.operator or '______________________________'}",
         (
-            f"Субъект персональных данных: {act.person or '______________________________'}, "
-            f"полис ОМС {act.policy}"
+            f"Субъект персональных данных: {certificate.person or '______________________________'}, "
+            f"полис ОМС {certificate.policy}"
         ),
-        f"Причина уничтожения: {act.reason or '______________________________'}",
-        f"Информационная система: {act.system}",
-        f"Уничтожил: {act.actor}; должность, подпись: ______________________________",
+        f"Причина уничтожения: {certificate.reason or '______________________________'}",
+        f"Информационная система: {certificate.system}",
+        f"Уничтожил: {certificate.actor}; должность, подпись: ______________________________",
         "",
         "Уничтоженные данные (записей в базе данных):",
-        *(f"  {kind}: {count}" for kind, count in act.records.items()),
-        f"  согласия и подключения: {len(act.consents)}",
+        *(f"  {kind}: {count}" for kind, count in certificate.records.items()),
+        f"  согласия и подключения: {len(certificate.consents)}",
         "Способ: строки базы удалены, ключ, которым были зашифрованы данные субъекта, уничтожен.",
         "",
-        f"Резервные копии базы данных: с {act.clear_from.astimezone(MOSCOW):%d.%m.%Y} ни одна не позволяет",
+        f"Резервные копии базы данных: с {clear_from:%d.%m.%Y} ни одна не позволяет",
         "прочитать данные субъекта, если резервные копии файла ключей пациентов хранятся не дольше 30 дней.",
     ]
-    if act.open_copies is not None:
+    if certificate.open_copies is not None:
         lines.append(
-            f"Резервные копии, созданные до {_moscow(act.open_copies)}, "
+            f"Резервные копии, созданные до {_moscow(certificate.open_copies)}, "
             "расшифровываются действовавшим тогда ключом шифрования без ключа пациента: "
             "уничтожьте эти копии или этот ключ. Уничтожено: ______________________________"
         )
@@ -79,10 +80,10 @@ def write_act(act: ErasureAct) -> str:
         "  медицинские документы в ЕМИАС и на Госуслугах: ими распоряжаются операторы этих систем.",
         "",
         "СОГЛАСИЯ",
-        *(orjson.dumps(consent).decode() for consent in act.consents),
+        *(orjson.dumps(consent).decode() for consent in certificate.consents),
         "",
         "ВЫГРУЗКА ИЗ ЖУРНАЛА РЕГИСТРАЦИИ СОБЫТИЙ",
-        *act.story,
+        *certificate.story,
     ]
     return "\n".join(lines) + "\n"
 

@@ -38,7 +38,7 @@ class ErasePerson(WriteOperation[ErasedPerson]):
 
 
 @operation("person.act", Right.LINKS)
-class ShowErasureAct(Request[str]):
+class ShowErasureCertificate(Request[str]):
     """Get an erasure certificate
 
     `id` is the number of the certificate.

@@ -18,8 +18,8 @@ from medmost.domain.errors import Fatal, MedmostError, NotFound
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
 from medmost.features.common.service import kind_title
-from medmost.features.erasure.certificate import ErasureAct, write_act
-from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureAct
+from medmost.features.erasure.certificate import ErasureCertificate, render_certificate
+from medmost.features.erasure.schemas import ErasedPerson, ErasePerson, ShowErasureCertificate
 from medmost.features.erasure.scope import numbers_of_patient
 from medmost.features.runs.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.files.access import inherit_owner, make_directory, reason
@@ -31,10 +31,10 @@ from medmost.store.recovery_files import ErasureEntry
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
-_ACT_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
+_CERTIFICATE_ID: Final = re.compile(r"[\w-]{1,100}", re.ASCII)
 COPIES_DAYS: Final = 30
 """The maximum retention period, in days, for copies of the patient key file."""
-STORY: Final = 100_000
+MAX_HISTORY_ENTRIES: Final = 100_000
 
 
 async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
@@ -47,23 +47,25 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
             written. MM-KEY-READONLY if the patient's key cannot be removed from the key file.
     """
     number, actor = parse.policy_number(request.policy), request.actor
-    act = await app.database.read(lambda tx: _act(tx, app, number or request.policy, actor))
-    act.reason = request.reason
+    certificate = await app.database.read(
+        lambda tx: _build_certificate(tx, app, number or request.policy, actor)
+    )
+    certificate.reason = request.reason
     key_file = app.context.cipher.patient_key_file
     if key_file is not None:
         await asyncio.to_thread(key_file.check_writable)
-    file = Path(request.file) if request.file else _certificate_path(app, act.id)
+    file = Path(request.file) if request.file else _certificate_path(app, certificate.id)
     try:
         if not request.file:
             make_directory(file.parent, 0o700)
-        _write(file, write_act(act), os.O_EXCL)
+        _write(file, render_certificate(certificate), os.O_EXCL)
     except OSError as error:
         message = reason(file, error)
         raise Fatal(
             "MM-ERASE-ACT", _("the certificate could not be written: {reason}").format(reason=message)
         ) from error
     try:
-        entry, erased = await app.database.write(lambda tx: _erase(tx, app, act, actor))
+        entry, erased = await app.database.write(lambda tx: _erase(tx, app, certificate, actor))
     except MedmostError:
         os.unlink(file)  # noqa: PTH108  # nothing was erased; blocking here delays no other work
         raise
@@ -77,17 +79,19 @@ async def erase_person(app: App, request: ErasePerson) -> ErasedPerson:
     _write(file, f"{entry}\n", os.O_APPEND)
     if key_file is not None and key_file.unsaved is not None:
         raise key_file.unsaved
-    before = act.open_copies.isoformat(timespec="minutes") if act.open_copies else None
-    return ErasedPerson(str(file), act.id, act.records, act.clear_from.date().isoformat(), before)
+    before = certificate.open_copies.isoformat(timespec="minutes") if certificate.open_copies else None
+    return ErasedPerson(
+        str(file), certificate.id, certificate.records, certificate.clear_from.date().isoformat(), before
+    )
 
 
-async def show_erasure_act(app: App, request: ShowErasureAct) -> str:
+async def show_erasure_certificate(app: App, request: ShowErasureCertificate) -> str:
     """Return the text of a stored certificate.
 
     Raises:
         Fatal: MM-ERASE-ACT if the ID is invalid or the file cannot be read.
     """
-    if not _ACT_ID.fullmatch(request.id):
+    if not _CERTIFICATE_ID.fullmatch(request.id):
         raise NotFound("MM-ERASE-ACT", _("certificate not found"))
     file = _certificate_path(app, request.id)
     try:
@@ -104,16 +108,21 @@ def _certificate_path(app: App, number: str) -> Path:
     return app.config.folder / "acts" / f"{number}.txt"
 
 
-def _act(tx: Transaction, app: App, number: str, actor: str) -> ErasureAct:
+def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> ErasureCertificate:
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher, now = app.context.cipher, app.context.clock.now()
-    people = numbers_of_patient(tx, app.context, number)
-    known, consents = erasure.pairs_of(tx, people), links.all_for_patients(tx, cipher, people)
+    patients = numbers_of_patient(tx, app.context, number)
+    known, consents = (
+        erasure.pairs_of(tx, patients),
+        links.all_for_patients(tx, cipher, patients),
+    )
     if not known and not consents:
         raise Fatal("MM-ERASE-NOBODY", _("no patient with this policy number was found"))
-    history = sorted({entry for pair in known for entry in journal.pair_history(tx, pair, STORY)}, key=_at)
+    history = sorted(
+        {entry for pair in known for entry in journal.pair_history(tx, pair, MAX_HISTORY_ENTRIES)}, key=_at
+    )
     since = erasure.since(tx)
-    return ErasureAct(
+    return ErasureCertificate(
         id=f"{datetime.fromtimestamp(now, UTC):%Y%m%d}-{app.context.new_correlation_id()}",
         at=datetime.fromtimestamp(now, UTC),
         actor=actor,
@@ -149,17 +158,19 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
     return ""
 
 
-def _erase(tx: Transaction, app: App, act: ErasureAct, actor: str) -> tuple[str, ErasureEntry]:
+def _erase(
+    tx: Transaction, app: App, certificate: ErasureCertificate, actor: str
+) -> tuple[str, ErasureEntry]:
     """Erase the patient. Return the journal entry and the entry for the recovery log."""
     cipher, now = app.context.cipher, app.context.clock.now()
-    people = numbers_of_patient(tx, app.context, act.policy)
-    ids = list(erasure.pairs_of(tx, people))
-    marks = erasure.erase(tx, cipher, people, act.id, now, actor)
+    patients = numbers_of_patient(tx, app.context, certificate.policy)
+    ids = list(erasure.pairs_of(tx, patients))
+    marks = erasure.erase(tx, cipher, patients, certificate.id, now, actor)
     app.context.behind.take(ids)  # also remove the pairs from memory
     cache.clear_caches()
-    entry = {"act": "person.erase", "actor": actor, "erasure": act.id, "records": len(ids)}
+    entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
-    return journal.newest(tx, act="person.erase", limit=1)[0], ErasureEntry(act.id, now, actor, marks)
+    return journal.newest(tx, act="person.erase", limit=1)[0], ErasureEntry(certificate.id, now, actor, marks)
 
 
 def _write(file: Path, text: str, how: int) -> None:

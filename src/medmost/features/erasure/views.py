@@ -7,7 +7,7 @@ from litestar.params import FromPath
 
 from medmost.auth.roles import LINKS
 from medmost.domain.errors import MedmostError
-from medmost.features.erasure.schemas import ErasePerson, ShowErasureAct
+from medmost.features.erasure.schemas import ErasePerson, ShowErasureCertificate
 from medmost.web.guards import WebRequest
 from medmost.web.params import Ports
 from medmost.web.rendering import render_screen
@@ -28,12 +28,12 @@ async def erase(request: WebRequest, ports: Ports) -> Response[str]:
         done = await ports.run(operation)
     except MedmostError as error:
         return render_screen(request, "erasure.html", trouble=error, entered=entered, done=None)
-    act = await ports.run(ShowErasureAct(done.id))
-    return render_screen(request, "erasure.html", entered={}, done=done, act=act)
+    certificate = await ports.run(ShowErasureCertificate(done.id))
+    return render_screen(request, "erasure.html", entered={}, done=done, act=certificate)
 
 
 @get("/links/acts/{name:str}", include_in_schema=False, opt=LINKS)
 async def act(ports: Ports, name: FromPath[str]) -> Response[str]:
     """Return the certificate as a file to print and sign."""
     headers = {"Content-Disposition": f'attachment; filename="act-{name}.txt"', "Cache-Control": "no-store"}
-    return Response(await ports.run(ShowErasureAct(name)), media_type="text/plain", headers=headers)
+    return Response(await ports.run(ShowErasureCertificate(name)), media_type="text/plain", headers=headers)

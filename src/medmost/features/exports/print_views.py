@@ -30,10 +30,10 @@ from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import field_name, render_screen
 
-MOST: Final = 500
+MAX_ROWS: Final = 500
 """The maximum number of rows in a printout, about ten pages."""
-NAMED_AT_ONCE: Final = 50
-LONGEST: Final = 60
+NAME_BATCH_SIZE: Final = 50
+MAX_VALUE_LENGTH: Final = 60
 """The maximum number of characters displayed for a value."""
 
 AGE_LABELS: Final = Choices(
@@ -48,7 +48,7 @@ AGE_LABELS: Final = Choices(
 ASSIGNEE_LABELS: Final = Choices({"free": Label("unassigned"), "mine": Label("me")})
 
 
-class Row(NamedTuple):
+class PrintRow(NamedTuple):
     """A row of a printout. `key` is the masked record key, for users who may not see names."""
 
     pair: int
@@ -58,27 +58,27 @@ class Row(NamedTuple):
 
 
 Filters = dict[str, Any]
-Reader = Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[Row]]]
+Reader = Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[PrintRow]]]
 
 
-async def _conflicts(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+async def _conflicts(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
     values, lang = current_user(request).may(Right.VALUES), page_language(request)
     if chosen.get("state") not in STATES:
         chosen["state"] = "open"
-    page = await ports.run(ListConflictPage(**chosen, limit=MOST + 1, values=values))
-    return [Row(row.pair, row.kind, row.key, _of_conflict(row, lang)) for row in page.rows]
+    page = await ports.run(ListConflictPage(**chosen, limit=MAX_ROWS + 1, values=values))
+    return [PrintRow(row.pair, row.kind, row.key, _of_conflict(row, lang)) for row in page.rows]
 
 
 def _of_conflict(row: ConflictLine, lang: Lang) -> list[str]:
     codes, hidden = row.codes or {}, Label("hidden").text(lang)
-    shown = (row.gosuslugi, row.emias)
-    sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in shown]
-    return [row.title[lang], *(text[:LONGEST] for text in sides), at(row.since, lang)]
+    values = (row.gosuslugi, row.emias)
+    sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in values]
+    return [row.title[lang], *(text[:MAX_VALUE_LENGTH] for text in sides), at(row.since, lang)]
 
 
-async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
-    rows = await ports.run(ListPairs(**chosen, limit=MOST + 1))
-    return [Row(row.pair, row.kind, row.key, _of_pair(row, page_language(request))) for row in rows]
+async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
+    rows = await ports.run(ListPairs(**chosen, limit=MAX_ROWS + 1))
+    return [PrintRow(row.pair, row.kind, row.key, _of_pair(row, page_language(request))) for row in rows]
 
 
 def _of_pair(row: Line, lang: Lang) -> list[str]:
@@ -86,27 +86,27 @@ def _of_pair(row: Line, lang: Lang) -> list[str]:
         f"{problem.title[lang]}: {invalid_reason(problem.reason, problem.allowed, lang)}"
         for problem in row.problems[:3]
     ]
-    side, _, refusal = (row.refused or "").partition(" ")
-    refused = [f"{system_name(side, lang)}: {refusal}"] if refusal else []
+    side, _, rejection = (row.refused or "").partition(" ")
+    refused = [f"{system_name(side, lang)}: {rejection}"] if rejection else []
     held = [HOLD_LABELS[lang].get(row.hold, row.hold)] if row.hold else []
     return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*refused, *held, *problems])]
 
 
-async def _dead(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+async def _dead(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
     chosen.pop("state", None)
     lang = page_language(request)
     return [
-        Row(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since, lang), row.reason])
-        for row in await ports.run(ListDead(**chosen, limit=MOST + 1))
+        PrintRow(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since, lang), row.reason])
+        for row in await ports.run(ListDead(**chosen, limit=MAX_ROWS + 1))
     ]
 
 
-async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[Row]:
+async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
     lang, user = page_language(request), current_user(request)
     organization = user.organization or chosen.get("organization")
-    found = await ports.run(ListCorrections(chosen.get("kind"), organization, limit=MOST + 1))
+    found = await ports.run(ListCorrections(chosen.get("kind"), organization, limit=MAX_ROWS + 1))
     return [
-        Row(
+        PrintRow(
             row.pair,
             row.kind,
             row.key,
@@ -149,7 +149,7 @@ _FILTERS: Final = {
 
 @get("/print/{sheet:str}", include_in_schema=False, opt=RECORDS)
 async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -> Response[str]:
-    """Render up to `MOST` rows of a list for printing, and record the export in the journal."""
+    """Render up to `MAX_ROWS` rows of a list for printing, and record the export in the journal."""
     if sheet not in SHEETS:
         raise NotFoundException
     title, columns, read = SHEETS[sheet]
@@ -158,9 +158,9 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
     query.pop("after", None)
     wanted = {name for name in query if name in _FILTERS[sheet]}
     found = await read(request, ports, to_operation_fields(request, {name: query[name] for name in wanted}))
-    rows, names = found[:MOST], dict[int, str]()
-    for start in range(0, len(rows), NAMED_AT_ONCE):
-        batch = rows[start : start + NAMED_AT_ONCE]
+    rows, names = found[:MAX_ROWS], dict[int, str]()
+    for start in range(0, len(rows), NAME_BATCH_SIZE):
+        batch = rows[start : start + NAME_BATCH_SIZE]
         names |= await record_names(request, ports, [row.pair for row in batch])
     await ports.run(NotePrint(what=sheet, count=len(rows)))
     kinds = {row.kind: kind_name(row.kind, lang, ports.titles) for row in rows}
@@ -174,7 +174,7 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
         "sheet.html",
         title=title.text(lang),
         columns=headers,
-        more=len(found) > MOST,
+        more=len(found) > MAX_ROWS,
         now=time.time(),
         chosen=await _describe_filters(request, ports, query),
         rows=lines,

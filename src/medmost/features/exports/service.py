@@ -33,8 +33,8 @@ from medmost.features.users.service import list_users
 from medmost.operations.base import Request
 from medmost.translation import gettext as _
 
-MOST: Final = 100_000
-PART: Final = 1000
+MAX_ROWS: Final = 100_000
+BATCH_SIZE: Final = 1000
 LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[Any]], tuple[str, ...]]]] = {
     "conflicts": (
         ListConflictPage,
@@ -85,13 +85,13 @@ async def export(app: App, request: Export) -> Exported:
         if (value := getattr(request, name)) or (name == "assigned_to" and value is not None)
     }
     all_rows = await _all_pages(app, what, filters)
-    rows = all_rows[:MOST]
+    rows = all_rows[:MAX_ROWS]
     entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _journal_filters(
         filters
     )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     cells = [[_cell(row, name, columns) for name in columns] for row in rows]
-    return Exported(columns, cells, len(all_rows) > MOST)
+    return Exported(columns, cells, len(all_rows) > MAX_ROWS)
 
 
 async def note_print(app: App, request: NotePrint) -> None:
@@ -108,11 +108,11 @@ async def _all_pages(app: App, what: str, filters: dict[str, Any]) -> list[dict[
     request, function, __ = LISTS[what]
     query = {
         name: value
-        for name, value in (filters | {"limit": PART}).items()
+        for name, value in (filters | {"limit": BATCH_SIZE}).items()
         if name in request.__struct_fields__
     }
     cursor, rows = _CURSOR.get(what), list[dict[str, Any]]()
-    while len(rows) <= MOST:
+    while len(rows) <= MAX_ROWS:
         response = msgspec.to_builtins(await function(app, request(**query)))
         page = response["rows"] if isinstance(response, dict) else response
         rows += page
@@ -121,7 +121,7 @@ async def _all_pages(app: App, what: str, filters: dict[str, Any]) -> list[dict[
         if isinstance(response, dict):  # a page with its own cursor can be short without being the last
             position = response.get("more")
         else:
-            position = page[-1][cursor[1]] if len(page) >= PART else None
+            position = page[-1][cursor[1]] if len(page) >= BATCH_SIZE else None
         if position is None:
             break
         query[cursor[0]] = position

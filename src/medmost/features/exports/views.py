@@ -87,7 +87,12 @@ async def export_page(request: WebRequest, ports: Ports, what: FromPath[str]) ->
 
 
 async def file_of(
-    request: WebRequest, ports: ConsolePorts, what: str, wish: ExportRequest, *, for_programs: bool = False
+    request: WebRequest,
+    ports: ConsolePorts,
+    what: str,
+    export_request: ExportRequest,
+    *,
+    for_programs: bool = False,
 ) -> Response[bytes]:
     """Return a list as a file download.
 
@@ -98,7 +103,7 @@ async def file_of(
         raise NotFoundException
     if not current_user(request).may(RIGHTS[what]):
         raise PermissionDeniedException
-    filters = to_operation_fields(request, structs.asdict(wish))
+    filters = to_operation_fields(request, structs.asdict(export_request))
     del filters["format"]
     user = current_user(request)
     if user.organization:  # the user may only see this organization's records
@@ -106,13 +111,13 @@ async def file_of(
     exported = await ports.run(Export(what, **filters, by=user.name))
     columns, rows, russian = exported.columns, exported.rows, page_language(request) == "ru"
     part = f"-first-{len(rows)}" if exported.more else ""
-    headers = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{wish.format}"'}
-    if wish.format == "csv" and for_programs:
+    headers = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{export_request.format}"'}
+    if export_request.format == "csv" and for_programs:
         return Response(as_csv(columns, rows), media_type=CSV, headers=headers)
     if exported.more:
         message = _("This is not the whole list: an export holds the first")
         rows = [*rows, [f"{(message.ru if russian else message.en)} {len(rows)}"]]
-    if wish.format == "xlsx":
+    if export_request.format == "xlsx":
         book = workbook({what: ReportTable(columns, rows)}, wrap=False)
         return Response(book, media_type=XLSX, headers=headers)
     return Response(as_sheet_csv(columns, rows, ";" if russian else ","), media_type=CSV, headers=headers)

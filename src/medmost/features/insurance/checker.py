@@ -86,7 +86,7 @@ class PolicyChecker:
         """Send a query and process the response. Errors from ФЕРЗЛ and EMIAS propagate to the caller."""
         request_id = query.request
         if query.token is None:
-            response = await self._client.ask(query.number, request_id)
+            response = await self._client.query_policy(query.number, request_id)
         else:
             response = await self._client.fetch(query.token, request_id)
         if isinstance(response, DeferredResponse):

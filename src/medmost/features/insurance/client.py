@@ -60,7 +60,7 @@ class FerzlClient:
         self._settings, self._transport, self._templates = settings, transport, templates
         self._statuses = statuses or load_statuses()
 
-    async def ask(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
+    async def query_policy(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
         """Query a patient's active policy and assigned clinics.
 
         Args:
@@ -73,7 +73,7 @@ class FerzlClient:
         return await self._call("getPersonData", "ferzl-ask", request, number=number)
 
     async def fetch(self, token: str, request: str) -> RegisteredPerson | DeferredResponse:
-        """Poll for a deferred response. Raise the same errors as `ask`."""
+        """Poll for a deferred response. Raise the same errors as `query_policy`."""
         response = await self._call("getPersonDataPoll", "ferzl-fetch", request, token=token)
         return (
             DeferredResponse(response.token or token) if isinstance(response, DeferredResponse) else response
@@ -84,7 +84,7 @@ class FerzlClient:
         self._settings = settings
 
     async def probe(self, request: str) -> None:
-        """Send an empty query to test connectivity. Raise the same errors as `ask`, except for Refused."""
+        """Send an empty query to test connectivity. Raise the errors of `query_policy` except Refused."""
         try:
             await self._call("getPersonData", "ferzl-ask", request, number="")
         except Refused:

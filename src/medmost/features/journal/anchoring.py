@@ -36,7 +36,7 @@ from medmost.translation import gettext as _
 log = structlog.get_logger()
 T = TypeVar("T")
 DAY: Final = 86400.0
-LOOKS_SECONDS: Final = 60.0
+CHECK_INTERVAL_SECONDS: Final = 60.0
 FILE_TIMEOUT_SECONDS: Final = 30.0
 """The timeout for file operations, which can block forever if a network mount is unavailable."""
 
@@ -87,7 +87,7 @@ class Anchoring:
                     event = Event(kind="anchor", at=at, system="", code=error.code)
                 await app.notifier.event(event)
             try:
-                await asyncio.wait_for(stop.wait(), LOOKS_SECONDS)
+                await asyncio.wait_for(stop.wait(), CHECK_INTERVAL_SECONDS)
             except TimeoutError:
                 continue
 

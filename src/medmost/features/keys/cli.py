@@ -6,7 +6,7 @@ from typing import Annotated, Any
 
 import typer
 
-from medmost.features.keys.schemas import MakePeopleKeys, RotateKey
+from medmost.features.keys.schemas import CreatePatientKeys, RotateKey
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
@@ -35,7 +35,7 @@ def rotate(
 @app.command("people")
 def people(config: Config = None, json: Json = False) -> None:
     """Create the patient key file for a PostgreSQL database. Stop all other processes first."""
-    run_and_print(config, MakePeopleKeys(), json, print_patient_key_file)
+    run_and_print(config, CreatePatientKeys(), json, print_patient_key_file)
 
 
 def print_patient_key_file(result: dict[str, Any]) -> None:

@@ -34,7 +34,7 @@ CANARY: Final = "canary."
 """The prefix of settings that store a blind index in hexadecimal. See `sync.guards.environment`."""
 
 
-class _Part(NamedTuple):
+class _IndexRange(NamedTuple):
     """The rows of a table that a single database index orders by `column`."""
 
     table: str
@@ -62,17 +62,17 @@ def convert_next_batch(tx: Transaction, cipher: Cipher) -> float:
     return 1.0 if end == END else int.from_bytes(end[:4]) / 2**32  # indexes are uniformly distributed
 
 
-def _parts(tx: Transaction) -> Iterator[_Part]:
+def _parts(tx: Transaction) -> Iterator[_IndexRange]:
     for table, columns in COLUMNS.items():
         for column in columns:
             if column != "key_index":
-                yield _Part(table, column)
+                yield _IndexRange(table, column)
                 continue
             # SQLite has separate indexes for live keys and the others.
             split = table == "pair" and not isinstance(tx, SharedTransaction)
             for kind in _kinds(tx, table):
                 for live in ("key_live = 1 AND ", "key_live = 0 AND ") if split else ("",):
-                    yield _Part(table, column, f"kind = ? AND {live}", (kind,))
+                    yield _IndexRange(table, column, f"kind = ? AND {live}", (kind,))
 
 
 def _kinds(tx: Transaction, table: str) -> Iterator[str]:
@@ -82,14 +82,14 @@ def _kinds(tx: Transaction, table: str) -> Iterator[str]:
         yield kind
 
 
-def _batch_end(tx: Transaction, part: _Part, start: bytes) -> bytes:
+def _batch_end(tx: Transaction, part: _IndexRange, start: bytes) -> bytes:
     table, column, scope, values = part
     query = f"SELECT {column} FROM {table} WHERE {scope}{column} > ? ORDER BY {column} LIMIT 1 OFFSET ?"  # noqa: S608  # identifiers are constants
     row = tx.execute(query, (*values, start, BATCH_SIZE - 1)).fetchone()
     return END if row is None else bytes(row[0])
 
 
-def _convert(tx: Transaction, cipher: Cipher, part: _Part, start: bytes, end: bytes) -> None:
+def _convert(tx: Transaction, cipher: Cipher, part: _IndexRange, start: bytes, end: bytes) -> None:
     """Convert the indexes in a range. It also contains indexes that earlier batches have produced."""
     table, column, scope, values = part
     query = f"SELECT DISTINCT {column} FROM {table} WHERE {scope}{column} > ? AND {column} <= ?"  # noqa: S608  # identifiers are constants

@@ -128,5 +128,5 @@ def end(
     return True
 
 
-def _write_journal_entry(tx: Transaction, act: str, by: RotationAuthor) -> None:
-    journal.append(tx, by.writer, by.at, {"act": act, "actor": by.actor}, [])
+def _write_journal_entry(tx: Transaction, action: str, by: RotationAuthor) -> None:
+    journal.append(tx, by.writer, by.at, {"act": action, "actor": by.actor}, [])

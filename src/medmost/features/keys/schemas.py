@@ -9,7 +9,7 @@ from medmost.operations.rights import Right
 
 
 @operation("key.people", Right.SETTINGS)
-class MakePeopleKeys(Request[dict[str, str | None]]):
+class CreatePatientKeys(Request[dict[str, str | None]]):
     """Create the patient key file if the database does not have one yet."""
 
 

@@ -26,7 +26,7 @@ from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
-LOOKS_SECONDS: Final = 15.0
+CHECK_INTERVAL_SECONDS: Final = 15.0
 NOTIFY_INTERVAL_SECONDS: Final = 3600.0
 COMMAND_INTERVAL_SECONDS: Final = 300.0
 """The minimum interval between runs of a command that provides a secret. Each run may create a new secret."""
@@ -51,20 +51,20 @@ class SecretReloader:
         self._failed_settings: Collection[str] = ()
         self._commands_run_at = time.monotonic()
 
-    async def run_until(self, stop: asyncio.Event, *, tells: bool) -> None:
-        """Reload secrets until `stop` is set. If `tells` is true, also send notifications about old ones."""
+    async def run_until(self, stop: asyncio.Event, *, notify: bool) -> None:
+        """Reload secrets until `stop` is set. If `notify` is true, also send notifications about old ones."""
         leader, notified_at = self._app.engine.leaders.leader_for("secrets"), -math.inf
         while not stop.is_set():
             changed, now = await self.check(), time.monotonic()
             if (
-                tells
+                notify
                 and (changed or now - notified_at >= NOTIFY_INTERVAL_SECONDS)
                 and await leader.is_leader()
             ):
                 await notify_of_old_secrets(self._app)
                 notified_at = now
             try:
-                await asyncio.wait_for(stop.wait(), LOOKS_SECONDS)
+                await asyncio.wait_for(stop.wait(), CHECK_INTERVAL_SECONDS)
             except TimeoutError:
                 continue
 

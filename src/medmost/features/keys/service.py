@@ -13,7 +13,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.keys import rotation
 from medmost.features.keys.key_file import KeyFile
 from medmost.features.keys.rotation import RotationAuthor
-from medmost.features.keys.schemas import MakePeopleKeys, RotatedKey, RotateKey
+from medmost.features.keys.schemas import CreatePatientKeys, RotatedKey, RotateKey
 from medmost.operations.progress import Progress
 from medmost.store import erasure, key_ring
 from medmost.store.controls import stages
@@ -29,7 +29,7 @@ async def rotate_key(app: App, request: RotateKey, progress: Progress) -> Rotate
         return await _rotate(app, request.to, request.actor, progress)
 
 
-async def make_people_keys(app: App, _: MakePeopleKeys) -> dict[str, str | None]:
+async def create_patient_keys(app: App, _: CreatePatientKeys) -> dict[str, str | None]:
     """Create the patient key file if the database does not have one yet."""
     path = app.config.folder / app.config.state.people
     cipher = app.context.cipher

@@ -11,7 +11,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import identifying_fields
 
 KIND: Final = "organization"
-MOST: Final = 300
+MAX_CLINICS: Final = 300
 
 
 async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
@@ -21,7 +21,7 @@ async def list_clinics(app: App, _: ListClinics) -> list[Clinic]:
     """
 
     def read(tx: Transaction) -> list[Clinic]:
-        oids = clinics.organizations(tx, MOST)
+        oids = clinics.organizations(tx, MAX_CLINICS)
         indexes = {app.context.cipher.blind(f"key {KIND}", oid): oid for oid in oids}
         ids = pairs.ids_by_keys(tx, KIND, indexes)
         rows = pairs.by_ids(tx, app.context.cipher, [id_ for key_ids in ids.values() for id_ in key_ids])

@@ -87,7 +87,7 @@ class PendingPairCache:
 
     These pairs are needed again soon, to claim the delivery and to process the response. Loading and
     decrypting a pair costs more than merging it. The caller must validate a cached row's version against the
-    database (`store.records.pairs.ask`).
+    database (`store.records.pairs.query_by_ids`).
     """
 
     MAX_SIZE = 1000

@@ -11,7 +11,7 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation, Side
-from medmost.features.acceptance.system_probe import FEW, SystemTrial
+from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Cursor, Page, Write
 from support.memory.systems import MemorySystem
@@ -84,10 +84,10 @@ class OmitsDeletes(MemorySystem):
 
 async def run_trial(
     factory: Callable[..., MemorySystem], kind: str = "policy"
-) -> tuple[SystemTrial, MemorySystem]:
-    system = factory(Side.EMIAS, now, FEW)
-    trial = SystemTrial(system, MAPPINGS[kind])
-    await trial.whole()
+) -> tuple[SystemProbe, MemorySystem]:
+    system = factory(Side.EMIAS, now, PAGE_SIZE)
+    trial = SystemProbe(system, MAPPINGS[kind])
+    await trial.run_all()
     return trial, system
 
 
@@ -124,12 +124,12 @@ async def test_violated_guarantee_is_reported(factory: Callable[..., MemorySyste
 )
 async def test_broken_pagination_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:
     """The trial requests three records per page, because a single large page would hide the defect."""
-    system, in_small_pages = MemorySystem(Side.EMIAS, now), factory(Side.EMIAS, now, FEW)
+    system, in_small_pages = MemorySystem(Side.EMIAS, now), factory(Side.EMIAS, now, PAGE_SIZE)
     in_small_pages._records = system._records
-    for number in range(FEW + 1):
+    for number in range(PAGE_SIZE + 1):
         system.put("policy", {"policyNumber": str(number)})
-    trial = SystemTrial(system, MAPPINGS["policy"], in_small_pages=in_small_pages)
-    await trial.whole()
+    trial = SystemProbe(system, MAPPINGS["policy"], in_small_pages=in_small_pages)
+    await trial.run_all()
     assert next(step.en for step in trial.steps if not step.kept) == failed_step
 
 
@@ -143,6 +143,6 @@ async def test_failure_reason_is_in_both_languages() -> None:
 async def test_trial_stops_if_the_system_is_unreachable() -> None:
     system = MemorySystem(Side.EMIAS, now)
     system.start_outage()
-    trial = SystemTrial(system, MAPPINGS["policy"])
-    await trial.whole()
+    trial = SystemProbe(system, MAPPINGS["policy"])
+    await trial.run_all()
     assert [step.kept for step in trial.steps] == [False]

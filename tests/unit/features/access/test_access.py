@@ -18,7 +18,7 @@ from medmost.domain.errors import MedmostError
 from medmost.features.access import certificate_request
 from medmost.features.access.config_editor import Installation
 from medmost.features.access.questions import BY_KEY, read_answers, validate_answer
-from medmost.features.access.service import apply_answers, standing
+from medmost.features.access.service import apply_answers, registration_status
 from medmost.systems.signing.signer import ECDSA_WARNING
 from medmost_stand.auth.credentials import ecdsa_pair
 from support.paths import ROOT
@@ -207,14 +207,14 @@ def test_loopback_addresses_select_the_simulator_environment(new_installation: I
     key = {"gosuslugi.api_key": "3c7e2a5e-0000-4000-8000-000000000001", "gosuslugi.client": "OUR"}
     apply_answers(new_installation, ORGANIZATION | addresses | secrets | key | {"gosuslugi.signer": "ecdsa"})
     new_installation.put_secret("gosuslugi.cert.pem", ecdsa_pair()[1])
-    assert standing(new_installation).ready
+    assert registration_status(new_installation).ready
     config = load_config(new_installation.folder, {})
     assert (config.environment.name, config.systems.emias.environment) == ("stand", "stand")
     assert config.systems.gosuslugi.base_url == "http://127.0.0.1:8801"
 
 
 def test_data_controller_is_requested_but_optional(new_installation: Installation) -> None:
-    step = next(step for step in standing(new_installation).steps if step.code == "OPERATOR")
+    step = next(step for step in registration_status(new_installation).steps if step.code == "OPERATOR")
     assert (step.done, step.required, step.asks) == (False, False, ("legal.operator",))
     progress = apply_answers(new_installation, {"legal.operator": "ООО «Ромашка», Москва"})
     assert next(step.done for step in progress.steps if step.code == "OPERATOR")

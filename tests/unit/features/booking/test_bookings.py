@@ -304,7 +304,9 @@ class BusyDatabase:
         return await original(operation)
 
 
-@pytest.mark.parametrize("step", ["FerEndpoint._session_policy", "Bookings.book", "Bookings._execute"])
+@pytest.mark.parametrize(
+    "step", ["FerEndpoint._session_policy", "BookingHandler.book", "BookingHandler._execute"]
+)
 async def test_busy_database_does_not_delay_the_response(tmp_path: Path, step: str) -> None:
     """The hub gets "try later" before the deadline, and writes that complete afterward leave no visit."""
     clock = ManualClock()
@@ -325,7 +327,7 @@ async def test_request_that_waited_too_long_is_not_started(tmp_path: Path) -> No
     """Under load, no booking would succeed if every request were started and then rolled back."""
     async with booking_env(tmp_path) as (env, hub):
         await hub.identify(ANNA)
-        slot, busy = (await hub.free_times())[0], BusyDatabase(env, "Bookings.book")
+        slot, busy = (await hub.free_times())[0], BusyDatabase(env, "BookingHandler.book")
         asyncio.get_running_loop().call_later(0.6, busy.free.set)
         assert await book_within(hub, slot, seconds=1) == "ERROR_TRY_LATER"
         booking_count = await env.database.read(

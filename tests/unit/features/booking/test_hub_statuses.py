@@ -43,7 +43,7 @@ async def test_status_codes_come_from_the_installations_table(
 ) -> None:
     (tmp_path / "fer-status.csv").write_text(TABLE)
     transport = FakeTransport()
-    await make_hub(transport, tmp_path if custom else None).tell("b-1", "noshow")
+    await make_hub(transport, tmp_path if custom else None).report_status("b-1", "noshow")
     fields = {
         name: transport.requests[0].findtext(f".//{{*}}{name}") for name in ("Book_Id_Mis", "Status_Code")
     }
@@ -62,5 +62,5 @@ async def test_status_rejected_by_the_hub_raises_refused() -> None:
         "<Error><errorCode>ERROR_STATUS</errorCode><errorMessage>Нет такого</errorMessage></Error>"
     )
     with pytest.raises(Refused) as raised:
-        await make_hub(transport).tell("b-1", "arrived")
+        await make_hub(transport).report_status("b-1", "arrived")
     assert (raised.value.said, raised.value.reason) == ("ERROR_STATUS", "Нет такого")

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from medmost.domain.identity import Person
 from medmost.features.citizen import sessions
-from medmost.features.citizen.sessions import Visits
+from medmost.features.citizen.sessions import CitizenSessions
 from medmost.features.links.matching import matches
 from medmost.systems.gosuslugi.login import EsiaAccount, login_error
 from medmost.systems.gosuslugi.policy_holders import iso_date, parse_holders
@@ -28,49 +28,49 @@ POLICY_FIELDS = {
 
 
 def test_session_has_idle_and_absolute_timeouts() -> None:
-    store = Visits()
-    cookie, visit = store.begin(None, "ru", 0.0) or ("", None)
-    assert store.find(cookie, sessions.IDLE) is visit
-    assert store.find(cookie, 2 * sessions.IDLE + 1) is None
-    cookie, _ = store.begin(None, "ru", 0.0) or ("", None)
+    store = CitizenSessions()
+    cookie, visit = store.start(None, "ru", 0.0) or ("", None)
+    assert store.find(cookie, sessions.IDLE_SECONDS) is visit
+    assert store.find(cookie, 2 * sessions.IDLE_SECONDS + 1) is None
+    cookie, _ = store.start(None, "ru", 0.0) or ("", None)
     for minute in range(0, 61, 10):
         assert store.find(cookie, minute * 60.0) is not None
-    assert store.find(cookie, sessions.WHOLE + 1) is None
+    assert store.find(cookie, sessions.LIFETIME_SECONDS + 1) is None
 
 
 def test_sign_in_replaces_the_session_cookie() -> None:
-    store = Visits()
-    cookie, _ = store.begin(None, "ru", 0.0) or ("", None)
-    signed_in = store.enter(cookie, ACCOUNT)
+    store = CitizenSessions()
+    cookie, _ = store.start(None, "ru", 0.0) or ("", None)
+    signed_in = store.sign_in(cookie, ACCOUNT)
     assert store.find(cookie, 0.0) is None
     visit = store.find(signed_in, 0.0)
     assert visit is not None
     assert (visit.account, visit.state, visit.verifier) == (ACCOUNT, "", "")
     assert visit.mark
-    store.leave(signed_in)
+    store.end(signed_in)
     assert store.find(signed_in, 0.0) is None
 
 
 def test_anonymous_sessions_are_evicted_before_signed_in_ones(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sessions, "MOST", 3)
-    store = Visits()
-    signed_in = store.enter((store.begin(None, "ru", 0.0) or ("", None))[0], ACCOUNT)
+    monkeypatch.setattr(sessions, "MAX_SESSIONS", 3)
+    store = CitizenSessions()
+    signed_in = store.sign_in((store.start(None, "ru", 0.0) or ("", None))[0], ACCOUNT)
     for _ in range(10):
-        store.begin(None, "ru", 0.0)
+        store.start(None, "ru", 0.0)
     assert store.find(signed_in, 0.0) is not None
 
 
 def test_new_sessions_and_rejected_attempts_are_rate_limited() -> None:
-    store = Visits()
-    attempts = [store.begin(None, "ru", 0.0) for _ in range(sessions.BEGINNINGS + 1)]
+    store = CitizenSessions()
+    attempts = [store.start(None, "ru", 0.0) for _ in range(sessions.MAX_LOGINS + 1)]
     assert [attempt is None for attempt in attempts[-2:]] == [False, True]
-    assert store.begin(None, "ru", sessions.BEGINNINGS_SECONDS) is not None
-    for _ in range(sessions.REFUSALS):
+    assert store.start(None, "ru", sessions.LOGIN_WINDOW_SECONDS) is not None
+    for _ in range(sessions.MAX_REJECTIONS):
         assert store.may_try("1", 0.0)
-        store.refused("1", 0.0)
+        store.record_rejection("1", 0.0)
     assert not store.may_try("1", 1.0)
     assert store.may_try("2", 1.0)
-    assert store.may_try("1", sessions.REFUSALS_SECONDS)
+    assert store.may_try("1", sessions.REJECTION_WINDOW_SECONDS)
 
 
 def policy_document(**overrides: Any) -> dict[str, Any]:

@@ -19,7 +19,7 @@ from medmost.domain.record import Side
 from medmost.features.checks.consents import check_consents
 from medmost.features.citizen import consent, presenters
 from medmost.features.citizen.service import Linking
-from medmost.features.citizen.sessions import Visit
+from medmost.features.citizen.sessions import CitizenSession
 from medmost.features.links.consent_terms import GapMonitor, Terms, consequences_of, period
 from medmost.features.links.schemas import RevokeLink
 from medmost.features.links.service import revoke_link
@@ -106,11 +106,11 @@ async def findings(env: MemoryEnv, terms: Terms) -> dict[str, str]:
     return {item.code: item.en for item in await env.database.read(lambda tx: check_consents(tx, terms))}
 
 
-async def agree(pages: Linking, session: Visit) -> None:
+async def agree(pages: Linking, session: CitizenSession) -> None:
     await pages.agree(session, 0, pages.document("ru").sha256, "ru")
 
 
-async def unlinked_anna(env: MemoryEnv) -> Visit:
+async def unlinked_anna(env: MemoryEnv) -> CitizenSession:
     env.emias.put("policy", document("policy", Side.EMIAS, policy_number=ANNA))
     await env.synchronize()
     return session_of(env, ANNA, "1001")
@@ -229,7 +229,7 @@ async def test_withdrawal_by_an_operator_has_an_accurate_receipt(tmp_path: Path)
         assert [record["gosuslugi"]["phone"] for record in copy["policy_records"]] == ["+79990001122"]
 
 
-def holder_identity(session: Visit) -> dict[str, Any]:
+def holder_identity(session: CitizenSession) -> dict[str, Any]:
     assert session.account is not None
     return {name: getattr(session.account.holders[0], name) for name in ("last_name", "snils", "birth_date")}
 

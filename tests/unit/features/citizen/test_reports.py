@@ -17,7 +17,7 @@ from medmost.config import Recipient
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.citizen import presenters
-from medmost.features.citizen.history import Flowed
+from medmost.features.citizen.history import SentRecord
 from medmost.features.citizen.reports import (
     MAX_REPORTS,
     NOT_MINE,
@@ -74,8 +74,8 @@ class Scenario:
         self.pages, self.app = citizen_pages(self.env), operator_app(self.env, self.folder)
         self.anna = session_of(self.env, self.number)
 
-    async def records(self) -> list[Flowed]:
-        return (await self.pages.story(self.anna, 0, "ru")).flowed
+    async def records(self) -> list[SentRecord]:
+        return (await self.pages.policy_history(self.anna, 0, "ru")).flowed
 
     async def report(self, topic: Topic = Topic.NOT_MINE, text: str = "") -> int:
         (record,) = await self.records()
@@ -272,7 +272,7 @@ def test_security_contact_gets_a_critical_notification() -> None:
 
 async def test_only_a_visible_record_can_be_reported(scene: Scenario) -> None:
     await add_result(scene)
-    history, boris = await scene.pages.story(scene.anna, 0, "ru"), session_of(scene.env, BORIS)
+    history, boris = await scene.pages.policy_history(scene.anna, 0, "ru"), session_of(scene.env, BORIS)
     assert history.policy is not None
     for session, pair, topic in (
         (boris, history.flowed[0].id, Topic.NOT_MINE),

@@ -65,7 +65,7 @@ async def test_bulk_undo_reverts_changes_that_were_already_sent(tmp_path: Path) 
 
 
 async def test_large_group_needs_a_second_user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bulk, "BY_ONE", 1)
+    monkeypatch.setattr(bulk, "MAX_WITHOUT_APPROVAL", 1)
     async with console_env(tmp_path) as env:
         await env.create_conflicts(2)
         (first, _) = (await env.operate("conflicts.page"))[1]["rows"]

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from medmost.features.documents.cda.parse import Card, card_values
+from medmost.features.documents.cda.parse import DocumentCard, card_values
 from medmost.features.documents.cda.times import parse_timestamp
 from medmost.systems.soap.envelope import Templates
 from support.documents.samples import example, make
@@ -34,7 +34,7 @@ def hemoglobin(**fields: Any) -> list[dict[str, Any]]:
 
 
 def request(file: bytes, system: str = "") -> etree._Element:
-    card = Card(
+    card = DocumentCard(
         uid="1",
         edition="1",
         editions_version="1",

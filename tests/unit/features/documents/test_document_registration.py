@@ -12,7 +12,7 @@ from markupsafe import Markup
 
 from medmost.domain.record import Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.blocked_organizations import active_blocks, block_organization
 from medmost.store.channels import documents
 from medmost.store.channels.documents import StoredDocument
@@ -213,7 +213,7 @@ async def test_registered_document_is_never_sent_after_consent_is_withdrawn(tmp_
         await sign_all(env, tmp_path)
         await register.work()
         (document,) = await in_state(env, DocumentState.REGISTERED)
-        patient = whose(document.contents.file)[1]
+        patient = organization_and_patient(document.contents.file)[1]
         channel: Any = env.engine.deliverers[Side.GOSUSLUGI].system
         assert await register.file(document.uid) == document.contents.file
         (link,) = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))

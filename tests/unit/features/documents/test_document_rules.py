@@ -46,7 +46,7 @@ def test_random_records_become_valid_documents() -> None:
     for kind, collection in (("result", "results"), ("vaccination", "vaccinations")):
         for record in valid_records(kind, collection):
             clinic = clinics[parent_oid(record["organization_oid"])]
-            for number in [number for number in MIN_FIRED_RULES if EDITIONS[number].fits(kind, record)]:
+            for number in [number for number in MIN_FIRED_RULES if EDITIONS[number].applies_to(kind, record)]:
                 _, document = make(kind, record, policies[record["policy_number"]], clinic, among=(number,))
                 assert document.lacks == ()
                 violations, fired = validation_errors(number, document.body)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from medmost.features.erasure.certificate import ErasureAct, write_act
+from medmost.features.erasure.certificate import ErasureCertificate, render_certificate
 
 
 def test_certificate_lists_the_encrypted_record_ids_as_retained() -> None:
     at = datetime(2026, 3, 1, tzinfo=UTC)
-    certificate = ErasureAct(
+    certificate = ErasureCertificate(
         id="1",
         at=at,
         actor="operator",
@@ -23,6 +23,6 @@ def test_certificate_lists_the_encrypted_record_ids_as_retained() -> None:
         clear_from=at,
         story=[],
     )
-    retained = " ".join(write_act(certificate).partition("Хранится по закону:")[2].split())
+    retained = " ".join(render_certificate(certificate).partition("Хранится по закону:")[2].split())
     assert "идентификаторы записей субъекта в ЕМИАС и на Госуслугах" in retained
     assert "зашифрованы ключом, производным от номера полиса" in retained

@@ -80,7 +80,7 @@ def make_client(
 @official
 async def test_requests_match_the_official_schema() -> None:
     register, transport = make_client(response(""))
-    await register.ask(NUMBER, "q-1")
+    await register.query_policy(NUMBER, "q-1")
     await register.probe("q-1")
     await register.fetch("op-1", "q-1")
     query, probe, fetch = (body_of(request.body) for request in transport.sent)
@@ -89,7 +89,7 @@ async def test_requests_match_the_official_schema() -> None:
 
 async def test_policy_number_is_the_only_personal_data_sent() -> None:
     register, transport = make_client(response(""))
-    await register.ask(NUMBER, "q-1")
+    await register.query_policy(NUMBER, "q-1")
     sent = body_of(transport.sent[0].body)
     assert [text.strip() for text in sent.itertext() if text.strip()] == [
         "q-1",
@@ -130,7 +130,7 @@ def test_sample_responses_match_the_official_schema() -> None:
 )
 async def test_responses_are_parsed(content: str, read: object) -> None:
     register, _ = make_client(response(content))
-    assert await register.ask(NUMBER, "q-1") == read
+    assert await register.query_policy(NUMBER, "q-1") == read
 
 
 async def test_pending_response_keeps_its_token() -> None:
@@ -143,7 +143,7 @@ async def test_namespace_can_include_a_release_number() -> None:
     register, transport = make_client(
         response(person_data(policy(NUMBER, "Действующий")), types=types), namespace=types
     )
-    assert await register.ask(NUMBER, "q-1") == person((NUMBER, True))
+    assert await register.query_policy(NUMBER, "q-1") == person((NUMBER, True))
     assert etree.QName(body_of(transport.sent[0].body)).namespace == f"{types}/mpiPersonInfoSchema"
 
 
@@ -182,7 +182,7 @@ async def test_failed_request_raises_a_specific_error(
 ) -> None:
     register, _ = make_client(outcome, status)
     with pytest.raises(error) as raised:
-        await register.ask(NUMBER, "q-1")
+        await register.query_policy(NUMBER, "q-1")
     assert raised.value.code == code
     assert NUMBER not in str(raised.value)
 
@@ -191,4 +191,4 @@ async def test_failed_request_raises_a_specific_error(
 async def test_a_date_of_death_is_recognized(death: str) -> None:
     items = f"<m:person><m:personItems><m:surname>Ольхова</m:surname>{death}</m:personItems></m:person>"
     register, _ = make_client(response(person_data("").replace("<m:policy>", f"{items}<m:policy>")))
-    assert await register.ask(NUMBER, "q-1") == RegisteredPerson(deceased=bool(death))
+    assert await register.query_policy(NUMBER, "q-1") == RegisteredPerson(deceased=bool(death))

@@ -14,7 +14,7 @@ from support.console.server import console_env
 @pytest.mark.parametrize("step_seconds", [0.0, 0.0003, 0.0007])
 async def test_export_contains_every_entry_once(tmp_path: Path, monkeypatch, step_seconds: float) -> None:
     """Entries show their time in milliseconds, and the entries of one transaction share a time."""
-    monkeypatch.setattr("medmost.features.exports.service.PART", 7)
+    monkeypatch.setattr("medmost.features.exports.service.BATCH_SIZE", 7)
     async with console_env(tmp_path) as env:
         context = env.backend.context
 

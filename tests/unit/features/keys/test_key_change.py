@@ -140,7 +140,7 @@ async def populate(folder: Path) -> dict[Side, Any]:
             )
 
         pages, boris = citizen_pages(env), session_of(env, BORIS)
-        (record,) = (await pages.story(boris, 0, "ru")).flowed
+        (record,) = (await pages.policy_history(boris, 0, "ru")).flowed
         await pages.report(boris, 0, record.id, citizen_reports.Topic.ERROR, "Неверная дата")
         await env.database.write(add_checkpoint_and_previous_number)
         return env.systems

@@ -8,7 +8,7 @@ import pytest
 from msgspec import structs
 
 from medmost.domain.record import BOTH
-from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.features.runs.audit.compare import audit
@@ -91,7 +91,9 @@ async def test_document_of_an_erased_patient_is_not_attributed_to_another_progra
         await register.work()
         (file,) = register.registered.values()
         register.registered[OTHER_UID] = file
-        remd.settings = structs.replace(remd.settings, organizations={whose(file)[0]: "1.1"})
+        remd.settings = structs.replace(
+            remd.settings, organizations={organization_and_patient(file)[0]: "1.1"}
+        )
         await erase_person(operator_app(env, tmp_path), ErasePerson(ANNA, actor="officer"))
         report = await run_audit(env)
         counts = report.kinds["result"]

@@ -18,7 +18,7 @@ from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.citizen import export
-from medmost.features.citizen.policies import Choice, choices_of
+from medmost.features.citizen.policies import PolicyChoice, choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.schemas import ConfirmLink
 from medmost.features.links.service import confirm_link
@@ -102,14 +102,14 @@ class Clinic:
 
     async def choice(
         self, person: dict[str, Any], number: str, account: str = "1", *, child: bool = False
-    ) -> Choice:
+    ) -> PolicyChoice:
         holder = EsiaPolicyHolder(
             oid=account, child=child, policies=(Policy(number=number, verified=True),), **person
         )
         (choice,) = await self.env.database.read(lambda tx: choices_of(tx, self.env.context, [holder]))
         return choice
 
-    async def exported_results(self, choice: Choice) -> list[str]:
+    async def exported_results(self, choice: PolicyChoice) -> list[str]:
         """Return the results in the citizen's export, which uses the same records as the citizen's page."""
         copy = export.as_json(
             await self.env.database.read(lambda tx: export.collect(tx, self.env.context, [choice])), 0

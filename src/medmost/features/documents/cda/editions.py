@@ -51,7 +51,7 @@ class Edition(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         )
         return all(folder is not None and folder.is_relative_to(BUILTIN_EDITIONS_DIR) for folder in found)
 
-    def fits(self, kind: str, fields: Fields) -> bool:
+    def applies_to(self, kind: str, fields: Fields) -> bool:
         """Return whether this edition applies to a record."""
         return kind == self.kind and all(fields.get(name) == value for name, value in self.when.items())
 
@@ -89,4 +89,4 @@ def _load(number: str, roots: Sequence[Path]) -> Edition:
 
 def edition_of(editions: Sequence[Edition], kind: str, fields: Fields) -> Edition | None:
     """Return the first edition that applies to a record, or None."""
-    return next((edition for edition in editions if edition.fits(kind, fields)), None)
+    return next((edition for edition in editions if edition.applies_to(kind, fields)), None)

@@ -12,7 +12,7 @@ from medmost.features.documents.cda.times import parse_date, parse_timestamp
 from medmost.systems.soap.envelope import text_of
 
 
-class Card(msgspec.Struct, frozen=True, kw_only=True):
+class DocumentCard(msgspec.Struct, frozen=True, kw_only=True):
     """A document with its signatures and the dictionary versions that its registration request uses."""
 
     uid: str
@@ -73,14 +73,14 @@ def without_creation_time(file: bytes) -> bytes:
     return bytes(etree.tostring(root))
 
 
-def whose(file: bytes) -> tuple[str, str]:
+def organization_and_patient(file: bytes) -> tuple[str, str]:
     """Return the organization's OID and the patient's СНИЛС (11 digits) from a document file."""
     root = _parse(file)
     organization = _attribute(root, "custodian/assignedCustodian/representedCustodianOrganization/id", "root")
     return organization, _snils(_find(root, "recordTarget/patientRole"))
 
 
-def card_values(card: Card) -> dict[str, Any]:
+def card_values(card: DocumentCard) -> dict[str, Any]:
     """Return the template values for a registration request.
 
     Names, dates and numbers are read from the file because РЭМД validates the request against it.

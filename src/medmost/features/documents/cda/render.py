@@ -97,7 +97,7 @@ class TemplateSection:
         return Value(f"{self._path}.{name}", self._fields[name], self._report)
 
 
-class Document(msgspec.Struct, frozen=True):
+class RenderedDocument(msgspec.Struct, frozen=True):
     """A rendered file, or the validation errors that prevented rendering."""
 
     body: bytes
@@ -109,7 +109,7 @@ def render(
     data: Mapping[str, Mapping[str, Any]],
     dictionaries: Mapping[str, Dictionary],
     titles: Mapping[str, Titles],
-) -> Document:
+) -> RenderedDocument:
     """Render the template of an edition.
 
     Args:
@@ -136,11 +136,11 @@ def render(
         template = _environment(tuple(str(folder) for folder in edition.folders)).get_template(TEMPLATE)
         text = template.render(parts | {"code": coder.code, "code_of": coder.code_of})
         if errors:
-            return Document(b"", tuple(sorted(errors)))
-        return Document(_normalize_xml(xml_safe(text)))
+            return RenderedDocument(b"", tuple(sorted(errors)))
+        return RenderedDocument(_normalize_xml(xml_safe(text)))
     except Exception as error:  # a custom template can raise any exception
         if errors:  # the missing values may have caused the exception
-            return Document(b"", tuple(sorted(errors)))
+            return RenderedDocument(b"", tuple(sorted(errors)))
         raise _template_error(edition, error) from error
 
 

@@ -77,17 +77,17 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
 
     def where(self, column: str, value: str) -> list[Coding]:
         """Return the codes of the rows that have `value` in `column`."""
-        index = self.place(column)
+        index = self.column_index(column)
         if index is None:
             return []
         return [self._coding(row) for row in self.rows if row[index] == value]
 
     def value(self, code: str, column: str) -> str:
         """Return the value of a column for a code, or an empty string if either is unknown."""
-        index, row = self.place(column), self._by_code.get(code)
+        index, row = self.column_index(column), self._by_code.get(code)
         return "" if index is None or row is None else row[index]
 
-    def place(self, column: str) -> int | None:
+    def column_index(self, column: str) -> int | None:
         """Return the index of a column (case-insensitive), or None if it does not exist."""
         names = [name.upper() for name in self.columns]
         return names.index(column.upper()) if column.upper() in names else None
@@ -102,13 +102,15 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
 
     def is_expired(self, row: list[str]) -> bool:
         """Return whether a row has expired or is marked as inactive."""
-        flags = [row[index] for name in ACTIVE_COLUMNS if (index := self.place(name)) is not None]
-        end_dates = [row[index] for name in END_DATE_COLUMNS if (index := self.place(name)) is not None]
+        flags = [row[index] for name in ACTIVE_COLUMNS if (index := self.column_index(name)) is not None]
+        end_dates = [
+            row[index] for name in END_DATE_COLUMNS if (index := self.column_index(name)) is not None
+        ]
         return any(flag.lower() in ("0", "false", "нет") for flag in flags) or any(end_dates)
 
     def _find_column(self, position: int, default_names: tuple[str, ...]) -> int | None:
         names = (COLUMNS[self.oid][position],) if self.oid in COLUMNS else default_names
-        return next((index for name in names if (index := self.place(name)) is not None), None)
+        return next((index for name in names if (index := self.column_index(name)) is not None), None)
 
     @cached_property
     def _by_code(self) -> dict[str, list[str]]:

@@ -376,7 +376,7 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
     if not dictionary.rows:
         raise _wrong(file, _("the dictionary has no rows"))
     # If the code column is not the registry's ID, official rows may have no code and are skipped.
-    own_key = dictionary.place("ID") in (code, None)
+    own_key = dictionary.column_index("ID") in (code, None)
     rows = [list(row) for row in dictionary.rows if row[code] or own_key]
     if all(_WITH_POINT.fullmatch(row[code]) for row in rows):  # a spreadsheet converted 12 to 12.0
         for row in rows:

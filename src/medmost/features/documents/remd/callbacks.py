@@ -137,13 +137,13 @@ class RemdEndpoint:
         related_id = message.text("relatesToMessage") or message.header("RelatesTo")
         ids = normalize_id(message.text("localUid")), normalize_id(related_id)
         if await self._database.write(
-            partial(apply_result, context=self._context, about=ids, answer=response)
+            partial(apply_result, context=self._context, about=ids, response=response)
         ):
             self._wake_up()
         return self._templates.fill("remd-heard")
 
 
-def apply_result(tx: Transaction, context: Context, about: tuple[str, str], answer: RemdResponse) -> bool:
+def apply_result(tx: Transaction, context: Context, about: tuple[str, str], response: RemdResponse) -> bool:
     """Apply a result from РЭМД to a document and its delivery. Return whether a delivery is now due.
 
     `about` contains the document's UID and the ID of the message that the result refers to. A rejection
@@ -153,21 +153,21 @@ def apply_result(tx: Transaction, context: Context, about: tuple[str, str], answ
     document = (
         documents.by_uid(tx, context.cipher, uid) if uid else _document_for_message(tx, context, related_id)
     )
-    if document is None or answer.what == "taken":
+    if document is None or response.what == "taken":
         return False
-    if answer.what != "registered" and (
+    if response.what != "registered" and (
         document.state is not DocumentState.SENT or related_id not in ("", document.contents.message)
     ):
         return False
-    document = store_response(tx, context, document, answer)
+    document = store_response(tx, context, document, response)
     if document is None:
         return False
     if document.state is DocumentState.REGISTERED:
-        return complete_write(tx, context, document, SendResult.OK, seen=as_observation(document))
-    if answer.what == "stopped":
+        return complete_write(tx, context, document, SendResult.OK, observation=as_observation(document))
+    if response.what == "stopped":
         return complete_write(tx, context, document, SendResult.UNREADY)
-    result = SendResult.REFUSED if isinstance(answer.error, Refused) else SendResult.WAIT
-    return complete_write(tx, context, document, result, error=answer.error)
+    result = SendResult.REFUSED if isinstance(response.error, Refused) else SendResult.WAIT
+    return complete_write(tx, context, document, result, error=response.error)
 
 
 def _document_for_message(tx: Transaction, context: Context, message_id: str) -> StoredDocument | None:
@@ -183,7 +183,7 @@ def complete_write(
     document: StoredDocument,
     what: SendResult,
     *,
-    seen: Observation | None = None,
+    observation: Observation | None = None,
     error: Transient | Refused | None = None,
 ) -> bool:
     """Complete a document's write as if its request had just received this response.
@@ -220,5 +220,5 @@ def complete_write(
         first_at=delivery.first_at if delivery else context.clock.now(),
     )
     unready = Unready(WaitReason.ORGANIZATION, FIRST_PROBE_SECONDS) if what is SendResult.UNREADY else None
-    outcome = Outcome(flight=request, what=what, seen=seen, error=error, unready=unready)
+    outcome = Outcome(flight=request, what=what, seen=observation, error=error, unready=unready)
     return G in apply_results(tx, context, [outcome])

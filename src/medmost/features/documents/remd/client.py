@@ -25,7 +25,7 @@ from medmost.domain.errors import Refused, Transient
 from medmost.domain.rate_limits import CallWindow
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.features.documents.cda.parse import Card, card_values, whose
+from medmost.features.documents.cda.parse import DocumentCard, card_values, organization_and_patient
 from medmost.systems import error_mapping
 from medmost.systems.settings import RemdSettings
 from medmost.systems.signing.signer import Signer
@@ -142,7 +142,7 @@ class RemdClient:
         self._rate_limiter = CallWindow(settings.per_minute)
         self._templates, self._advice = templates, advice
 
-    async def register(self, card: Card, message_id: str, now: float) -> RemdResponse:
+    async def register(self, card: DocumentCard, message_id: str, now: float) -> RemdResponse:
         """Submit a document's card. Raise Transient if there is no response. Signer errors propagate."""
         body = self._templates.fill("remd-register", system=self.settings.system, **card_values(card))
         message, status = await self._request("registerDocument", body, message_id, now)
@@ -185,13 +185,13 @@ class RemdClient:
             _FALLBACK_CODE, "", _SEARCH_REJECTED_ADVICE
         )
 
-    async def find_document(self, card: Card, since: float, now: float) -> RemdResponse | None:
+    async def find_document(self, card: DocumentCard, since: float, now: float) -> RemdResponse | None:
         """Search РЭМД for a document, and return None if it is not there. Raise the same errors as `search`.
 
         Search results may omit the registry number. In that case, resubmit the document, because the response
         to a duplicate contains the number.
         """
-        organization, snils = whose(card.file)
+        organization, snils = organization_and_patient(card.file)
         search = Search(
             organization=organization, edition=card.edition, since=since, until=now + DAY, snils=snils
         )

@@ -12,7 +12,7 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DocumentState
-from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd import blocked_organizations
 from medmost.features.documents.remd.client import BAD_SIGNATURE, NUMBER_TAKEN, OTHER_PATIENT, RemdResponse
 from medmost.store.channels import documents, policy_checks
@@ -67,7 +67,7 @@ def unmark_sent(tx: Transaction, context: Context, document: StoredDocument) -> 
 
 
 def store_response(
-    tx: Transaction, context: Context, document: StoredDocument, answer: RemdResponse
+    tx: Transaction, context: Context, document: StoredDocument, response: RemdResponse
 ) -> StoredDocument | None:
     """Store a response from РЭМД and return the updated document, or None if it was deleted.
 
@@ -77,31 +77,31 @@ def store_response(
     if current is None:
         return None
     if current.state is DocumentState.REGISTERED:
-        if not current.contents.emdr_id and answer.emdr_id:
-            numbered = msgspec.structs.replace(current.contents, emdr_id=answer.emdr_id)
+        if not current.contents.emdr_id and response.emdr_id:
+            numbered = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id)
             current = msgspec.structs.replace(current, contents=numbered)
             documents.save(tx, context.cipher, current)
         return current
-    organization, _ = whose(current.contents.file)
-    if answer.what == "registered":
+    organization, _ = organization_and_patient(current.contents.file)
+    if response.what == "registered":
         blocked_organizations.unblock_organization(tx, context, organization, current.changed_at)
-    elif answer.what == "stopped" and isinstance(answer.error, Refused):
+    elif response.what == "stopped" and isinstance(response.error, Refused):
         blocked_organizations.block_organization(
-            tx, context, organization, answer.error.said, current.changed_at
+            tx, context, organization, response.error.said, current.changed_at
         )
-    if answer.what == "taken":
+    if response.what == "taken":
         contents = msgspec.structs.replace(current.contents, taken=True)
         return _transition(tx, context, current, current.state, contents)
-    reason = "" if answer.error is None else getattr(answer.error, "reason", answer.error.ru)
-    contents = msgspec.structs.replace(current.contents, emdr_id=answer.emdr_id, said=reason)
-    if answer.error is not None and answer.error.code == BAD_SIGNATURE:
+    reason = "" if response.error is None else getattr(response.error, "reason", response.error.ru)
+    contents = msgspec.structs.replace(current.contents, emdr_id=response.emdr_id, said=reason)
+    if response.error is not None and response.error.code == BAD_SIGNATURE:
         contents = msgspec.structs.replace(contents, by_doctor=None, by_organization=None)
-    if answer.error is not None and answer.error.code == NUMBER_TAKEN:
+    if response.error is not None and response.error.code == NUMBER_TAKEN:
         contents = msgspec.structs.replace(contents, number_taken=True)
-    if answer.error is not None and answer.error.code == OTHER_PATIENT and current.patient is not None:
+    if response.error is not None and response.error.code == OTHER_PATIENT and current.patient is not None:
         policy_checks.expedite_patient(tx, current.patient)
-    updated = _transition(tx, context, current, _STATES[answer.what], contents)
-    entry = {"act": f"document.{answer.what}", "document": document.id}
+    updated = _transition(tx, context, current, _STATES[response.what], contents)
+    entry = {"act": f"document.{response.what}", "document": document.id}
     journal.append(tx, context.writer, updated.changed_at, entry, [document.pair])
     return updated
 

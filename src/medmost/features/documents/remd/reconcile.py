@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import structlog
 
 from medmost.domain.errors import Refused
-from medmost.features.documents.cda.parse import whose
+from medmost.features.documents.cda.parse import organization_and_patient
 from medmost.features.documents.remd.client import DAY, RemdClient, Search
 from medmost.store.channels import documents
 from medmost.store.database import Database
@@ -98,7 +98,7 @@ class RegistryComparison:
             for document in page:
                 if document.patient not in consented:
                     continue
-                organization, snils = whose(document.contents.file)
+                organization, snils = organization_and_patient(document.contents.file)
                 is_recent = now - document.changed_at < INDEXING_DELAY_SECONDS
                 local[document.uid] = _Document(
                     str(document.pair), organization, document.edition, snils, is_recent

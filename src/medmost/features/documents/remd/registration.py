@@ -11,7 +11,7 @@ import structlog
 
 from medmost.domain.errors import MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
-from medmost.features.documents.cda.parse import Card
+from medmost.features.documents.cda.parse import DocumentCard
 from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.drafts import SIGNER_ROLES_OID, missing_data_error
@@ -64,11 +64,11 @@ class Registration:
         database: Database,
         shelf: DictionaryCache,
         remd: RemdClient,
-        take_answer: ResultHandler,
+        handle_result: ResultHandler,
     ) -> None:
         self.remd = remd
         self._context, self._database, self._shelf = context, database, shelf
-        self._apply_result, self._search_window_seconds = take_answer, remd.settings.search_days * DAY
+        self._apply_result, self._search_window_seconds = handle_result, remd.settings.search_days * DAY
         self._next_search_at: dict[str, dict[int, float]] = {}  # kind -> document ID -> Unix timestamp
 
     async def submit_document(self, document: StoredDocument, write: Write | None) -> RemdResponse:
@@ -78,7 +78,7 @@ class Registration:
         """
         message_id = new_message_id(document.id)
 
-        def prepare(tx: Transaction) -> Card:
+        def prepare(tx: Transaction) -> DocumentCard:
             card = self._build_card(tx, document)
             outcomes.mark_sent(tx, self._context, document, message_id, write)
             return card
@@ -93,7 +93,7 @@ class Registration:
                 )
             raise
 
-    async def again(self, document: StoredDocument) -> None:
+    async def resubmit(self, document: StoredDocument) -> None:
         """Resubmit a registered document that РЭМД has lost. Its local state remains registered."""
         card = await self._database.read(lambda tx: self._build_card(tx, document))
         response = await self.remd.register(card, str(uuid4()), self._context.clock.now())
@@ -146,13 +146,13 @@ class Registration:
             if response is not None:
                 del next_search_at[id_]
                 await self._database.write(
-                    partial(self._record_result, about=(document.uid, ""), answer=response)
+                    partial(self._record_result, about=(document.uid, ""), response=response)
                 )
 
-    def _record_result(self, tx: Transaction, about: tuple[str, str], answer: RemdResponse) -> bool:
-        return self._apply_result(tx, self._context, about, answer)
+    def _record_result(self, tx: Transaction, about: tuple[str, str], response: RemdResponse) -> bool:
+        return self._apply_result(tx, self._context, about, response)
 
-    def _build_card(self, tx: Transaction, document: StoredDocument) -> Card:
+    def _build_card(self, tx: Transaction, document: StoredDocument) -> DocumentCard:
         """Build the registration card for a document.
 
         Raises:
@@ -173,7 +173,7 @@ class Registration:
         contents = document.contents
         source = self._context.stored(tx, [document.pair])[document.pair].pair.emias.doc
         mapping = self._context.mappings[document.kind]
-        return Card(
+        return DocumentCard(
             record=mapping.read(Side.EMIAS, source).fields if source is not None else {},
             uid=document.uid,
             edition=document.edition,

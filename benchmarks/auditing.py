@@ -25,7 +25,7 @@ from medmost.domain.record import Side
 from medmost.features.runs.audit.digest import Digester
 from medmost.features.runs.audit.known_state import KnownPair, refine_finding_type
 from medmost.features.runs.audit.scratch_db import ScratchDb
-from medmost.features.runs.audit.sql_compare import ComparedObject, Comparison
+from medmost.features.runs.audit.sql_compare import ComparedObject, SqlComparison
 
 FIELDS = 15
 CHUNK = 500_000
@@ -75,17 +75,17 @@ def auditing(size: Size, wanted: Wanted) -> Iterator[Row]:
 def measure(pairs: int, seed: int, memory: int) -> Result:
     differences = choose_differences(pairs, Random(seed))
     with ScratchDb(memory) as database:
-        comparison = Comparison(database, Digester(KIND))
+        comparison = SqlComparison(database, Digester(KIND))
         fill(database, comparison, pairs, seed, differences)
         comparison.end_adding()
         started, cpu_started = time.perf_counter(), time.process_time()
-        comparison.judge()
+        comparison.classify()
         found = {classify(finding, differences) for batch in comparison.mismatches() for finding in batch}
         seconds, cpu_seconds = time.perf_counter() - started, time.process_time() - cpu_started
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         started = time.perf_counter()
         ceiling_query = (
-            f"SELECT count(*) FROM (SELECT key FROM {comparison.seen} GROUP BY key HAVING bit_xor(row) <> 0)"
+            f"SELECT count(*) FROM (SELECT key FROM {comparison.seen_table} GROUP BY key HAVING bit_xor(row) <> 0)"
         )
         database.run(ceiling_query).fetchall()
         ceiling_seconds = time.perf_counter() - started
@@ -126,7 +126,7 @@ def choose_differences(pairs: int, rng: Random) -> dict[int, tuple[str, str]]:
 
 def fill(
     database: ScratchDb,
-    comparison: Comparison,
+    comparison: SqlComparison,
     pairs: int,
     seed: int,
     differences: dict[int, tuple[str, str]],
@@ -149,7 +149,7 @@ def fill(
         )
         for start in range(0, pairs, CHUNK):
             database.run(
-                f"INSERT INTO {comparison.seen} SELECT {side}, ref, hash({side}, ref), 7, NULL, "
+                f"INSERT INTO {comparison.seen_table} SELECT {side}, ref, hash({side}, ref), 7, NULL, "
                 "'live', NULL, "
                 f"hash({seed}, i), false, false, hash({names}), {names} FROM ("
                 f"SELECT i, '{'ge'[side]}-' || i || twin AS ref, {values} "

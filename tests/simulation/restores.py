@@ -17,7 +17,7 @@ from typing import Any
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.features.runs.audit.repair import repair
-from medmost.features.runs.audit.schemas import Finding
+from medmost.features.runs.audit.schemas import AuditFinding
 from medmost.store.records import links
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.sync.engine.recovery import check_for_rollback, withdraw_durably
@@ -77,7 +77,7 @@ class RecoveringProcess(Process):
     def repair_all(self, callback: Callable[[], None]) -> None:
         """Run `medmost audit --repair` as if the audit had reported every record. Its scan needs threads."""
 
-        def findings(tx: sqlite3.Connection) -> list[Finding]:
+        def findings(tx: sqlite3.Connection) -> list[AuditFinding]:
             query = "SELECT kind, g_ref, e_ref FROM pair WHERE state != 'closed' AND kind != 'policy'"
             paired = [(kind, dict(zip(Side, refs, strict=True))) for kind, *refs in tx.execute(query)]
             known = {(side, ref) for _, refs in paired for side, ref in refs.items()}
@@ -89,7 +89,8 @@ class RecoveringProcess(Process):
                 if (side, ref) not in known
             ]
             return [
-                Finding(kind=kind, what="differing", key="", refs=refs) for kind, refs in paired + unpaired
+                AuditFinding(kind=kind, what="differing", key="", refs=refs)
+                for kind, refs in paired + unpaired
             ]
 
         async def run() -> None:

@@ -23,7 +23,7 @@ from medmost.features.journal.anchoring import Anchoring
 from medmost.features.keys.secret_reload import SecretReloader
 from medmost.features.links.bulk_import import link_waiting
 from medmost.features.notifications.forwarding import forward_events
-from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
+from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
 from medmost.features.runs.scheduler import execute_slices, run_requested_jobs
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.pauses import end_expired_pauses
@@ -200,7 +200,7 @@ async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
     settings = app.config.notices
     while settings.heartbeat and not stop.is_set():
         await app.database.read(stages.stages)
-        await beat(settings.heartbeat)
+        await send_heartbeat_request(settings.heartbeat)
         await paused(stop, settings.heartbeat_every)
 
 

@@ -19,10 +19,10 @@ from medmost.config.settings import EnvironmentSettings, NotificationSettings
 from medmost.domain.errors import Refused
 from medmost.features.notifications import store as contacts
 from medmost.features.notifications.notifier import Notifier
-from medmost.features.notifications.self_checks import beat, certificate_events, disk_event
+from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
 from medmost.features.notifications.sender import apprise_send, is_valid_url, recipients
 from medmost.features.notifications.service import check_hosts
-from medmost.features.notifications.silences import ConsoleContact, NotifyPreferences, Silence
+from medmost.features.notifications.silences import ConsoleContact, NotifyPreferences, SilenceRule
 from medmost.features.notifications.state import Event, NotifierState, decode, encode
 from support.console.server import console_env
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
@@ -399,7 +399,7 @@ async def test_acknowledgment_does_not_cover_later_incident() -> None:
 
 async def test_silence_suppresses_incident_that_ends_in_time() -> None:
     harness = NotifierHarness()
-    silence = Silence(system="emias", until=harness.now + timedelta(minutes=10), by="senior")
+    silence = SilenceRule(system="emias", until=harness.now + timedelta(minutes=10), by="senior")
     await harness.set_preferences(silences=(silence,))
     await harness.emit("unreachable")
     await harness.emit("unreachable", "gosuslugi")
@@ -413,7 +413,7 @@ async def test_silence_suppresses_incident_that_ends_in_time() -> None:
 async def test_incident_is_reported_when_silence_expires() -> None:
     harness = NotifierHarness()
     await harness.set_preferences(
-        silences=(Silence(group="outage", until=harness.now + timedelta(minutes=10), by="senior"),)
+        silences=(SilenceRule(group="outage", until=harness.now + timedelta(minutes=10), by="senior"),)
     )
     await harness.emit("unreachable")
     await harness.advance(590, step=10)
@@ -438,7 +438,7 @@ async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
     async with console_env(tmp_path, environment=EnvironmentSettings(name="test")) as env:
         with pytest.raises(Refused, match=r"10\.0\.0\.5.*notices\.hosts"):
             await env.operate("notices.contact", **private)
-        assert not env.app.notifier.people
+        assert not env.app.notifier.recipients
         legacy_contact = Recipient(name="Сменщик", urls=("json://10.0.0.5/",))  # as stored by 0.1.0
         cipher = env.backend.context.cipher
         await env.backend.database.write(
@@ -449,7 +449,7 @@ async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
     (other_dir := tmp_path / "named").mkdir()
     async with console_env(other_dir, notices=NotificationSettings(hosts=("10.0.0.5",))) as env:
         await env.operate("notices.contact", **private)
-        (person,) = env.app.notifier.people.values()
+        (person,) = env.app.notifier.recipients.values()
         assert isinstance(person, ConsoleContact)
         assert person.checked
 
@@ -562,7 +562,7 @@ async def test_trial_notification_reports_result_per_address() -> None:
     recipients = (Recipient(name="Дежурный", urls=("duty://one", "duty://two")),)
     harness = NotifierHarness(ContactSettings(people=recipients))
     harness.failing_urls = {"duty://two"}
-    results = await harness.notifier.trial()
+    results = await harness.notifier.send_test()
     assert [(result["channel"], result["taken"]) for result in results] == [("duty", True), ("duty", False)]
     assert harness.titles == ["medmost: проверка уведомлений"]
 
@@ -580,9 +580,9 @@ async def test_heartbeat_calls_external_monitor() -> None:
     server = await asyncio.start_server(handle, "127.0.0.1", 0)
     address = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/ping/1"
     async with server:
-        assert await beat(address)
-        assert not await beat(address)
-    assert not await beat(address)
+        assert await send_heartbeat_request(address)
+        assert not await send_heartbeat_request(address)
+    assert not await send_heartbeat_request(address)
     assert requests[0].startswith(b"GET /ping/1 ")
 
 

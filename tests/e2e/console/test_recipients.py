@@ -59,4 +59,4 @@ async def test_invalid_field_displays_error(tmp_path: Path) -> None:
             assert expected in message
             assert page.count("aria-invalid=true") == 1, fields
             assert all(text in page for text in fields.values()), "the input is preserved"
-            assert not env.app.notifier.people
+            assert not env.app.notifier.recipients

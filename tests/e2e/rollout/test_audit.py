@@ -326,7 +326,7 @@ async def test_audit_fails_if_system_is_unreachable(here: MemoryEnv, monkeypatch
 async def test_rechecks_are_limited_if_there_are_many_differences(
     here: MemoryEnv, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(compare, "MOST_LOOKED_AT", 3)
+    monkeypatch.setattr(compare, "MAX_RECHECKS", 3)
     for number in range(10):
         here.emias.put("policy", E_POLICY | {"policyNumber": f"775641083412{number:04}"})
     report = await run_audit(here, "policy")

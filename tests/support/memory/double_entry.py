@@ -84,7 +84,7 @@ class Clerks:
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
         env = self.env
         return await env.database.write(
-            lambda tx: transitions.ask(tx, env.context, self.settings, kind, stage, actor)
+            lambda tx: transitions.request_change(tx, env.context, self.settings, kind, stage, actor)
         )
 
     async def gate(self, kind: str) -> ShownGate:

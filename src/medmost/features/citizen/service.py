@@ -22,7 +22,7 @@ from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports import OwnReport
 from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
 from medmost.features.links.consent_terms import Terms, consequences_of, store_receipt, unnamed_recipients
-from medmost.features.links.create import LinkRequest, open_link, refused
+from medmost.features.links.create import LinkRequest, open_link, rejection
 from medmost.features.links.matching import matches, person_of_holder, policy_at
 from medmost.i18n.names import Lang
 from medmost.store.channels.citizen_reports import Topic
@@ -85,7 +85,7 @@ class Linking:
         """
         started = self._sessions.start(back, lang, self._context.clock.now())
         if started is None:
-            raise refused(
+            raise rejection(
                 "MM-LINK-CROWDED", _("too many people are logging in just now: try again in a minute")
             )
         cookie, visit = started
@@ -123,7 +123,7 @@ class Linking:
     def document(self, lang: Lang) -> ConsentDocument:
         # A consent must name the data controller. Existing consents can still be withdrawn without one.
         if not self.terms.legal.operator:
-            raise refused(
+            raise rejection(
                 "MM-LINK-CLOSED",
                 _("policies cannot be linked yet because the data controller is not configured"),
             )
@@ -131,7 +131,7 @@ class Linking:
             return consent.document(lang, self.terms)
         except Fatal as error:
             log.warning("the consent template is invalid; policies cannot be linked", reason=error.en)
-            raise refused(
+            raise rejection(
                 "MM-LINK-CLOSED",
                 _("policies cannot be linked now because the text of the consent is unavailable"),
             ) from error
@@ -209,10 +209,10 @@ class Linking:
         choice = _chosen(await self.choices(visit), at)
         document = self.document(lang)
         if not _equal(document.sha256, digest):
-            raise refused("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
+            raise rejection("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
         if not choice.of_age:
             state = "adult" if choice.holder.child else "too_young"
-            raise refused(
+            raise rejection(
                 "MM-LINK-AGE", Message(POLICY_HELP_LABELS["ru"][state], POLICY_HELP_LABELS["en"][state])
             )
         representative = _account(visit) if choice.holder.child else None
@@ -256,10 +256,12 @@ class Linking:
         The error does not reveal which detail did not match.
         """
         if choice.other:
-            raise refused("MM-LINK-OTHER", _("another policy of this person is linked: unlink it first"))
+            raise rejection("MM-LINK-OTHER", _("another policy of this person is linked: unlink it first"))
         now = self._context.clock.now()
         if not self._sessions.may_try(account, now):
-            raise refused("MM-LINK-ATTEMPTS", _("too many attempts: try again in an hour or contact support"))
+            raise rejection(
+                "MM-LINK-ATTEMPTS", _("too many attempts: try again in an hour or contact support")
+            )
         policy = None
         if choice.verified:
             policy = await policy_at(
@@ -374,17 +376,17 @@ def _origin(address: str) -> str | None:
 
 
 def _not_linked() -> Refused:
-    return refused("MM-LINK-NONE", _("this policy is not linked"))
+    return rejection("MM-LINK-NONE", _("this policy is not linked"))
 
 
 def _no_session() -> Refused:
-    return refused(
+    return rejection(
         "MM-LINK-SESSION", _("the login was started in another window or too long ago: log in again")
     )
 
 
 def _not_confirmed() -> Refused:
-    return refused(
+    return rejection(
         "MM-LINK-NOT-CONFIRMED",
         _(
             "this policy could not be confirmed. Check its data at Gosuslugi and at the clinic, or contact "

@@ -27,7 +27,7 @@ from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
 from medmost.features.citizen.service import Linking
 from medmost.features.citizen.sessions import LIFETIME_SECONDS, CitizenSession
 from medmost.features.links.consent_terms import consequences_of
-from medmost.features.links.create import refused
+from medmost.features.links.create import rejection
 from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang
 from medmost.store.channels.citizen_reports import Topic
@@ -123,7 +123,7 @@ async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
     linking, visit = _visit(request, ports)
     form = await _form(request, visit)
     if form.get("agreed") != "yes":
-        raise refused(
+        raise rejection(
             "MM-LINK-CONSENT", _("select the checkbox to confirm that you have read and accept the consent")
         )
     read: Lang = "en" if form.get("read") == "en" else "ru"
@@ -207,7 +207,7 @@ async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int])
     linking, visit = _visit(request, ports)
     found = next((item for item in await linking.receipts(visit) if item.link.id == number), None)
     if found is None:
-        raise refused("MM-LINK-RECEIPT", _("there is no such receipt"))
+        raise rejection("MM-LINK-RECEIPT", _("there is no such receipt"))
     view, text = presenters.receipt_of(found, _lang(request, visit)), await linking.consent_text(found.link)
     return _page(request, ports, visit, "receipt.html", receipt=view, text=text)
 
@@ -311,7 +311,7 @@ def _page(
 
 def _open(ports: ConsolePorts) -> Linking:
     if ports.linking is None:
-        raise refused("MM-LINK-CLOSED", _("linking is not open here"))
+        raise rejection("MM-LINK-CLOSED", _("linking is not open here"))
     return ports.linking
 
 
@@ -319,7 +319,7 @@ def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, Citiz
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
     if visit is None:
-        raise refused("MM-LINK-SESSION", _("the login has expired: log in again"))
+        raise rejection("MM-LINK-SESSION", _("the login has expired: log in again"))
     return linking, visit
 
 
@@ -355,7 +355,7 @@ def _topic(text: str) -> Topic:
 
 
 def _invalid_form() -> Refused:
-    return refused("MM-LINK-FORM", _("reload the page and try again"))
+    return rejection("MM-LINK-FORM", _("reload the page and try again"))
 
 
 def _lang(request: CitizenRequest, visit: CitizenSession | None) -> Lang:

@@ -43,7 +43,7 @@ async def dead(request: WebRequest, ports: Ports) -> Response[str]:
 
 
 @post("/dead", include_in_schema=False, opt=WORK, status_code=303)
-async def dead_act(request: WebRequest, ports: Ports) -> Redirect:
+async def dead_letter_action(request: WebRequest, ports: Ports) -> Redirect:
     """Retry or drop the selected dead letters."""
     form = await request.form()
     ids, drop = [str(id_) for id_ in form.getall("id", [])], form.get("act") == "drop"

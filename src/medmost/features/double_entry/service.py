@@ -73,7 +73,7 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
 
 
 async def judge_entries(app: App, request: JudgeEntries) -> Judged:
-    """Record a verdict on several comparisons atomically. See `review.judge` for the errors."""
+    """Record a verdict on several comparisons atomically. See `review.record_verdict` for the errors."""
 
     def write(tx: Transaction) -> None:
         for id_ in request.ids:

@@ -14,7 +14,7 @@ from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
 from medmost.features.common.service import append_journal_entry
-from medmost.features.links.create import TAKEN, LinkRequest, is_superseded, open_link, refused
+from medmost.features.links.create import TAKEN, LinkRequest, is_superseded, open_link, rejection
 from medmost.features.links.row_validation import ConsentRow, known_policies, read_row, today, verify_row
 from medmost.features.links.schemas import ImportLinks, Linked, RefusedRow
 from medmost.features.links.service import masked
@@ -25,16 +25,16 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import read_backlog
 
 LINK_BATCH = 200
-CHECKS_AT_ONCE = 8
+MAX_CONCURRENT_CHECKS = 8
 
 
-class Outcome(msgspec.Struct):
+class ImportResult(msgspec.Struct):
     """The accumulated result of an import."""
 
     linked: list[int] = []
     patients: list[bytes] = []
     present: int = 0
-    refused: dict[int, Refused] = {}
+    rejected: dict[int, Refused] = {}
     """Row number -> the reason why the row was rejected."""
     foreseen: dict[str, LinkRequest] = {}
     """In a dry run, the link request that would be applied for each account."""
@@ -49,7 +49,7 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     read when the system recovers.
     """
     rows = request.rows
-    whole, later = Outcome(), None
+    total, later = ImportResult(), None
     unchecked: dict[int, Refused] = {}
     progress("links", 0, len(rows))
     for start in range(0, len(rows), LINK_BATCH):
@@ -63,38 +63,38 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
                 for row_number in sorted(rejected)
                 if rejected[row_number].means == "wait"
             }
-            waiting = [row for row in valid if row.place in unchecked]
+            waiting = [row for row in valid if row.row_number in unchecked]
             if waiting and not request.dry_run:
                 await app.database.write(partial(_store_waiting, app=app, rows=waiting, actor=request.actor))
-        valid = [row for row in valid if row.place not in rejected and row.place not in unchecked]
+        valid = [row for row in valid if row.row_number not in rejected and row.row_number not in unchecked]
         if request.dry_run:
             outcome = await app.database.read(
-                partial(_simulate, app=app, rows=valid, whole=whole, request=request)
+                partial(_simulate, app=app, rows=valid, total=total, request=request)
             )
         else:
             outcome = await app.database.write(partial(_add_links, app=app, rows=valid, request=request))
-        whole.linked += outcome.linked
-        whole.present += outcome.present
-        whole.refused |= dict(sorted((rejected | outcome.refused).items()))
+        total.linked += outcome.linked
+        total.present += outcome.present
+        total.rejected |= dict(sorted((rejected | outcome.rejected).items()))
         later = await _read_backlog(app, outcome.patients) or later
         progress("links", min(start + LINK_BATCH, len(rows)), len(rows))
-    if whole.linked and not app.engine.running and request.deliver:
+    if total.linked and not app.engine.running and request.deliver:
         await app.engine.run_until_idle()
-    refused_rows = [
-        _refused_row(row_number, rows[row_number - 1], error) for row_number, error in whole.refused.items()
+    rejected_rows = [
+        _rejected_row(row_number, rows[row_number - 1], error) for row_number, error in total.rejected.items()
     ]
     rounded = (
         len(rows) > 1
-        and bool(refused_rows)
+        and bool(rejected_rows)
         and all(parse.is_rounded(str(row.get("policy_number"))) for row in rows)
     )
-    would_link = len(whole.foreseen) if request.dry_run else UNSET
+    would_link = len(total.foreseen) if request.dry_run else UNSET
     unchecked_rows = (
-        [_refused_row(row_number, rows[row_number - 1], error) for row_number, error in unchecked.items()]
+        [_rejected_row(row_number, rows[row_number - 1], error) for row_number, error in unchecked.items()]
         if request.wait
         else UNSET
     )
-    return Linked(whole.linked, whole.present, refused_rows, later, rounded, would_link, unchecked_rows)
+    return Linked(total.linked, total.present, rejected_rows, later, rounded, would_link, unchecked_rows)
 
 
 async def link_waiting(app: App) -> int:
@@ -107,18 +107,21 @@ async def link_waiting(app: App) -> int:
         partial(links.waiting, cipher=app.context.cipher, limit=LINK_BATCH)
     ):
         rows = [
-            ConsentRow(place=link.id, wish=_request_for(link), birth_date=link.birth_date) for link in waiting
+            ConsentRow(row_number=link.id, link_request=_request_for(link), birth_date=link.birth_date)
+            for link in waiting
         ]
         rows, errors = await _verify(app, rows, again=False)
-        wishes = {row.place: row.wish for row in rows}
-        answered = [link for link in waiting if link.id not in errors or errors[link.id].means != "wait"]
-        if answered:
+        link_requests = {row.row_number: row.link_request for row in rows}
+        resolved = [link for link in waiting if link.id not in errors or errors[link.id].means != "wait"]
+        if resolved:
             outcome = await app.database.write(
-                partial(_resolve_waiting, app=app, waiting=answered, wishes=wishes, doubts=errors)
+                partial(
+                    _resolve_waiting, app=app, waiting=resolved, link_requests=link_requests, errors=errors
+                )
             )
             linked += len(outcome.linked)
             await _read_backlog(app, outcome.patients)
-        if len(answered) < len(waiting):
+        if len(resolved) < len(waiting):
             break
     return linked
 
@@ -135,7 +138,7 @@ def _request_for(link: links.StoredLink) -> LinkRequest:
 def _store_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str) -> None:
     now, link_ids = app.context.clock.now(), []
     for row in rows:
-        link_request = row.wish
+        link_request = row.link_request
         link_ids.append(
             links.add_waiting(
                 tx,
@@ -155,37 +158,39 @@ def _resolve_waiting(
     tx: Transaction,
     app: App,
     waiting: list[links.StoredLink],
-    wishes: dict[int, LinkRequest],
-    doubts: dict[int, Refused],
-) -> Outcome:
+    link_requests: dict[int, LinkRequest],
+    errors: dict[int, Refused],
+) -> ImportResult:
     """Activate the links that EMIAS has confirmed, and store the rejection reason for the others."""
-    outcome, cipher, now = Outcome(), app.context.cipher, app.context.clock.now()
+    outcome, cipher, now = ImportResult(), app.context.cipher, app.context.clock.now()
     for link in waiting:
         present = links.by_id(tx, cipher, link.id)
         if present is None or present.state != "waiting":
             continue  # the consent has since been withdrawn
-        error = doubts.get(link.id) or _open_waiting(tx, app, wishes[link.id], outcome)
+        error = errors.get(link.id) or _open_waiting(tx, app, link_requests[link.id], outcome)
         if error is not None:
-            outcome.refused[link.id] = error
+            outcome.rejected[link.id] = error
         reason = None if error is None else {"code": error.code, "ru": error.ru, "en": error.en}
         links.end_waiting(tx, cipher, link, reason, now)
     entry = {
         "act": "link.add",
         "links": outcome.linked,
-        "refused": sorted(outcome.refused),
+        "refused": sorted(outcome.rejected),
         "actor": "link.waits",
     }
     journal.append(tx, app.context.writer, now, entry, [])
     return outcome
 
 
-def _open_waiting(tx: Transaction, app: App, wish: LinkRequest, outcome: Outcome) -> Refused | None:
+def _open_waiting(
+    tx: Transaction, app: App, link_request: LinkRequest, outcome: ImportResult
+) -> Refused | None:
     """Create the link. Return the error if that fails, unless the same link already exists."""
     try:
-        outcome.linked.append(open_link(tx, app.context, wish).id)
+        outcome.linked.append(open_link(tx, app.context, link_request).id)
     except Refused as error:
-        return None if _link_exists(tx, app, wish) else error
-    outcome.patients.append(links.patient_index(app.context.cipher, wish.policy_number))
+        return None if _link_exists(tx, app, link_request) else error
+    outcome.patients.append(links.patient_index(app.context.cipher, link_request.policy_number))
     return None
 
 
@@ -211,10 +216,10 @@ def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[Conse
     return valid, rejected
 
 
-def _refused_row(place: int, row: dict[str, Any], error: Refused) -> RefusedRow:
+def _rejected_row(row_number: int, row: dict[str, Any], error: Refused) -> RefusedRow:
     """Convert a rejected row to its result object."""
     return RefusedRow(
-        row=row.get("row") or place,
+        row=row.get("row") or row_number,
         line=row.get("line") or UNSET,
         sheet=row.get("sheet") or UNSET,
         policy_number=masked(str(row.get("policy_number") or "").strip()),
@@ -235,37 +240,41 @@ async def _verify(
     """
     new = rows
     if again:
-        new = await app.database.read(lambda tx: [row for row in rows if not _link_exists(tx, app, row.wish)])
-    undated = [row.wish.policy_number for row in new if row.birth_date is None]
+        new = await app.database.read(
+            lambda tx: [row for row in rows if not _link_exists(tx, app, row.link_request)]
+        )
+    undated = [row.link_request.policy_number for row in new if row.birth_date is None]
     known = await app.database.read(lambda tx: known_policies(tx, app, undated))
-    unverified = [row for row in new if row.birth_date is not None or row.wish.policy_number not in known]
-    concurrency = asyncio.Semaphore(CHECKS_AT_ONCE)
+    unverified = [
+        row for row in new if row.birth_date is not None or row.link_request.policy_number not in known
+    ]
+    concurrency = asyncio.Semaphore(MAX_CONCURRENT_CHECKS)
 
     async def verify(row: ConsentRow) -> tuple[int, ConsentRow | Refused]:
         async with concurrency:
-            return row.place, await verify_row(app, row)
+            return row.row_number, await verify_row(app, row)
 
     results = dict(await asyncio.gather(*map(verify, unverified)))
     verified = {
         row_number: result for row_number, result in results.items() if isinstance(result, ConsentRow)
     }
     errors = {row_number: result for row_number, result in results.items() if isinstance(result, Refused)}
-    return [verified.get(row.place, row) for row in rows], errors
+    return [verified.get(row.row_number, row) for row in rows], errors
 
 
-def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> Outcome:
-    outcome = Outcome()
+def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> ImportResult:
+    outcome = ImportResult()
     for row in rows:
-        patient = links.patient_index(app.context.cipher, row.wish.policy_number)
-        if request.again and _link_exists(tx, app, row.wish):
+        patient = links.patient_index(app.context.cipher, row.link_request.policy_number)
+        if request.again and _link_exists(tx, app, row.link_request):
             outcome.present += 1
             outcome.patients.append(patient)
             continue
         try:
-            outcome.linked.append(open_link(tx, app.context, row.wish).id)
+            outcome.linked.append(open_link(tx, app.context, row.link_request).id)
             outcome.patients.append(patient)
         except Refused as error:
-            outcome.refused[row.place] = error
+            outcome.rejected[row.row_number] = error
     if outcome.linked:
         entry = {"act": "link.add", "links": outcome.linked, "actor": request.actor}
         append_journal_entry(tx, app, entry)
@@ -273,33 +282,38 @@ def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Impor
 
 
 def _simulate(
-    tx: Transaction, app: App, rows: list[ConsentRow], whole: Outcome, request: ImportLinks
-) -> Outcome:
-    """Simulate `_add_links`. The result is recorded in `whole.foreseen` because it affects later rows."""
-    outcome = Outcome()
+    tx: Transaction, app: App, rows: list[ConsentRow], total: ImportResult, request: ImportLinks
+) -> ImportResult:
+    """Simulate `_add_links`. The result is recorded in `total.foreseen` because it affects later rows."""
+    outcome = ImportResult()
     for row in rows:
-        link_request, cipher = row.wish, app.context.cipher
+        link_request, cipher = row.link_request, app.context.cipher
         group = patients.group(tx, links.patient_index(cipher, link_request.policy_number))
-        before = whole.foreseen.get(link_request.account)
+        before = total.foreseen.get(link_request.account)
         current = [
             *links.of_patients(tx, cipher, group),
             *links.of_accounts(tx, cipher, [link_request.account]),
         ]
-        taken = group & whole.policies or not all(
+        taken = group & total.policies or not all(
             is_superseded(tx, app.context, link, link_request) for link in current
         )
         if request.again and (before == link_request or _link_exists(tx, app, link_request)):
             outcome.present += 1
         elif before or taken:
-            outcome.refused[row.place] = refused(*TAKEN)
+            outcome.rejected[row.row_number] = rejection(*TAKEN)
         else:
-            whole.foreseen[link_request.account] = link_request
-            whole.policies |= group
+            total.foreseen[link_request.account] = link_request
+            total.policies |= group
     return outcome
 
 
-def _link_exists(tx: Transaction, app: App, wish: LinkRequest) -> bool:
+def _link_exists(tx: Transaction, app: App, link_request: LinkRequest) -> bool:
     """Return whether an active link with the same account, policy and consent exists."""
     cipher = app.context.cipher
-    found = links.of_patients(tx, cipher, patients.group(tx, links.patient_index(cipher, wish.policy_number)))
-    return any((link.account, link.consent_hash) == (wish.account, wish.consent_hash) for link in found)
+    found = links.of_patients(
+        tx, cipher, patients.group(tx, links.patient_index(cipher, link_request.policy_number))
+    )
+    return any(
+        (link.account, link.consent_hash) == (link_request.account, link_request.consent_hash)
+        for link in found
+    )

@@ -254,9 +254,9 @@ def print_links(rows: list[dict[str, Any]]) -> None:
     print_localized(_("Total: {count}").format(count=len(rows)))
 
 
-def _line(refused: dict[str, Any]) -> int:
+def _line(rejected: dict[str, Any]) -> int:
     """Return the row's line in the file, or its row number if it has no line."""
-    return int(refused.get("line") or refused["row"])
+    return int(rejected.get("line") or rejected["row"])
 
 
 def ignored_columns(names: list[str]) -> None:
@@ -320,16 +320,16 @@ def linked(result: dict[str, Any]) -> None:
             accepted = localized(_("yes")) if wording["accepted"] else localized(_("no"))
             listed.add_row(Text(wording["text"]), str(wording["count"]), accepted)
         out.print(listed)
-    present, refused = result["present"], len(result["refused"])
+    present, rejected = result["present"], len(result["refused"])
     if "would_link" in result:
         number = result["would_link"]
         message = _(
             "{number} would be linked, {present} already linked, {refused} rejected; nothing was changed"
-        ).format(number=number, present=present, refused=refused)
+        ).format(number=number, present=present, refused=rejected)
     else:
         number = len(result["linked"])
         message = _("{number} linked, {present} already linked, {refused} rejected").format(
-            number=number, present=present, refused=refused
+            number=number, present=present, refused=rejected
         )
     if unchecked := len(result.get("unchecked", ())):
         message = _("{reason}; {unchecked} not checked").format(reason=message, unchecked=unchecked)

@@ -58,63 +58,65 @@ class Opened(msgspec.Struct, frozen=True):
     ended: list[int]
 
 
-def open_link(tx: Transaction, context: Context, wish: LinkRequest) -> Opened:
+def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> Opened:
     """Create a link. The caller must journal it in the same transaction.
 
     Raises Refused with MM-LINK-POLICY or MM-LINK-ACCOUNT for an invalid number, MM-LINK-CONSENT if there is
     no consent, and MM-LINK-TAKEN if the policy or account is already linked.
     """
-    validate_link_request(wish)
+    validate_link_request(link_request)
     now = context.clock.now()
-    holder = wish.holder or _stored_holder(tx, context, wish.policy_number)
-    _reject_stale_consent(tx, context, wish, holder)
-    current = links.of_accounts(tx, context.cipher, [wish.account])
-    ended = [link.id for link in current if is_superseded(tx, context, link, wish)]
+    holder = link_request.holder or _stored_holder(tx, context, link_request.policy_number)
+    _reject_stale_consent(tx, context, link_request, holder)
+    current = links.of_accounts(tx, context.cipher, [link_request.account])
+    ended = [link.id for link in current if is_superseded(tx, context, link, link_request)]
     for link_id in ended:
         close_link(tx, context, link_id, "link.add")
-    present = extend_account_link(tx, context, wish.account, wish.policy_number, proven=wish.proven)
+    present = extend_account_link(
+        tx, context, link_request.account, link_request.policy_number, proven=link_request.proven
+    )
     if present is not None:
         return Opened(present, [])
-    ended += _revoke_previous_accounts(tx, context, wish, now) if wish.proven else []
+    ended += _revoke_previous_accounts(tx, context, link_request, now) if link_request.proven else []
     id_ = links.add(
         tx,
         context.cipher,
-        account=wish.account,
-        policy_number=wish.policy_number,
-        consent=wish.consent,
-        consent_hash=wish.consent_hash,
+        account=link_request.account,
+        policy_number=link_request.policy_number,
+        consent=link_request.consent,
+        consent_hash=link_request.consent_hash,
         at=now,
         holder=holder,
     )
     if id_ is None:
-        raise refused(*TAKEN)
-    patient = links.patient_index(context.cipher, wish.policy_number)
+        raise rejection(*TAKEN)
+    patient = links.patient_index(context.cipher, link_request.policy_number)
     review_links(tx, context, [id_])
     _hold_previous_holders_records(tx, context, id_)
-    compare_linked(tx, context, patient, chosen=wish.proven)
+    compare_linked(tx, context, patient, chosen=link_request.proven)
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))
     index_clinics(tx, policies.values())
     return Opened(id_, ended)
 
 
-def refused(code: str, message: Message, field: str | None = None) -> Refused:
+def rejection(code: str, message: Message, field: str | None = None) -> Refused:
     """Return a link rejection. `field` is the input that must be corrected."""
     return Refused(code, message, field=field)
 
 
-def validate_link_request(wish: LinkRequest) -> None:
+def validate_link_request(link_request: LinkRequest) -> None:
     """Validate the policy number, account and consent. Raises the same errors as `open_link`."""
-    policy, oid = wish.policy_number, wish.account
+    policy, oid = link_request.policy_number, link_request.account
     if policy_number(policy) != policy:
-        raise refused(
+        raise rejection(
             "MM-LINK-POLICY",
             _("a policy number has 16 digits, and a temporary certificate has 9"),
             "policy_number",
         )
     if not (oid.isascii() and oid.isdigit()):
-        raise refused("MM-LINK-ACCOUNT", _("an ESIA account number must contain only digits"), "oid")
-    if not is_consent(wish.consent):
-        raise refused(*NO_CONSENT, "consent")
+        raise rejection("MM-LINK-ACCOUNT", _("an ESIA account number must contain only digits"), "oid")
+    if not is_consent(link_request.consent):
+        raise rejection(*NO_CONSENT, "consent")
 
 
 def _revoke_previous_accounts(
@@ -148,27 +150,29 @@ def _reject_stale_consent(
             and request.policy_number in (link.policy_number, *link.previous_numbers)
             and compare_with_consenter(link.holder, holder).answer != "same"
         ):
-            raise refused(
+            raise rejection(
                 "MM-LINK-PERSON",
                 _("this account was linked to another person with this policy number: enter the birth date"),
                 "birth_date",
             )
 
 
-def is_superseded(tx: Transaction, context: Context, link: links.StoredLink, wish: LinkRequest) -> bool:
+def is_superseded(
+    tx: Transaction, context: Context, link: links.StoredLink, link_request: LinkRequest
+) -> bool:
     """Return whether a new consent replaces a suspended link of the same account.
 
     A citizen who has just been verified replaces a link whose identity is in doubt. A paper consent replaces
     only one that the patient's age has invalidated, and only if it is a different paper.
     """
     suspension = expiry_of(link, context.ages, context.clock.now()) or link.suspension
-    if link.account != wish.account or suspension is None:
+    if link.account != link_request.account or suspension is None:
         return False
-    if wish.proven:
+    if link_request.proven:
         return suspension not in (Suspension.DECEASED, Suspension.POLICY_HELD)
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
-    same_policy = links.patient_index(context.cipher, wish.policy_number) in group
-    return suspension in AGE_SUSPENSIONS and same_policy and link.consent_hash != wish.consent_hash
+    same_policy = links.patient_index(context.cipher, link_request.policy_number) in group
+    return suspension in AGE_SUSPENSIONS and same_policy and link.consent_hash != link_request.consent_hash
 
 
 def _hold_previous_holders_records(tx: Transaction, context: Context, link_id: int) -> None:

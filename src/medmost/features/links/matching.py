@@ -47,11 +47,11 @@ def person_of_holder(holder: EsiaPolicyHolder, number: str) -> Person:
     )
 
 
-def matches(shown: Fields | None, holder: Person) -> IdentityVerdict:
+def matches(fields: Fields | None, holder: Person) -> IdentityVerdict:
     """Return `same` only if the policy is certainly the holder's, under its current or previous number."""
-    if shown is None or holder.policy_number is None:
+    if fields is None or holder.policy_number is None:
         return IdentityVerdict("ambiguous", ("policy",))
-    return same_person(person_of(shown, former=(holder.policy_number,)), holder)
+    return same_person(person_of(fields, former=(holder.policy_number,)), holder)
 
 
 def _known_refs(tx: Transaction, context: Context, side: Side, number: str) -> list[str]:

@@ -16,7 +16,7 @@ from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
 from medmost.features.links.consent_wording import is_outside_its_period
-from medmost.features.links.create import LinkRequest, refused, validate_link_request
+from medmost.features.links.create import LinkRequest, rejection, validate_link_request
 from medmost.features.links.matching import POLICY, policy_at
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
@@ -26,15 +26,15 @@ from medmost.translation import join, verbatim
 
 
 class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
-    """A normalized import row. `place` is the row number, starting at 1."""
+    """A normalized import row. `row_number` starts at 1."""
 
-    place: int
-    wish: LinkRequest
+    row_number: int
+    link_request: LinkRequest
     birth_date: str | None
     """The birth date as YYYY-MM-DD, if the row has one."""
 
 
-def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
+def read_row(row_number: int, row: dict[str, Any], today: date) -> ConsentRow:
     """Parse and normalize a row of user input.
 
     Raises Refused (MM-LINK-POLICY, MM-LINK-ACCOUNT, MM-LINK-CONSENT or MM-LINK-BORN) with the invalid field.
@@ -48,8 +48,10 @@ def read_row(place: int, row: dict[str, Any], today: date) -> ConsentRow:
     )
     validate_link_request(request)
     if is_outside_its_period(consent, today):
-        raise refused("MM-LINK-CONSENT", _("the consent has expired or has not started yet"), "consent")
-    return ConsentRow(place=place, wish=request, birth_date=_birth_date(_text(row, "birth_date"), today))
+        raise rejection("MM-LINK-CONSENT", _("the consent has expired or has not started yet"), "consent")
+    return ConsentRow(
+        row_number=row_number, link_request=request, birth_date=_birth_date(_text(row, "birth_date"), today)
+    )
 
 
 def _text(row: dict[str, Any], name: str) -> str:
@@ -62,7 +64,7 @@ def _policy_number(text: str) -> str:
     if number is not None:
         return number
     if parse.is_rounded(text):
-        raise refused(
+        raise rejection(
             "MM-LINK-POLICY",
             _(
                 "a spreadsheet has rounded the policy number: format the column as text and enter all 16 "
@@ -82,11 +84,11 @@ def _birth_date(text: str, today: date) -> str | None:
     if dates:
         years = [str(candidate.year) for candidate in dates]
         message = _("the year may be {years}: write DD.MM.YYYY")
-        raise refused(
+        raise rejection(
             "MM-LINK-BORN", message.format(years=join(_(" or "), map(verbatim, years))), "birth_date"
         )
     message = _("a birth date must have the format DD.MM.YYYY")
-    raise refused("MM-LINK-BORN", message, "birth_date")
+    raise rejection("MM-LINK-BORN", message, "birth_date")
 
 
 def today(app: App) -> date:
@@ -113,12 +115,14 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     Return the row with the verified holder, or the error. If EMIAS did not respond, its `means` is "wait".
     """
     try:
-        policy = await policy_at(app.context, app.database, app.systems[Side.EMIAS], row.wish.policy_number)
+        policy = await policy_at(
+            app.context, app.database, app.systems[Side.EMIAS], row.link_request.policy_number
+        )
     except Unusable:
         raise
     except Refused as error:
         message = _("not a policy number for EMIAS").map(apply_system_titles)
-        return refused(
+        return rejection(
             "MM-LINK-POLICY",
             verbatim("{reason}: {error}").format(reason=message, error=error),
             "policy_number",
@@ -128,19 +132,19 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
         return Refused(error.code, message, means="wait")
     if policy is None:
         message = _("EMIAS has no policy with this number").map(apply_system_titles)
-        if parse.is_rounded(row.wish.policy_number):
+        if parse.is_rounded(row.link_request.policy_number):
             message = _("{reason}: a spreadsheet may have rounded its last digits").format(reason=message)
-        return refused("MM-LINK-PERSON", message, "policy_number")
-    if row.birth_date is None and policy.get("policy_number") != row.wish.policy_number:
+        return rejection("MM-LINK-PERSON", message, "policy_number")
+    if row.birth_date is None and policy.get("policy_number") != row.link_request.policy_number:
         # Either the policy has a new number, or the system ignored the search parameters.
         message = _("EMIAS returned a policy with a different number: enter the birth date as well").map(
             apply_system_titles
         )
-        return refused("MM-LINK-PERSON", message, "birth_date")
+        return rejection("MM-LINK-PERSON", message, "birth_date")
     if row.birth_date is not None and policy.get("birth_date") != row.birth_date:
         message = _("EMIAS does not confirm the person").map(apply_system_titles)
-        return refused("MM-LINK-PERSON", message, "birth_date")
+        return rejection("MM-LINK-PERSON", message, "birth_date")
     request = msgspec.structs.replace(
-        row.wish, holder=person_of(policy), birth_date_checked=row.birth_date is not None
+        row.link_request, holder=person_of(policy), birth_date_checked=row.birth_date is not None
     )
     return msgspec.structs.replace(row, wish=request)

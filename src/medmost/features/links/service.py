@@ -103,14 +103,14 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
             ),
         )
 
-    def look(tx: Transaction) -> list[Link]:
+    def query(tx: Transaction) -> list[Link]:
         people = patients_with_snils(tx, app, snils) if snils else set()
         people |= {links.patient_index(cipher, policy)} if policy else set()
         numbers = {number for person in people for number in patients.group(tx, person)}
         found = [*links.all_for_patients(tx, cipher, numbers), *links.all_for_account(tx, cipher, text)]
         return [_line(link) for __, link in sorted({link.id: link for link in found}.items())]
 
-    return await app.database.read(look)
+    return await app.database.read(query)
 
 
 def masked(key: str) -> str:

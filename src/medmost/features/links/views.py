@@ -87,9 +87,9 @@ async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     row = entered | {"consent": {"paper": entered["paper"]}}
     linked = await ports.run(ImportLinks([row], deliver=True))
     if linked.refused:
-        refused = linked.refused[0]
-        invalid_field = "paper" if refused.field == "consent" else refused.field or ""
-        error = Fatal(refused.code, Message.of(refused))
+        rejected = linked.refused[0]
+        invalid_field = "paper" if rejected.field == "consent" else rejected.field or ""
+        error = Fatal(rejected.code, Message.of(rejected))
         return await _page(request, ports, error, entered=entered, wrong=invalid_field)
     return Redirect("/links?said=linked", status_code=303)
 

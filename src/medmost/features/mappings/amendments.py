@@ -63,9 +63,15 @@ async def amend_mapping(app: App, request: AmendMapping) -> Applied:
     return Applied([])
 
 
-def about(one: Amendment) -> tuple[str, ...]:
+def about(amendment: Amendment) -> tuple[str, ...]:
     """Return the subject of an amendment: one code of a field, or the field's path or format."""
-    return (one.what, one.kind, one.field, one.side.value, one.value if one.what == "code" else "")
+    return (
+        amendment.what,
+        amendment.kind,
+        amendment.field,
+        amendment.side.value,
+        amendment.value if amendment.what == "code" else "",
+    )
 
 
 async def _heed(app: App) -> None:
@@ -75,23 +81,25 @@ async def _heed(app: App) -> None:
     await deliver(app)
 
 
-async def _end_findings(app: App, one: Amendment) -> None:
+async def _end_findings(app: App, amendment: Amendment) -> None:
     """Resume synchronizing a field that was held only because of a code that is now known."""
 
-    def settle(tx: Transaction) -> list[int]:
-        drift.delete_unknown_code(tx, one.side.value, one.kind, one.field, one.value)
-        drift.delete_unknown_code(tx, one.side.other.value, one.kind, one.field, one.means)
+    def end_findings(tx: Transaction) -> list[int]:
+        drift.delete_unknown_code(tx, amendment.side.value, amendment.kind, amendment.field, amendment.value)
+        drift.delete_unknown_code(
+            tx, amendment.side.other.value, amendment.kind, amendment.field, amendment.means
+        )
         unknown = {(code.system, code.kind, code.field) for code in drift.unknown_codes(tx)}
         return [
             finding.id
             for finding in drift.active(tx)
             if finding.what == "code"
-            and (finding.kind, finding.field) == (one.kind, one.field)
+            and (finding.kind, finding.field) == (amendment.kind, amendment.field)
             and (finding.system, finding.kind, finding.field) not in unknown
         ]
 
-    if ids := await app.database.write(settle):
-        await end_drift(app, EndDrift(ids, actor=one.approved_by))
+    if ids := await app.database.write(end_findings):
+        await end_drift(app, EndDrift(ids, actor=amendment.approved_by))
 
 
 # ---------------------------------------------------------------- approval

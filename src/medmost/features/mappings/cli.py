@@ -40,7 +40,7 @@ def _mappings(config: Path | None) -> dict[str, KindMapping]:
         raise typer.Exit(2) from error
 
 
-def _one(config: Path | None, kind: str) -> KindMapping:
+def _load_mapping(config: Path | None, kind: str) -> KindMapping:
     mappings = _mappings(config)
     if kind not in mappings:
         allowed = ", ".join(mappings)
@@ -138,7 +138,7 @@ def try_(
     from medmost.features.mappings.preview_cli import show_trial
     from medmost.mapping.preview import trial_result, try_record
 
-    mapping = _one(config, kind)
+    mapping = _load_mapping(config, kind)
     doc, text = _record(file)
     trial = try_record(mapping, side, doc, text)
     if json:
@@ -328,7 +328,7 @@ def show(
     from medmost.features.mappings.tables import markdown
     from medmost.mapping.load import BUILTIN_DIR, kind_files
 
-    mapping = _one(config, kind)
+    mapping = _load_mapping(config, kind)
     if yaml:
         files = (*kind_files(BUILTIN_DIR), *kind_files(config_folder(config) / "kinds"))
         source = next(file for file in files if file.stem == kind)

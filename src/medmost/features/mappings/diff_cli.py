@@ -37,9 +37,9 @@ def show_difference(found: list[dict[str, Any]]) -> None:
             )
         )
         out.print(f"  {pairs}")
-        words = difference["words"][lang()]["outcomes"]
+        labels = difference["words"][lang()]["outcomes"]
         for change, number in difference["outcomes"].items():
-            out.print(f"  {number:>8}  {words[change]}")
+            out.print(f"  {number:>8}  {labels[change]}")
         for example in difference["examples"]:
             outcomes = "; ".join(outcome(each) for each in example["outcomes"])
             record = f"{format_pair_id(example['pair'])} {example['key']}"
@@ -64,37 +64,37 @@ RISKS = {
 }
 
 
-def _place(item: dict[str, Any], shown: str = "") -> str:
+def _format_location(item: dict[str, Any], path: str = "") -> str:
     """Format a field's location with the system's name for it."""
-    return " · ".join((display_name(item["system"]), display_name(item["kind"]), shown or item["field"]))
+    return " · ".join((display_name(item["system"]), display_name(item["kind"]), path or item["field"]))
 
 
-def show_drift(answer: dict[str, Any]) -> None:
-    if not answer["findings"] and not answer["codes"]:
+def show_drift(response: dict[str, Any]) -> None:
+    if not response["findings"] and not response["codes"]:
         print_localized(_("The record format has not changed"))
-    for item in answer["findings"]:
+    for item in response["findings"]:
         risk_text, color = RISKS[item["risk"]]
         to = f" → {item['moved_to']}" if item["moved_to"] else ""
-        place = _place(item, f"{item['at']}{to}")
+        location = _format_location(item, f"{item['at']}{to}")
         risk = (localized(risk_text), color)
-        out.print(Text.assemble(f"{item['id']}  ", risk, f"  {localized(DRIFTED[item['what']])}: {place}"))
-    for item in answer["codes"]:
+        out.print(Text.assemble(f"{item['id']}  ", risk, f"  {localized(DRIFTED[item['what']])}: {location}"))
+    for item in response["codes"]:
         message = localized(_("unknown code, occurrences: {count}").format(count=item["count"]))
-        out.print(f"{_place(item)}: {item['code']} ({message})")
-    for kind, text in answer["patches"].items():
+        out.print(f"{_format_location(item)}: {item['code']} ({message})")
+    for kind, text in response["patches"].items():
         print_localized(_("Proposed for {display_name}:").format(display_name=display_name(kind)))
         out.print(text)
-    for file in answer.get("written", ()):
+    for file in response.get("written", ()):
         out.print(file)
 
 
-def show_crosswalk(answer: dict[str, Any]) -> None:
-    out.print(answer["file"])
-    for row in answer["rows"]:
+def show_crosswalk(response: dict[str, Any]) -> None:
+    out.print(response["file"])
+    for row in response["rows"]:
         values = " · ".join("|".join(map(str, row[side])) for side in ("gosuslugi", "emias"))
         out.print(f"  {row['code']}: {values}  {row['title']}")
-    fields = ", ".join(answer["fields"]) or localized(_("no field"))
+    fields = ", ".join(response["fields"]) or localized(_("no field"))
     print_localized(_("Used by: {fields}").format(fields=fields))
-    for unknown in answer["unknown"]:
+    for unknown in response["unknown"]:
         message = localized(_("not in the table, occurrences: {count}").format(count=unknown["count"]))
-        out.print(f"{_place(unknown)}: {unknown['code']} ({message})")
+        out.print(f"{_format_location(unknown)}: {unknown['code']} ({message})")

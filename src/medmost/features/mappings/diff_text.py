@@ -11,7 +11,7 @@ from medmost.operations.results import RuleChange
 from medmost.translation import EMPTY, Message, verbatim
 from medmost.translation import gettext as _
 
-_WORDS: Final[dict[str, Message]] = {
+_LABELS: Final[dict[str, Message]] = {
     "at": EMPTY,
     "or": _("also read under"),
     "as": _("format"),
@@ -75,14 +75,14 @@ def describe_changes(rules: Sequence[RuleChange], kind: Kind, lang: str) -> list
     for field, changed in by_field.items():
         title = kind.title_of(field.replace("[]", ""), lang) if field else kind.title.text(lang)
         added, removed = (all(getattr(change, side) is None for change in changed) for side in ("was", "now"))
-        places = [change for change in changed if change.word in SYSTEM_NAMES]
-        if places and (added or removed):
+        location_changes = [change for change in changed if change.word in SYSTEM_NAMES]
+        if location_changes and (added or removed):
             new = _("a new field") if added else _("the field is gone")
             locations = [
-                f"{_say(SYSTEM_NAMES[change.word], lang)} {_place(change.now or change.was)}"
-                for change in places
+                f"{_localize(SYSTEM_NAMES[change.word], lang)} {_format_location(change.now or change.was)}"
+                for change in location_changes
             ]
-            lines.append(f"{title}: {_say(new, lang)} ({', '.join(locations)})")
+            lines.append(f"{title}: {_localize(new, lang)} ({', '.join(locations)})")
         else:
             lines += [f"{title}: {_change(change, kind, lang)}" for change in changed]
     return lines
@@ -92,10 +92,10 @@ def describe_outcome(outcome: str, kind: Kind, lang: str) -> str:
     """Describe an outcome. For example, `carry emias phone` becomes «ЕМИАС, Телефон: будет перенесено»."""
     verb, __, rest = outcome.partition(" ")
     names = [
-        _say(SYSTEM_NAMES[name], lang) if name in SYSTEM_NAMES else kind.title_of(name, lang)
+        _localize(SYSTEM_NAMES[name], lang) if name in SYSTEM_NAMES else kind.title_of(name, lang)
         for name in rest.split()
     ]
-    description = _say(OUTCOMES[verb], lang) if verb in OUTCOMES else verb
+    description = _localize(OUTCOMES[verb], lang) if verb in OUTCOMES else verb
     return f"{', '.join(names)}: {description}" if names else description
 
 
@@ -104,11 +104,13 @@ def _change(rule: RuleChange, kind: Kind, lang: str) -> str:
     steps = rule.word.split(".")
     if steps[0] == "codes" and (known := _code_change(rule, steps, lang)):
         return known
-    parts = [_say(SYSTEM_NAMES[steps.pop(0)], lang)] if len(steps) > 1 and steps[0] in SYSTEM_NAMES else []
-    word, *within = steps
+    parts = (
+        [_localize(SYSTEM_NAMES[steps.pop(0)], lang)] if len(steps) > 1 and steps[0] in SYSTEM_NAMES else []
+    )
+    keyword, *within = steps
     # Under other keywords, text that looks like a field name is a path in a system's record.
-    titles = kind if not rule.field or word in _NAMES_FIELDS else None
-    parts += [label] if (label := _say(_WORDS.get(word, verbatim(word)), lang)) else []
+    titles = kind if not rule.field or keyword in _NAMES_FIELDS else None
+    parts += [label] if (label := _localize(_LABELS.get(keyword, verbatim(keyword)), lang)) else []
     if within:
         names = [_name(item, titles, lang) for item in within]
         parts[-1] += " " + _("“{names}”").format(names=" · ".join(names)).text(lang)
@@ -122,35 +124,37 @@ def _code_change(rule: RuleChange, steps: list[str], lang: str) -> str:
     Return an empty string for any other change to the codes.
     """
     if len(steps) == 2 and rule.was is None and isinstance(rule.now, Mapping):
-        shown = [
-            f"{_say(name, lang)} «{_writes(rule.now[side])}»"
+        wire = [
+            f"{_localize(name, lang)} «{_writes(rule.now[side])}»"
             for side, name in SYSTEM_NAMES.items()
             if side in rule.now
         ]
-        return _("a new code: {values}").format(values=" = ".join(shown)).text(lang)
+        return _("a new code: {values}").format(values=" = ".join(wire)).text(lang)
     if len(steps) < 3 or steps[2] not in SYSTEM_NAMES:
         return ""
     was, now = (_reads(value, in_list=steps[-1] == "reads") for value in (rule.was, rule.now))
     if not (added := [value for value in now if value not in was]) or not set(was) <= set(now):
         return ""
     values = ", ".join(f"«{value}»" for value in added)
-    means = _say(_("means the same as"), lang)
-    same = f"«{was[0]}»" if steps[-1] != "reads" else _say(_("the code {step}").format(step=steps[1]), lang)
-    return f"{_say(SYSTEM_NAMES[steps[2]], lang)} {values} {means} {same}"
+    means = _localize(_("means the same as"), lang)
+    same = (
+        f"«{was[0]}»" if steps[-1] != "reads" else _localize(_("the code {step}").format(step=steps[1]), lang)
+    )
+    return f"{_localize(SYSTEM_NAMES[steps[2]], lang)} {values} {means} {same}"
 
 
-def _writes(shown: Any) -> Any:
-    return shown["writes"] if isinstance(shown, Mapping) else shown
+def _writes(wire: Any) -> Any:
+    return wire["writes"] if isinstance(wire, Mapping) else wire
 
 
-def _reads(shown: Any, *, in_list: bool) -> list[Any]:
+def _reads(wire: Any, *, in_list: bool) -> list[Any]:
     """Return a system's accepted values for a code, starting with the one medmost writes if it is known."""
     if in_list:
-        return list(shown or ())
-    return [shown["writes"], *shown.get("reads", ())] if isinstance(shown, Mapping) else [shown]
+        return list(wire or ())
+    return [wire["writes"], *wire.get("reads", ())] if isinstance(wire, Mapping) else [wire]
 
 
-def _place(value: Any) -> str:
+def _format_location(value: Any) -> str:
     return str(value.get("at", "")) if isinstance(value, Mapping) else str(value)
 
 
@@ -167,9 +171,9 @@ def _name(text: str, kind: Kind | None, lang: str) -> str:
     """Return the display name of a system, field, kind or keyword. Return other text unchanged."""
     known = SYSTEM_NAMES | _VALUES
     if text in known:
-        return _say(known[text], lang)
+        return _localize(known[text], lang)
     return kind.title_of(text, lang) if kind else text
 
 
-def _say(words: Message, lang: str) -> str:
-    return words.text(lang)
+def _localize(message: Message, lang: str) -> str:
+    return message.text(lang)

@@ -106,10 +106,10 @@ def _patches(app: App, found: list[drift.DriftRow]) -> dict[str, str]:
     return patches
 
 
-def _finding(one: drift.DriftRow) -> SchemaChange:
-    members = {"what": one.what, "risk": one.risk, "field": one.field, "at": one.at, "to": one.moved_to}
+def _finding(row: drift.DriftRow) -> SchemaChange:
+    members = {"what": row.what, "risk": row.risk, "field": row.field, "at": row.at, "to": row.moved_to}
     return msgspec.convert(
-        {**members, "formats": [name for name in one.formats.split(",") if name]}, SchemaChange
+        {**members, "formats": [name for name in row.formats.split(",") if name]}, SchemaChange
     )
 
 

@@ -15,7 +15,7 @@ from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-LONGEST_SHOWN = 300  # characters of a value in the table; the record below it is not truncated
+MAX_VALUE_LENGTH = 300  # characters of a value in the table; the record below it is not truncated
 
 
 def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
@@ -73,6 +73,6 @@ def _value(value: Any) -> str:
     if value is None:
         return ""
     text = value if isinstance(value, str) else orjson.dumps(value).decode()
-    if len(text) <= LONGEST_SHOWN:
+    if len(text) <= MAX_VALUE_LENGTH:
         return text
-    return text[:LONGEST_SHOWN] + localized(_("… ({count} characters in total)").format(count=len(text)))
+    return text[:MAX_VALUE_LENGTH] + localized(_("… ({count} characters in total)").format(count=len(text)))

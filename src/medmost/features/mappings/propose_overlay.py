@@ -26,7 +26,7 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str |
     fields: dict[str, dict[str, Any]] = {}
     notes: list[str] = []
     for side, finding in found:
-        change = _place(rule, side, finding)
+        change = _location_patch(rule, side, finding)
         if change is not None:
             fields.setdefault(finding.field, {"name": finding.field})[side.value] = change
         elif finding.risk != "safe":
@@ -40,18 +40,18 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str |
     return HEAD.format(kind=rule.kind) + "".join(notes) + text
 
 
-def _place(rule: KindRule, side: Side, one: SchemaChange) -> dict[str, Any] | None:
-    field = next((field for field in rule.fields if field.name == one.field), None)
+def _location_patch(rule: KindRule, side: Side, change: SchemaChange) -> dict[str, Any] | None:
+    field = next((field for field in rule.fields if field.name == change.field), None)
     place = field.place(side) if field is not None else None
-    if place is None or "[]" in one.at + one.to:  # a member of a list's rows
+    if place is None or "[]" in change.at + change.to:  # a member of a list's rows
         return None
-    if one.what == "renamed":
-        also = [at for at in (place.at, *place.also) if at != one.to]
-        return {"at": one.to, "or": also}
-    if one.formats:
-        return {"as": one.formats[0]}
+    if change.what == "renamed":
+        also = [at for at in (place.at, *place.also) if at != change.to]
+        return {"at": change.to, "or": also}
+    if change.formats:
+        return {"as": change.formats[0]}
     return None
 
 
-def _note(side: Side, one: SchemaChange) -> str:
-    return f"# {side.value}: {one.what} {one.field} ({one.at}) — требует проверки / needs review\n"
+def _note(side: Side, change: SchemaChange) -> str:
+    return f"# {side.value}: {change.what} {change.field} ({change.at}) — требует проверки / needs review\n"

@@ -27,7 +27,7 @@ from medmost.mapping.language import (
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
-HEADS = {
+HEADINGS = {
     "KindRule": _("The data type file"),
     "FieldRule": _("Fields (`fields`, `rows`)"),
     "Place": _("Locations (`gosuslugi`, `emias`)"),
@@ -173,12 +173,14 @@ def page(lang: str) -> str:
     """Return the language reference in Markdown. `lang` is "ru" or "en"."""
     lines = [INTRO.text(lang)]
     for struct in _STRUCTS:
-        lines += [f"## {HEADS[struct.__name__].text(lang)}", ""]
+        lines += [f"## {HEADINGS[struct.__name__].text(lang)}", ""]
         lines += [_("| Key | Description |").text(lang), "| --- | --- |"]
-        for word, required in keywords_of(struct):
-            lines.append(f"| `{word}`{' *' if required else ''} | {_meaning(struct, word).text(lang)} |")
+        for keyword, required in keywords_of(struct):
+            lines.append(
+                f"| `{keyword}`{' *' if required else ''} | {_meaning(struct, keyword).text(lang)} |"
+            )
         lines.append("")
-    lines += [f"## {HEADS['formats'].text(lang)}", ""]
+    lines += [f"## {HEADINGS['formats'].text(lang)}", ""]
     lines += [
         _("| Format | Value type | Representation |").text(lang),
         "| --- | --- | --- |",
@@ -192,14 +194,14 @@ def json_schema() -> dict[str, Any]:
     document = schema()
     for struct in (*_STRUCTS, RowField):
         properties = document["$defs"][struct.__name__]["properties"]
-        for word, __ in keywords_of(struct):
-            message = _meaning(struct, word)
-            properties[word]["description"] = f"{message.ru} · {message.en}"
+        for keyword, __ in keywords_of(struct):
+            message = _meaning(struct, keyword)
+            properties[keyword]["description"] = f"{message.ru} · {message.en}"
     document["$defs"]["Place"]["properties"]["as"]["examples"] = list(LENSES)
     return document
 
 
-def _meaning(struct: type[msgspec.Struct], word: str) -> Message:
+def _meaning(struct: type[msgspec.Struct], keyword: str) -> Message:
     if struct is RowField:
-        return MEANINGS["FieldRule", word]
-    return MEANINGS[struct.__name__, word]
+        return MEANINGS["FieldRule", keyword]
+    return MEANINGS[struct.__name__, keyword]

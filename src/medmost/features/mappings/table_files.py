@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from medmost.features.mappings.tables import tables, words_of
+from medmost.features.mappings.tables import page_labels, tables
 from medmost.files.reports import ReportTable, page, workbook
 from medmost.mapping.compiler import KindMapping
 
@@ -16,7 +16,7 @@ def html(mappings: Mapping[str, KindMapping], lang: str) -> str:
         "field_table_file.html",
         "medmost.features.mappings",
         lang=lang,
-        words=words_of(lang),
+        words=page_labels(lang),
         tables=tables(mappings, lang),
     )
 

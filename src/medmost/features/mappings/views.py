@@ -31,7 +31,7 @@ from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, paginate
 from medmost.web.rendering import render_screen
 
-MOST_CODES: Final = 10
+MAX_CODES: Final = 10
 
 DRIFT_LABELS: Final = Choices(
     {
@@ -57,8 +57,8 @@ RISK_LABELS: Final = Choices(
 async def drift(request: WebRequest, ports: Ports) -> Response[str]:
     """Display the drift findings and the most frequent unknown codes of each field."""
     drifted = await ports.run(ShowDrift())
-    place = request.query_params.get("after", "")
-    findings, more = paginate(drifted.findings, lambda finding: str(finding.id), place)
+    after = request.query_params.get("after", "")
+    findings, more = paginate(drifted.findings, lambda finding: str(finding.id), after)
     codes: dict[tuple[str, str, str], list[str]] = {}
     for unknown in sorted(drifted.codes, key=lambda unknown: -unknown.count):
         codes.setdefault((unknown.system, unknown.kind, unknown.field), []).append(unknown.code)
@@ -69,7 +69,7 @@ async def drift(request: WebRequest, ports: Ports) -> Response[str]:
         more=more,
         patches=drifted.patches,
         codes=codes,
-        most_codes=MOST_CODES,
+        most_codes=MAX_CODES,
         drift_labels=DRIFT_LABELS,
         risk_labels=RISK_LABELS,
     )
@@ -117,8 +117,8 @@ async def mapping_amend(request: WebRequest, ports: Ports, kind: FromPath[str]) 
         kind=kind, field=field, side=side, value=value, means=means, after=after, format="format" in form
     )
     await ports.run(operation)
-    place = "/waiting?state=invalid" if is_code else "/mappings?"
-    return Redirect(f"{place}&said=proposed".replace("?&", "?"), status_code=303)
+    url = "/waiting?state=invalid" if is_code else "/mappings?"
+    return Redirect(f"{url}&said=proposed".replace("?&", "?"), status_code=303)
 
 
 @post("/mappings/{kind:str}/reject", include_in_schema=False, opt=SETTINGS, status_code=303)

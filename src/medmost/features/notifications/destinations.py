@@ -44,12 +44,12 @@ class Forbidden(PermissionError):
 class _ConnectionAttempt(BaseException):
     """The exception that stops a dry run at the plugin's first connection attempt.
 
-    `place` is None if the plugin delivers locally.
+    `endpoint` is None if the plugin delivers locally.
     """
 
     def __init__(self, endpoint: HostPort | None) -> None:
         super().__init__()
-        self.place = endpoint
+        self.endpoint = endpoint
 
 
 class Destinations(msgspec.Struct, frozen=True, kw_only=True):
@@ -187,7 +187,7 @@ def target_host(url: str) -> HostPort | None:
     try:
         plugin.notify(title="medmost", body="medmost")
     except _ConnectionAttempt as attempt:
-        return attempt.place
+        return attempt.endpoint
     finally:
         _current_guard.reset(token)
     return None

@@ -21,9 +21,19 @@ from medmost.domain.values.maintenance_windows import parse
 from medmost.features.notifications.apprise_hooks import send_attempt
 from medmost.features.notifications.contact_urls import UrlTemplates, address_labels, with_method_urls
 from medmost.features.notifications.destinations import PUBLIC_HOSTS, Destinations
-from medmost.features.notifications.rules import Rules, acknowledged, after_restart, list_open_incidents
+from medmost.features.notifications.rules import (
+    NotificationRules,
+    acknowledged,
+    after_restart,
+    list_open_incidents,
+)
 from medmost.features.notifications.sender import apprise_send, recipients
-from medmost.features.notifications.silences import NO_PREFERENCES, ConsoleContact, NotifyPreferences, Silence
+from medmost.features.notifications.silences import (
+    NO_PREFERENCES,
+    ConsoleContact,
+    NotifyPreferences,
+    SilenceRule,
+)
 from medmost.features.notifications.state import Event, Notification, NotifierState, QueuedNotification
 from medmost.features.notifications.texts import render_test_notification
 from medmost.i18n.names import Lang, Titles
@@ -35,55 +45,58 @@ MAX_QUIET_HOURS: Final = timedelta(days=1)
 
 def post(
     state: NotifierState,
-    notice: Notification,
-    people: Mapping[int, Recipient],
+    notification: Notification,
+    recipients: Mapping[int, Recipient],
     night: str,
-    silences: Sequence[Silence] = (),
+    silences: Sequence[SilenceRule] = (),
 ) -> NotifierState:
     """Return the state with the notification queued for every address of every matching contact.
 
     If a silence applies, the notification is postponed. It is canceled if the incident ends in the meantime.
     """
-    already_notified = state.told.get(notice.incident, ())
+    already_notified = state.told.get(notification.incident, ())
     recipient_ids = [
         number
-        for number, person in people.items()
-        if _should_notify(person, number, notice, already_notified)
+        for number, person in recipients.items()
+        if _should_notify(person, number, notification, already_notified)
     ]
     silenced_until = max(
-        (silence.until for silence in silences if not notice.over and silence.covers(notice)), default=None
+        (silence.until for silence in silences if not notification.over and silence.covers(notification)),
+        default=None,
     )
     pending = [
         QueuedNotification(
-            notice=notice,
+            notice=notification,
             to=(number, url_index),
-            not_before=max(_send_time(people[number], notice, night), silenced_until or notice.at),
-            waits=_is_cancelable(people[number], notice, silenced_until),
+            not_before=max(
+                _send_time(recipients[number], notification, night), silenced_until or notification.at
+            ),
+            waits=_is_cancelable(recipients[number], notification, silenced_until),
         )
         for number in recipient_ids
-        for url_index in range(len(people[number].urls))
+        for url_index in range(len(recipients[number].urls))
     ]
     notified_by_incident = {
-        name: contact_ids for name, contact_ids in state.told.items() if name != notice.incident
+        name: contact_ids for name, contact_ids in state.told.items() if name != notification.incident
     }
     # Contacts with a cancelable notification are added when it is delivered.
-    if notice.incident and not notice.over:
-        notified_by_incident[notice.incident] = tuple(
+    if notification.incident and not notification.over:
+        notified_by_incident[notification.incident] = tuple(
             {
                 *already_notified,
                 *(
                     number
                     for number in recipient_ids
-                    if not _is_cancelable(people[number], notice, silenced_until)
+                    if not _is_cancelable(recipients[number], notification, silenced_until)
                 ),
             }
         )
     return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), told=notified_by_incident)
 
 
-def _is_cancelable(person: Recipient, notice: Notification, silenced_until: datetime | None) -> bool:
+def _is_cancelable(person: Recipient, notification: Notification, silenced_until: datetime | None) -> bool:
     """Return whether the notification is delayed, and so can be canceled by an acknowledgment or recovery."""
-    return not notice.over and (bool(person.after) or silenced_until is not None)
+    return not notification.over and (bool(person.after) or silenced_until is not None)
 
 
 def mark_notified(state: NotifierState, pending: QueuedNotification) -> NotifierState:
@@ -125,19 +138,21 @@ def _needs_attention(state: NotifierState, incident: str) -> bool:
 
 
 def _should_notify(
-    person: Recipient, contact_id: int, notice: Notification, already_notified: tuple[int, ...]
+    person: Recipient, contact_id: int, notification: Notification, already_notified: tuple[int, ...]
 ) -> bool:
     # Every contact who was notified of the incident gets the recovery, even if off duty.
-    if notice.over:
+    if notification.over:
         return contact_id in already_notified
-    subscribed = person.wants(notice.group, notice.system, notice.kind, critical=notice.critical)
-    return subscribed and person.on_duty((notice.at + timedelta(minutes=person.after)).timestamp())
+    subscribed = person.wants(
+        notification.group, notification.system, notification.kind, critical=notification.critical
+    )
+    return subscribed and person.on_duty((notification.at + timedelta(minutes=person.after)).timestamp())
 
 
-def _send_time(person: Recipient, notice: Notification, night: str) -> datetime:
+def _send_time(person: Recipient, notification: Notification, night: str) -> datetime:
     """Return the earliest send time, after the contact's escalation delay and any quiet hours."""
-    at = notice.at if notice.over else notice.at + timedelta(minutes=person.after)
-    window = parse(night) if night and not notice.critical else None
+    at = notification.at if notification.over else notification.at + timedelta(minutes=person.after)
+    window = parse(night) if night and not notification.critical else None
     if window is None:
         return at
     send_at = at
@@ -204,7 +219,7 @@ class Notifier:
         self._save = save
         self._send = send
         self.destinations = destinations
-        self._rules = Rules(quiet=timedelta(seconds=quiet), lang=lang, titles=dict(titles))
+        self._rules = NotificationRules(quiet=timedelta(seconds=quiet), lang=lang, titles=dict(titles))
         self._state: NotifierState | None = None
         self._saved_state: NotifierState | None = None  # the last state passed to `save`
         self._state_lock = asyncio.Lock()
@@ -214,8 +229,8 @@ class Notifier:
         """Record an event. Any resulting notifications are sent later, by `tick`."""
         async with self._state_lock:
             self._owns_state = True
-            state, notices = self._rules.event(await self._current_state(), event)
-            self._state = self._enqueue(state, notices)
+            state, notifications = self._rules.event(await self._current_state(), event)
+            self._state = self._enqueue(state, notifications)
             # Rejections can arrive by the thousand, so their count is saved on the next tick.
             if event.kind != "refused":
                 await self._save_if_changed()
@@ -229,8 +244,8 @@ class Notifier:
                 or self._clock() - self._refreshed_at >= PREFERENCES_REFRESH_INTERVAL
             ):
                 await self._refresh_preferences()
-            state, notices = self._rules.tick(await self._current_state(), self._clock())
-            self._state = self._enqueue(state, notices)
+            state, notifications = self._rules.tick(await self._current_state(), self._clock())
+            self._state = self._enqueue(state, notifications)
             await self._save_if_changed()
         async with self._send_lock:
             addresses = {pending.to for pending in self._state.outbox}
@@ -252,15 +267,16 @@ class Notifier:
             )
 
     @property
-    def people(self) -> Mapping[int, Recipient]:
+    def recipients(self) -> Mapping[int, Recipient]:
         """All contacts by ID: first those from the configuration, then those added in the console.
 
         The ID of a configured contact is its index. `urls` includes the URLs of the contact's email, chat and
         phone.
         """
-        people = dict(enumerate(self._contacts.people)) | self._preferences.people
+        recipients = dict(enumerate(self._contacts.people)) | self._preferences.people
         return {
-            contact_id: with_method_urls(person, self._url_templates) for contact_id, person in people.items()
+            contact_id: with_method_urls(person, self._url_templates)
+            for contact_id, person in recipients.items()
         }
 
     async def unacknowledged(self) -> list[str]:
@@ -275,17 +291,19 @@ class Notifier:
             await self._refresh_preferences()
             return list_open_incidents(self._state or NotifierState())
 
-    async def trial(self) -> list[dict[str, object]]:
+    async def send_test(self) -> list[dict[str, object]]:
         """Send a test notification to every address immediately, and return which addresses accepted it.
 
         The results identify an address only by its contact method or URL scheme.
         """
-        notice = render_test_notification(self._clock(), self._lang)
+        notification = render_test_notification(self._clock(), self._lang)
         results: list[dict[str, object]] = []
         await self.refresh_preferences()
-        for contact_id, person in self.people.items():
+        for contact_id, person in self.recipients.items():
             for url_index, channel in enumerate(address_labels(person)):
-                pending = QueuedNotification(notice=notice, to=(contact_id, url_index), not_before=notice.at)
+                pending = QueuedNotification(
+                    notice=notification, to=(contact_id, url_index), not_before=notification.at
+                )
                 names = await self._recipients((contact_id, url_index))
                 accepted = all([await self._try_send(pending, name) for name in names])
                 results.append({"name": person.name, "channel": channel, "taken": accepted})
@@ -301,10 +319,10 @@ class Notifier:
             await self._save(self._state)
             self._saved_state = self._state
 
-    def _enqueue(self, state: NotifierState, notices: list[Notification]) -> NotifierState:
-        for notice in notices:
-            log.warning("notification created", code=notice.code, title=notice.title)
-            state = post(state, notice, self.people, self._night, self._preferences.silences)
+    def _enqueue(self, state: NotifierState, notifications: list[Notification]) -> NotifierState:
+        for notification in notifications:
+            log.warning("notification created", code=notification.code, title=notification.title)
+            state = post(state, notification, self.recipients, self._night, self._preferences.silences)
         return prune_state(state)
 
     async def _send_to_address(self, address: tuple[int, int]) -> None:
@@ -366,7 +384,7 @@ class Notifier:
             await self._save_if_changed()
 
     async def _recipients(self, address: tuple[int, int]) -> tuple[str, ...]:
-        person = self.people.get(address[0])
+        person = self.recipients.get(address[0])
         url_exists = person is not None and address[1] < len(person.urls)
         return (
             await asyncio.to_thread(recipients, person.urls[address[1]]) if person and url_exists else ("",)
@@ -374,7 +392,7 @@ class Notifier:
 
     async def _try_send(self, pending: QueuedNotification, recipient: str) -> bool:
         contact_id, url_index = pending.to
-        person = self.people.get(contact_id)
+        person = self.recipients.get(contact_id)
         if person is None or url_index >= len(person.urls):
             log.warning("notification dropped: its address is no longer configured", code=pending.notice.code)
             return True

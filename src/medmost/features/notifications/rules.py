@@ -66,7 +66,7 @@ _RECOVERY_TEXTS: Final = {"outage": "clear", "stale": "fresh"}
 """The text key of the recovery notification, for the groups that have one."""
 
 
-class Rules(msgspec.Struct, frozen=True, kw_only=True):
+class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
     """The notification rules.
 
     `quiet` is how long a system must be unreachable before an outage is announced, and how long it must be
@@ -85,40 +85,40 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         key = _incident_key(group, event)
         incident = state.spells.get(key)
         if event.kind in _END_EVENTS:
-            updated, notices = self._handle_end(group, incident, event.at)
+            updated, notifications = self._handle_end(group, incident, event.at)
         else:
-            updated, notices = self._handle_start(group, incident, event)
-        return (state if updated is incident else _with_incident(state, key, updated)), notices
+            updated, notifications = self._handle_start(group, incident, event)
+        return (state if updated is incident else _with_incident(state, key, updated)), notifications
 
     def tick(self, state: NotifierState, now: datetime) -> tuple[NotifierState, list[Notification]]:
         """Advance the state to `now`, and return the new state and the notifications that became due."""
-        notices: list[Notification] = []
+        notifications: list[Notification] = []
         for key, incident in state.spells.items():
-            updated, new_notices = self._advance(key.partition("|")[0], incident, now)
-            notices += new_notices
+            updated, new_notifications = self._advance(key.partition("|")[0], incident, now)
+            notifications += new_notifications
             if updated is not incident:
                 state = _with_incident(state, key, updated)
         for key, digest in state.digests.items():
-            updated_digest, new_notices = self._flush_digest(digest, now)
-            notices += new_notices
+            updated_digest, new_notifications = self._flush_digest(digest, now)
+            notifications += new_notifications
             if updated_digest is not digest:
                 state = _with_digest(state, key, updated_digest)
-        return state, notices
+        return state, notifications
 
     def _handle_start(
         self, group: str, incident: OngoingIncident | None, event: Event
     ) -> tuple[OngoingIncident | None, list[Notification]]:
-        new_notices: list[Notification] = []
+        new_notifications: list[Notification] = []
         # Close an incident that recovered long enough ago before starting the next one.
         if incident is not None:
-            incident, new_notices = self._advance(group, incident, event.at)
+            incident, new_notifications = self._advance(group, incident, event.at)
         if incident is None:
             incident = OngoingIncident(event=event)
             if group in _IMMEDIATE_GROUPS:
-                return self._announce(group, incident, event.at, new_notices)
+                return self._announce(group, incident, event.at, new_notifications)
         elif incident.calm_since is not None:
             incident = msgspec.structs.replace(incident, calm_since=None)
-        return incident, new_notices
+        return incident, new_notifications
 
     def _handle_end(
         self, group: str, incident: OngoingIncident | None, at: datetime
@@ -126,10 +126,10 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         if incident is None or incident.calm_since is not None:
             return incident, []
         # The incident may have lasted long enough to be announced without a tick in between.
-        updated, new_notices = self._advance(group, incident, at)
+        updated, new_notifications = self._advance(group, incident, at)
         if updated is None or not updated.announced:
-            return None, new_notices
-        return msgspec.structs.replace(updated, calm_since=at), new_notices
+            return None, new_notifications
+        return msgspec.structs.replace(updated, calm_since=at), new_notifications
 
     def _advance(
         self, group: str, incident: OngoingIncident, now: datetime
@@ -146,10 +146,10 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         return incident, []
 
     def _announce(
-        self, group: str, incident: OngoingIncident, at: datetime, earlier_notices: list[Notification]
+        self, group: str, incident: OngoingIncident, at: datetime, earlier_notifications: list[Notification]
     ) -> tuple[OngoingIncident | None, list[Notification]]:
-        notice = self._build_notification(group, group, incident.event, at)
-        return msgspec.structs.replace(incident, announced=True), [*earlier_notices, notice]
+        notification = self._build_notification(group, group, incident.event, at)
+        return msgspec.structs.replace(incident, announced=True), [*earlier_notifications, notification]
 
     def _add_to_digest(self, state: NotifierState, event: Event) -> NotifierState:
         key = _incident_key(_DIGEST_EVENTS[event.kind][0], event)
@@ -170,8 +170,8 @@ class Rules(msgspec.Struct, frozen=True, kw_only=True):
         if not due:
             return digest, []
         group, text = _DIGEST_EVENTS[digest.event.kind]
-        notice = self._build_notification(text, group, digest.event, now, digest.count)
-        return msgspec.structs.replace(digest, count=0, sent=now), [notice]
+        notification = self._build_notification(text, group, digest.event, now, digest.count)
+        return msgspec.structs.replace(digest, count=0, sent=now), [notification]
 
     def _build_notification(
         self, text: str, group: str, event: Event, at: datetime, count: int = 1, *, over: bool = False

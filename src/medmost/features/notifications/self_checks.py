@@ -18,7 +18,7 @@ EXPIRY_THRESHOLDS: Final = (
     (30, "MM-CERTIFICATE-MONTH"),
 )
 """Certificate expiry thresholds in days, most severe first."""
-PATIENCE: Final = 10.0
+TIMEOUT_SECONDS: Final = 10.0
 
 
 def certificate_events(days: int | None, system: str, at: datetime) -> list[Event]:
@@ -40,12 +40,12 @@ def disk_event(free_bytes: int, min_gigabytes: float, at: datetime) -> Event:
     return Event(kind="disk" if low else "disk-ok", at=at, system="", code="MM-DISK-LOW")
 
 
-async def beat(url: str) -> bool:
+async def send_heartbeat_request(url: str) -> bool:
     """Send a heartbeat, and return whether the request succeeded.
 
     `url` belongs to an external monitor, such as healthchecks.io, which raises an alert if heartbeats stop.
     """
-    timeout = aiohttp.ClientTimeout(total=PATIENCE)
+    timeout = aiohttp.ClientTimeout(total=TIMEOUT_SECONDS)
     try:
         async with aiohttp.ClientSession(timeout=timeout) as session, session.get(url) as response:
             succeeded = response.status < 400

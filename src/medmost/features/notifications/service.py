@@ -37,7 +37,7 @@ from medmost.features.notifications.schemas import (
 )
 from medmost.features.notifications.schemas import Silence as SilenceResponse
 from medmost.features.notifications.sender import is_valid_url
-from medmost.features.notifications.silences import ConsoleContact, Silence
+from medmost.features.notifications.silences import ConsoleContact, SilenceRule
 from medmost.logging import mask_user_text
 from medmost.store import settings
 from medmost.store.transaction import Transaction
@@ -70,7 +70,7 @@ async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknow
 
 async def send_test_notices(app: App, _: SendTestNotices) -> list[Taken]:
     """Send a test notification to every address, and return which addresses accepted it."""
-    return msgspec.convert(await app.notifier.trial(), list[Taken])
+    return msgspec.convert(await app.notifier.send_test(), list[Taken])
 
 
 async def show_rules(app: App, _: ShowRules) -> Rules:
@@ -79,7 +79,7 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
     Only the scheme of each URL is returned, because the rest may contain a password.
     """
     await app.notifier.refresh_preferences()
-    now, notices = _now(app), app.config.notices
+    now, settings = _now(app), app.config.notices
     people = [
         {
             **msgspec.to_builtins(person),
@@ -87,7 +87,7 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
             "on_duty": person.on_duty(now.timestamp()),
             "channels": address_labels(person),
         }
-        for number, person in app.notifier.people.items()
+        for number, person in app.notifier.recipients.items()
     ]
     active_silences = [
         silence for silence in await app.database.read(silences.silences) if silence.until > now
@@ -96,11 +96,11 @@ async def show_rules(app: App, _: ShowRules) -> Rules:
         people=msgspec.convert(people, list[Contact]),
         silences=msgspec.convert(msgspec.to_builtins(active_silences), list[SilenceResponse]),
         events=list(EVENTS),
-        quiet_seconds=notices.quiet,
-        night=notices.night,
-        heartbeat=bool(notices.heartbeat),
-        lang=notices.lang,
-        ways=list(notices.ways),
+        quiet_seconds=settings.quiet,
+        night=settings.night,
+        heartbeat=bool(settings.heartbeat),
+        lang=settings.lang,
+        ways=list(settings.ways),
     )
 
 
@@ -167,7 +167,7 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
         )
     resolve_kinds(app, kind or None)
     until, reason = now + timedelta(minutes=request.minutes), mask_user_text(request.reason[:500])
-    silence = Silence(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
+    silence = SilenceRule(group=group, system=system, kind=kind, until=until, by=request.actor, why=reason)
 
     def write(tx: Transaction) -> None:
         silences.add_silence(tx, silence, now)

@@ -27,7 +27,7 @@ SILENCES: Final = "notices.silences"
 MAX_SILENCES: Final = 100
 
 
-class Silence(msgspec.Struct, frozen=True, kw_only=True):
+class SilenceRule(msgspec.Struct, frozen=True, kw_only=True):
     """A rule that postpones matching notifications until `until`.
 
     An empty `group`, `system` or `kind` matches any value. If the incident ends during the silence, its
@@ -41,13 +41,13 @@ class Silence(msgspec.Struct, frozen=True, kw_only=True):
     by: str
     why: str = ""
 
-    def covers(self, notice: Notification) -> bool:
+    def covers(self, notification: Notification) -> bool:
         """Return whether this silence applies. A silence for one kind never covers a system-wide incident."""
         return (
-            notice.at < self.until
-            and self.group in ("", notice.group)
-            and self.system in ("", notice.system)
-            and self.kind in ("", notice.kind)
+            notification.at < self.until
+            and self.group in ("", notification.group)
+            and self.system in ("", notification.system)
+            and self.kind in ("", notification.kind)
         )
 
 
@@ -65,7 +65,7 @@ class NotifyPreferences(msgspec.Struct, frozen=True, kw_only=True):
     """The stored preferences. `people` contains the contacts added in the console, by ID."""
 
     people: dict[int, ConsoleContact] = {}
-    silences: tuple[Silence, ...] = ()
+    silences: tuple[SilenceRule, ...] = ()
     acknowledged: datetime | None = None
 
 
@@ -86,13 +86,13 @@ def read(tx: Transaction, cipher: Cipher) -> NotifyPreferences:
     )
 
 
-def silences(tx: Transaction) -> tuple[Silence, ...]:
+def silences(tx: Transaction) -> tuple[SilenceRule, ...]:
     """Return all stored silences, including expired ones."""
     stored = settings.setting(tx, SILENCES)
-    return msgspec.json.decode(stored, type=tuple[Silence, ...]) if stored else ()
+    return msgspec.json.decode(stored, type=tuple[SilenceRule, ...]) if stored else ()
 
 
-def add_silence(tx: Transaction, silence: Silence, now: datetime) -> None:
+def add_silence(tx: Transaction, silence: SilenceRule, now: datetime) -> None:
     """Store a silence and delete the expired ones.
 
     Raises:
@@ -113,5 +113,5 @@ def remove_silence(tx: Transaction, index: int, now: datetime) -> bool:
     return True
 
 
-def _save_silences(tx: Transaction, silences: Sequence[Silence]) -> None:
+def _save_silences(tx: Transaction, silences: Sequence[SilenceRule]) -> None:
     settings.set_setting(tx, SILENCES, msgspec.json.encode(list(silences)).decode())

@@ -151,7 +151,7 @@ def report_stall(tx: Transaction, now: float) -> None:
     if latest is None:
         return
     reported = settings.setting(tx, "standstill") == str(latest.id)
-    if latest.stands_still(now) != reported:
+    if latest.is_stalled(now) != reported:
         events.add_event(tx, now, "still-ok" if reported else "still", "", "", "MM-RUN-STILL")
         settings.set_setting(tx, "standstill", "" if reported else str(latest.id))
 

@@ -114,7 +114,7 @@ def schedule_audit(tx: Transaction, settings: AuditSettings, now: float) -> int 
         unfinished = slices.count_by_state(tx, slices.of_run(last_scheduled.id))
         if last_scheduled.state != "lost" or not unfinished.get("done"):
             return None
-    wish: dict[str, object] = {"repair": True} if settings.repair else {}
+    options: dict[str, object] = {"repair": True} if settings.repair else {}
     if settings.rotation_days > 1:
-        wish["scope"] = "nightly"
-    return runs.enqueue(tx, "audit", SCHEDULE, wish, now)
+        options["scope"] = "nightly"
+    return runs.enqueue(tx, "audit", SCHEDULE, options, now)

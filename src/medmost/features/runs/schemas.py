@@ -7,8 +7,8 @@ from typing import Any, Literal
 from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
-from medmost.features.runs.audit.schemas import Finding, KindCounts, Scope, VerifiedSlice
-from medmost.features.status.schemas import Synced, is_level
+from medmost.features.runs.audit.schemas import AuditFinding, KindCounts, Scope, VerifiedSlice
+from medmost.features.status.schemas import Synced, is_in_sync
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
@@ -27,7 +27,7 @@ class Repaired(Struct):
     queued: int = 0
     listed: int = 0
     released: int = 0  # pairs released from quarantine
-    left: list[Finding] = []
+    left: list[AuditFinding] = []
 
 
 class UnsentKind(Struct):
@@ -52,8 +52,8 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
     finished: str
     mapping: str
     kinds: dict[str, KindCounts]
-    findings: list[Finding]
-    foreign: list[Finding]
+    findings: list[AuditFinding]
+    foreign: list[AuditFinding]
     scope: Scope = "full"
     partial: list[str] = []
     slices: list[VerifiedSlice] = []
@@ -196,7 +196,7 @@ class ComparedKinds(Struct):
 
     healthy: bool
     kinds: dict[str, dict[str, int]]
-    findings: list[Finding]
+    findings: list[AuditFinding]
 
 
 class Migrated(Synced, kw_only=True):
@@ -230,7 +230,9 @@ class Migrate(WriteOperation[Migrated | PlannedMigration]):
     def exit_code(self, response: Migrated | PlannedMigration) -> int:
         if response.errors or isinstance(response, PlannedMigration):
             return int(bool(response.errors))
-        return int(not is_level(response.status) or bool(response.compared and not response.compared.healthy))
+        return int(
+            not is_in_sync(response.status) or bool(response.compared and not response.compared.healthy)
+        )
 
 
 class Progress(Struct, kw_only=True):

@@ -140,7 +140,7 @@ def _response_fields(run: runs.RunRow, now: float) -> dict[str, Any]:
             if timestamp is None
             else datetime.fromtimestamp(timestamp, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         )
-    return fields | {"stands_still": run.stands_still(now)}
+    return fields | {"stands_still": run.is_stalled(now)}
 
 
 def _parse_run_type(name: str) -> runs.RunType:

@@ -27,7 +27,7 @@ STALLED_AFTER_SECONDS = 900.0
 """The number of seconds without progress after which a run is considered stalled."""
 LOST_AFTER_SECONDS = 4 * STALLED_AFTER_SECONDS
 """The number of seconds without progress after which a run is marked as lost."""
-MOST_REPORTS = 60
+MAX_REPORTS = 60
 """The number of full reports retained for each type of run. Older summaries remain for the trend."""
 _COLUMNS = (
     "id, what, state, actor, wish, asked_at, started_at, beat_at, finished_at, progress, summary, "
@@ -52,7 +52,7 @@ class RunRow(msgspec.Struct, frozen=True, kw_only=True):
     signed_at: float | None = None
     signed_by: str | None = None
 
-    def stands_still(self, now: float) -> bool:
+    def is_stalled(self, now: float) -> bool:
         """Return whether the run is in progress but has stalled."""
         return (
             self.state == "running"
@@ -61,15 +61,15 @@ class RunRow(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def enqueue(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
+def enqueue(tx: Transaction, what: RunType, actor: str, options: dict[str, Any], at: float) -> int:
     """Queue a run and return its ID. A worker claims it with `take`."""
-    json_columns = {"wish": orjson.dumps(wish).decode(), "progress": "{}", "summary": "{}"}
+    json_columns = {"wish": orjson.dumps(options).decode(), "progress": "{}", "summary": "{}"}
     return insert_returning_id(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **json_columns)
 
 
-def start(tx: Transaction, what: RunType, actor: str, wish: dict[str, Any], at: float) -> int:
+def start(tx: Transaction, what: RunType, actor: str, options: dict[str, Any], at: float) -> int:
     """Create a run that starts immediately, and return its ID."""
-    id_ = enqueue(tx, what, actor, wish, at)
+    id_ = enqueue(tx, what, actor, options, at)
     _start(tx, id_, at)
     return id_
 
@@ -112,7 +112,7 @@ def save_summary(tx: Transaction, id_: int, summary: dict[str, Any]) -> None:
 def end(
     tx: Transaction, id_: int, state: State, summary: dict[str, Any], report: dict[str, Any] | None, at: float
 ) -> None:
-    """Store the result of a run, and purge all but the newest `MOST_REPORTS` reports of its type."""
+    """Store the result of a run, and purge all but the newest `MAX_REPORTS` reports of its type."""
     compressed = None if report is None else zlib.compress(orjson.dumps(report), 6)
     tx.execute(
         "UPDATE run SET state = ?, summary = ?, report = ?, beat_at = ?, finished_at = ? WHERE id = ?",
@@ -124,7 +124,7 @@ def end(
         "AND id NOT IN (SELECT id FROM run WHERE report IS NOT NULL AND what = (SELECT what FROM "
         "run WHERE id = ?) "
         "ORDER BY id DESC LIMIT ?)",
-        (id_, id_, MOST_REPORTS),
+        (id_, id_, MAX_REPORTS),
     )
 
 

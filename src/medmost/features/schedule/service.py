@@ -39,7 +39,7 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
             cursors.cycle_finish_times(tx),
             live_settings.changes(tx),
             {side: inbox.last_received_at(tx, side) for side in BOTH},
-            pause_store.standing(tx),
+            pause_store.active(tx),
         )
     )
 

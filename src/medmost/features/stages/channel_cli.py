@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import typer
 
-from medmost.features.stages.schemas import ForgetChannel
+from medmost.features.stages.schemas import ResetChannel
 from medmost.terminal.execute import run_and_confirm
 from medmost.terminal.options import Config, Json, KindArgument
 
@@ -14,4 +14,4 @@ app = typer.Typer()
 @app.command("forget")
 def channel_forget(kind: KindArgument, config: Config = None, json: Json = False) -> None:
     """Remove a stopped data type's pairings with Gosuslugi records, so that it can use another channel."""
-    run_and_confirm(config, ForgetChannel(kind=kind), json)
+    run_and_confirm(config, ResetChannel(kind=kind), json)

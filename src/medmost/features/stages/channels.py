@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from medmost.app import App
 from medmost.features.common.service import resolve_kinds
-from medmost.features.stages.schemas import ForgetChannel, ForgottenRecords
+from medmost.features.stages.schemas import ChannelReset, ResetChannel
 from medmost.sync.engine import channel_changes
 
 
-async def forget_channel(app: App, request: ForgetChannel) -> ForgottenRecords:
+async def reset_channel(app: App, request: ResetChannel) -> ChannelReset:
     """Clear the Gosuslugi side of a kind's pairs so that the kind can use another channel.
 
     Raise the same errors as `channel_changes.reset_channel`.
     """
     (kind,) = resolve_kinds(app, request.kind)
     count = await channel_changes.reset_channel(app.context, app.database, kind, request.actor)
-    return ForgottenRecords(kind, count)
+    return ChannelReset(kind, count)

@@ -42,7 +42,7 @@ def end(tx: Transaction, of: str) -> None:
     tx.execute("DELETE FROM setting WHERE name = ?", (_SETTING_PREFIX + of,))
 
 
-def standing(tx: Transaction) -> dict[str, Pause]:
+def active(tx: Transaction) -> dict[str, Pause]:
     """Return the current pauses, keyed by kind or system. A pause set by an older release has no author."""
     rows = tx.execute("SELECT value FROM setting WHERE name LIKE ?", (f"{_SETTING_PREFIX}%",))
     details = {

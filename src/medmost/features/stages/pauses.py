@@ -58,7 +58,7 @@ async def end_expired_pauses(app: App) -> list[str]:
     def write(tx: Transaction) -> list[str]:
         expired = [
             pause.of
-            for pause in pause_store.standing(tx).values()
+            for pause in pause_store.active(tx).values()
             if pause.until is not None and pause.until <= now
         ]
         for target in expired:
@@ -69,9 +69,7 @@ async def end_expired_pauses(app: App) -> list[str]:
             )
         return expired
 
-    if not await app.database.read(
-        lambda tx: any(pause.until for pause in pause_store.standing(tx).values())
-    ):
+    if not await app.database.read(lambda tx: any(pause.until for pause in pause_store.active(tx).values())):
         return []
     expired = await app.database.write(write)
     if expired:

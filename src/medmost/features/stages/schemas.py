@@ -147,7 +147,7 @@ class SetPause(WriteOperation[dict[str, list[str]]]):
     minutes: int | None = None
 
 
-class ForgottenRecords(Struct):
+class ChannelReset(Struct):
     """The number of pairs whose Gosuslugi side a channel reset cleared."""
 
     kind: str
@@ -155,7 +155,7 @@ class ForgottenRecords(Struct):
 
 
 @operation("channel.forget", Right.SETTINGS)
-class ForgetChannel(WriteOperation[ForgottenRecords]):
+class ResetChannel(WriteOperation[ChannelReset]):
     """Clear the stored Gosuslugi records of a data type so that it can use another channel"""
 
     kind: str

@@ -21,7 +21,7 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
     """Return the stage, safety stop, pause and pending proposal of each kind."""
 
     def query(tx: Transaction) -> dict[str, KindState]:
-        proposals, pauses = trials.proposals(tx), pause_store.standing(tx)
+        proposals, pauses = trials.proposals(tx), pause_store.active(tx)
         return {
             kind: KindState(
                 stage,
@@ -43,12 +43,12 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
     """Change a kind's stage, or propose the change if it needs a second user's approval.
 
     A change that does not increase the share of writes takes effect immediately. Raise the same errors as
-    `transitions.ask`.
+    `transitions.request_change`.
     """
     (kind,), settings = resolve_kinds(app, request.kind), app.config.gate
     return await _apply_change(
         app,
-        lambda tx: transitions.ask(
+        lambda tx: transitions.request_change(
             tx, app.context, settings, kind, request.stage, request.actor, deletes=request.alone
         ),
     )

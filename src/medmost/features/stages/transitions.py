@@ -32,7 +32,7 @@ ROLLBACK_CODE = "MM-GATE-BACK"
 """The code of the notification for an automatic rollback. It is resolved when a user changes the stage."""
 
 
-def ask(
+def request_change(
     tx: Transaction,
     context: Context,
     gate: GateSettings,
@@ -91,7 +91,7 @@ def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, ac
 
 
 def allowed_stages(tx: Transaction, context: Context, gate: GateSettings, kind: str) -> list[str]:
-    """Return the stages that `ask` would currently accept, most restrictive first."""
+    """Return the stages that `request_change` would currently accept, most restrictive first."""
     current_share, allowed = _current_stage(tx, kind).share, list[str]()
     for stage in stages_of(kind):
         try:

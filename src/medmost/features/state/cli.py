@@ -168,7 +168,7 @@ def retention(json: Json = False, config: Config = None) -> None:
     out.print(table)
 
 
-async def _query(config: Settings, look: Callable[[Transaction], T]) -> T:
+async def _query(config: Settings, query: Callable[[Transaction], T]) -> T:
     """Run a read-only query on the state database. This is safe while medmost is running."""
     import sqlite3
 
@@ -177,13 +177,13 @@ async def _query(config: Settings, look: Callable[[Transaction], T]) -> T:
 
         database = await open_state(config)
         try:
-            return await database.read(look)
+            return await database.read(query)
         finally:
             await database.close()
     if not config.state.path.exists():
         raise Fatal("MM-CLI-STATE", _("the state database does not exist yet"))
     with closing(sqlite3.connect(f"{config.state.path.absolute().as_uri()}?mode=ro", uri=True)) as file:
-        return look(file)
+        return query(file)
 
 
 def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
@@ -214,13 +214,16 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
 
 def restore_summary(result: Restored) -> dict[str, Any]:
     """Return the path of the previous database and the number of consent withdrawals copied from it."""
-    return {"previous_database": str(result.kept) if result.kept else None, "withdrawals": result.revoked}
+    return {
+        "previous_database": str(result.previous) if result.previous else None,
+        "withdrawals": result.revoked,
+    }
 
 
 def print_restored(result: dict[str, Any]) -> None:
     withdrawals = result["withdrawals"]
-    kept = result["previous_database"] or localized(pgettext("state", "none"))
-    print_localized(_("Restored. Previous database: {kept}").format(kept=kept))
+    previous = result["previous_database"] or localized(pgettext("state", "none"))
+    print_localized(_("Restored. Previous database: {kept}").format(kept=previous))
     if withdrawals is None:
         print_localized(
             _(

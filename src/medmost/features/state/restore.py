@@ -36,11 +36,11 @@ class Restored(msgspec.Struct):
     """The result of a restore.
 
     Attributes:
-        kept: The path to which the previous database was moved, if there was one.
+        previous: The path to which the previous database was moved, if there was one.
         revoked: The number of links revoked since the backup, or None if it cannot be determined.
     """
 
-    kept: Path | None
+    previous: Path | None
     revoked: int | None
 
 
@@ -82,14 +82,14 @@ def restore_state(config: Config, backup: Path) -> Restored:
                     key_ring.increment_version(connection)
                 revoked = make_ready(connection, config, ended)
                 connection.execute("COMMIT")
-            kept = _set_aside(state)
+            previous = _set_aside(state)
             os.replace(fresh, state)  # noqa: PTH105  # atomic within a file system
         except (OSError, sqlite3.Error) as error:
             raise translate_file_error(state, error) or _unwritable(state, error) from error
         finally:
             for tail in ("", "-wal", "-shm"):
                 fresh.with_name(fresh.name + tail).unlink(missing_ok=True)
-        return Restored(kept, None if ended is None else revoked)
+        return Restored(previous, None if ended is None else revoked)
     finally:
         lock.release()
 
@@ -190,12 +190,12 @@ def _set_aside(state: Path) -> Path | None:
     """Rename the previous database and its write-ahead log, and return the new path."""
     if not state.exists():
         return None
-    kept = state.with_name(f"{state.name}.before-{time.strftime('%Y%m%d-%H%M%S')}")
+    previous = state.with_name(f"{state.name}.before-{time.strftime('%Y%m%d-%H%M%S')}")
     for suffix in ("-wal", "-shm", ""):
         part = state.with_name(state.name + suffix)
         if part.exists():
-            os.replace(part, kept.with_name(kept.name + suffix))  # noqa: PTH105  # atomic within a file system
-    return kept
+            os.replace(part, previous.with_name(previous.name + suffix))  # noqa: PTH105  # atomic within a file system
+    return previous
 
 
 def _unwritable(state: Path, error: Exception) -> Fatal:

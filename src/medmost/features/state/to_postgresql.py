@@ -24,13 +24,13 @@ _SIZE = (1 << 64) - 1
 
 
 def copy_to_postgresql(
-    source: Path, url: str, password: str | None, told: Callable[[str, int], None]
+    source: Path, url: str, password: str | None, on_progress: Callable[[str, int], None]
 ) -> dict[str, int]:
     """Copy all tables and return the number of rows in each.
 
-    `told` is called after each table with its name and row count. No process may write to the source during
-    the copy. Checksums of the source and target rows are compared after each table is written and before the
-    commit.
+    `on_progress` is called after each table with its name and row count. No process may write to the source
+    during the copy. Checksums of the source and target rows are compared after each table is written and
+    before the commit.
 
     Raises:
         Fatal: The target is not empty, or the copied data differs from the source.
@@ -44,7 +44,8 @@ def copy_to_postgresql(
             upgrade.upgrade_server(connection)
             with without_limits(connection), connection.transaction():
                 return {
-                    table.name: _move_table(file, connection, table, told) for table in metadata.sorted_tables
+                    table.name: _move_table(file, connection, table, on_progress)
+                    for table in metadata.sorted_tables
                 }
     except psycopg.Error as error:
         raise as_unusable(error) from error
@@ -53,7 +54,10 @@ def copy_to_postgresql(
 
 
 def _move_table(
-    file: sqlite3.Connection, connection: psycopg.Connection, table: Table, told: Callable[[str, int], None]
+    file: sqlite3.Connection,
+    connection: psycopg.Connection,
+    table: Table,
+    on_progress: Callable[[str, int], None],
 ) -> int:
     names = ", ".join(column.name for column in table.columns)
     query = f"SELECT {names} FROM {table.name}"  # noqa: S608  # identifiers come from the schema
@@ -77,7 +81,7 @@ def _move_table(
                 f"SELECT setval(pg_get_serial_sequence('{table.name}', '{column.name}'), "  # noqa: S608  # schema identifiers
                 f"GREATEST((SELECT COALESCE(MAX({column.name}), 0) FROM {table.name}), 1))"
             )
-    told(table.name, before[0])
+    on_progress(table.name, before[0])
     return before[0]
 
 

@@ -22,7 +22,7 @@ def pending_attention_items(tx: Transaction) -> list[Attention]:
     that lists it.
     """
     items: list[Attention] = []
-    for pause in pause_store.standing(tx).values():
+    for pause in pause_store.active(tx).values():
         scope: Attention = {"system": pause.of} if pause.of in tuple(Side) else {"kind": pause.of}
         items.append({"what": "paused", **scope, **pause_details(pause)})  # type: ignore[typeddict-item]  # all keys are valid
     proposed = [("/bulk", by, at) for by, at in bulk_proposals.waiting(tx)]

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.auth.roles import Right, SignedInUser
-from medmost.features.status.choices import APPROVAL_LABELS, GRAVITY_LABELS, PROBLEM_LABELS
+from medmost.features.status.choices import APPROVAL_LABELS, PROBLEM_LABELS, SEVERITY_LABELS
 from medmost.i18n.choices import ADVICE_LABELS
 from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
@@ -91,7 +91,7 @@ _CERTIFICATE_CODES: Final = (
 _APPROVAL_RIGHTS: Final = {"/bulk": Right.BULK, "/stages": Right.SETTINGS, "/mappings": Right.SETTINGS}
 
 
-class Part(msgspec.Struct, frozen=True):
+class ConcernPart(msgspec.Struct, frozen=True):
     """One of the kinds or systems that have the same problem."""
 
     name: str
@@ -103,12 +103,12 @@ class Concern(msgspec.Struct, frozen=True, kw_only=True):
     """A group of problems with the same cause."""
 
     what: str
-    gravity: str
-    gravity_label: str
+    severity: str
+    severity_label: str
     label: str
     code: str
     count: int
-    parts: list[Part]
+    parts: list[ConcernPart]
     more: int  # the number of parts that are not listed
     since: str
     note: str = ""  # the author, end time and reason of a pause
@@ -159,7 +159,7 @@ def concerns(
         grouped,
         key=lambda concern: (
             concern.what != "approval",
-            _SEVERITY_ORDER.index(concern.gravity),
+            _SEVERITY_ORDER.index(concern.severity),
             positions.get(concern.what, len(positions)),
         ),
     )
@@ -197,16 +197,16 @@ def _build_concern(
     what: str, code: str, note: str, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
     category = what if what in PROBLEM_LABELS[lang] else "other"
-    page, gravity = PAGES.get(category, ""), SEVERITY.get(category, SERIOUS)
+    page, severity = PAGES.get(category, ""), SEVERITY.get(category, SERIOUS)
     counts: dict[tuple[str, str], int] = {}
     for part in (_build_part(item, category, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count
-    parts = [Part(name, count, part_page) for (name, part_page), count in counts.items() if name]
+    parts = [ConcernPart(name, count, part_page) for (name, part_page), count in counts.items() if name]
     times = [time for item in items if (time := parse(item.get("since")))]
     return Concern(
         what=category,
-        gravity=gravity,
-        gravity_label=GRAVITY_LABELS[lang][gravity],
+        severity=severity,
+        severity_label=SEVERITY_LABELS[lang][severity],
         label=PROBLEM_LABELS[lang][category],
         code=mask(code),
         count=sum(item.get("count", 1) for item in items),
@@ -219,9 +219,9 @@ def _build_concern(
     )
 
 
-def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Titles) -> Part:
+def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Titles) -> ConcernPart:
     if item_page := item.get("page"):
-        return Part(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
+        return ConcernPart(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
     kind = item.get("kind", "")
     names = (
         system_name(item.get("system", ""), lang),
@@ -230,4 +230,4 @@ def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Title
     )
     if what in BY_KIND and kind and page:
         page = f"{page}{'&' if '?' in page else '?'}kind={kind}"
-    return Part(" · ".join(name for name in names if name), item.get("count", 1), page)
+    return ConcernPart(" · ".join(name for name in names if name), item.get("count", 1), page)

@@ -41,7 +41,7 @@ PROBLEM_LABELS: Final = Choices(
     }
 )
 
-GRAVITY_LABELS: Final = Choices(
+SEVERITY_LABELS: Final = Choices(
     {
         "critical": Label("urgent"),
         "minor": Label("can wait"),

@@ -57,7 +57,7 @@ async def current_conditions(app: App) -> Conditions:
                 by=pause.by,
                 reason=pause.reason,
             )
-            for pause in pause_store.standing(tx).values()
+            for pause in pause_store.active(tx).values()
         ]
         unused = set[str]()
         if not (has_registry or documents.count_unsigned(tx)):

@@ -100,7 +100,7 @@ class Status(Struct, kw_only=True):
     queue: dict[str, str | None]
 
 
-def is_level(status: Status) -> bool:
+def is_in_sync(status: Status) -> bool:
     """Return whether no delivery is pending and no pair is out of date or blocked.
 
     Conflicts, invalid records and foreign records are ignored, because they are expected to wait for an
@@ -117,7 +117,7 @@ class ShowStatus(Request[Status]):
     """Get the synchronization status"""
 
     def exit_code(self, response: Status) -> int:
-        return 0 if response.healthy and is_level(response) else 1
+        return 0 if response.healthy and is_in_sync(response) else 1
 
 
 class Synced(Struct, kw_only=True):
@@ -138,7 +138,7 @@ class SyncNow(Request[Synced]):
     kind: str | None = None
 
     def exit_code(self, response: Synced) -> int:
-        return 0 if is_level(response.status) and not response.errors else 1
+        return 0 if is_in_sync(response.status) and not response.errors else 1
 
 
 @operation("counts", Right.STATE)

@@ -12,7 +12,7 @@ from msgspec import structs
 
 from medmost.auth.roles import OWN, RIGHTS, Right, Role, SignedInUser
 from medmost.domain.errors import Fatal
-from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, SetPassword, SetRole
+from medmost.features.users.schemas import AddUser, DisableUser, ResetSecondFactor, SetPassword, SetRole
 from medmost.operations.base import Short
 from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, client_address
@@ -157,7 +157,7 @@ async def user_change(ports: Ports, name: FromPath[str], data: JSONBody[UserChan
     if data.disabled is not None:
         return await ports.run(DisableUser(name, enable=not data.disabled))
     if data.code is not None:
-        return await ports.run(ForgetCode(name))
+        return await ports.run(ResetSecondFactor(name))
     if data.role:
         return await ports.run(SetRole(name, data.role, data.snils))
     return await ports.run(SetPassword(name, data.password or ""))

@@ -8,7 +8,14 @@ from typing import Annotated, Any
 import typer
 
 from medmost.auth.roles import Role
-from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
+from medmost.features.users.schemas import (
+    AddUser,
+    DisableUser,
+    ListUsers,
+    ResetSecondFactor,
+    SetPassword,
+    SetRole,
+)
 from medmost.i18n.choices import ROLE_LABELS
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table
@@ -55,7 +62,7 @@ def passwd(name: NameArgument, config: Config = None, json: Json = False) -> Non
 @app.command("forget-code")
 def forget_code(name: NameArgument, config: Config = None, json: Json = False) -> None:
     """Reset the second factor of a user who has lost their phone, and end their sessions."""
-    run_and_confirm(config, ForgetCode(name=name), json)
+    run_and_confirm(config, ResetSecondFactor(name=name), json)
 
 
 @app.command("role")

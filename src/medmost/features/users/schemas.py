@@ -42,7 +42,7 @@ class SetPassword(WriteOperation[dict[str, str]]):
 
 
 @operation("user.forget-code", Right.USERS)
-class ForgetCode(WriteOperation[dict[str, str]]):
+class ResetSecondFactor(WriteOperation[dict[str, str]]):
     """Reset the second factor of a user who lost their phone, and end all of the user's sessions."""
 
     name: str

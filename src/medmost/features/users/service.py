@@ -15,8 +15,8 @@ from medmost.features.users.schemas import (
     Account,
     AddUser,
     DisableUser,
-    ForgetCode,
     ListUsers,
+    ResetSecondFactor,
     SetPassword,
     SetRole,
 )
@@ -73,7 +73,7 @@ async def set_password(app: App, request: SetPassword) -> dict[str, str]:
     return {"changed": name}
 
 
-async def forget_code(app: App, request: ForgetCode) -> dict[str, str]:
+async def reset_second_factor(app: App, request: ResetSecondFactor) -> dict[str, str]:
     """Remove a user's second factor. Raise `Fatal` (MM-USER-NONE) if the user does not exist.
 
     If the role requires a second factor, the user must set up a new one at the next sign-in.

@@ -10,7 +10,14 @@ from litestar.response import Redirect
 
 from medmost.auth.roles import Right, Role
 from medmost.domain.errors import Fatal, MedmostError
-from medmost.features.users.schemas import AddUser, DisableUser, ForgetCode, ListUsers, SetPassword, SetRole
+from medmost.features.users.schemas import (
+    AddUser,
+    DisableUser,
+    ListUsers,
+    ResetSecondFactor,
+    SetPassword,
+    SetRole,
+)
 from medmost.operations.base import Request
 from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest
@@ -41,7 +48,7 @@ async def users(request: WebRequest, ports: Ports) -> Response[str]:
 
 
 @post("/users", include_in_schema=False, opt=USERS | {"grave": True}, status_code=200)
-async def user_act(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
+async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Create, disable or enable a user, or change the role, password or second factor."""
     form = await request.form()
     names = ("name", "role", "password", "organization", "snils")
@@ -53,7 +60,7 @@ async def user_act(request: WebRequest, ports: Ports) -> Response[str] | Redirec
         "role": SetRole(name, entered["role"], entered["snils"]),
         "disable": DisableUser(name),
         "enable": DisableUser(name, enable=True),
-        "forget_code": ForgetCode(name),
+        "forget_code": ResetSecondFactor(name),
     }
     try:
         if action not in operations:

@@ -101,7 +101,7 @@ def typed_paths(doc: Doc, above: str = "") -> dict[str, str]:
 
 
 class SchemaLearner:
-    """The schema learner for one kind in one system. `fresh` has the counts not yet added to `shape`."""
+    """The schema learner for one kind in one system. `fresh` has the counts not yet added to `schema`."""
 
     def __init__(self, schema: LearnedSchema | None = None) -> None:
         self.schema = schema or LearnedSchema(0, {})

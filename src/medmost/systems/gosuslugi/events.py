@@ -46,7 +46,8 @@ class EventCode(msgspec.Struct, frozen=True):
 class StatusEvents:
     """A sender of status events.
 
-    The `refused` callback is needed because a rejected event must be resent with a different message ID.
+    The `find_rejection` callback is needed because a rejected event must be resent with a different message
+    ID.
     """
 
     def __init__(

@@ -28,7 +28,7 @@ from medmost.features.citizen.reports import (
 from medmost.features.citizen.schemas import DecideReport, ListReports
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
-from medmost.features.notifications.rules import Rules
+from medmost.features.notifications.rules import NotificationRules
 from medmost.features.notifications.state import Event, NotifierState
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.pairs.service import release_pair
@@ -262,7 +262,7 @@ async def test_error_report_creates_a_task_and_stops_nothing(scene: Scenario) ->
 
 
 def test_security_contact_gets_a_critical_notification() -> None:
-    rules, now = Rules(quiet=timedelta(0), lang="en"), datetime.now(UTC)
+    rules, now = NotificationRules(quiet=timedelta(0), lang="en"), datetime.now(UTC)
     event = Event(kind="disputed", at=now, system="", object_kind="result", code=NOT_MINE)
     _, (notification,) = rules.tick(rules.event(NotifierState(), event)[0], now)
     assert (notification.code, notification.critical) == ("MM-NTF-DISPUTED", True)

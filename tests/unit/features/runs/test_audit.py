@@ -25,9 +25,9 @@ from medmost.features.runs.audit.known_state import (
     refine_finding_type,
 )
 from medmost.features.runs.audit.scan import prefetch_pages
-from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
+from medmost.features.runs.audit.schemas import AuditFinding, AuditReport, KindCounts
 from medmost.features.runs.audit.scratch_db import ScratchDb
-from medmost.features.runs.audit.sql_compare import ComparedObject, Comparison
+from medmost.features.runs.audit.sql_compare import ComparedObject, SqlComparison
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Page
 from medmost.systems.error_mapping import lost_response_error
@@ -56,9 +56,9 @@ def make_digest(digester: Digester, ref: str, fields: Fields, version: int = 1) 
 
 
 @contextmanager
-def open_comparison(digester: Digester) -> Iterator[Comparison]:
+def open_comparison(digester: Digester) -> Iterator[SqlComparison]:
     with ScratchDb(memory=128) as notes_db:
-        yield Comparison(notes_db, digester)
+        yield SqlComparison(notes_db, digester)
 
 
 def compare(
@@ -72,8 +72,10 @@ def compare(
         comparison.bind(bound or [])
         comparison.add(G, [make_digest(digester, ref, fields) for ref, fields in gosuslugi.items()])
         comparison.add(E, [make_digest(digester, ref, fields) for ref, fields in emias.items()])
-        comparison.judge()
-        return comparison.settled(), [mismatch for batch in comparison.mismatches() for mismatch in batch]
+        comparison.classify()
+        return comparison.count_settled(), [
+            mismatch for batch in comparison.mismatches() for mismatch in batch
+        ]
 
 
 # ---------------------------------------------------------------- digests
@@ -144,7 +146,7 @@ def test_past_slot_is_expired():
     for now, account in ((2e9, "expired"), (1e9, "live")):
         with open_comparison(digester) as comparison:
             comparison.add(E, [make_digest(digester, "s", slot)])
-            comparison.judge(now)
+            comparison.classify(now)
             assert comparison.records() == {(E, account): 1}
             assert len(list(comparison.mismatches())) == (account == "live")
 
@@ -169,8 +171,8 @@ def test_newest_version_of_a_record_is_used():
             G, [make_digest(digester, "g", POLICY | {"phone": "1"}, 1), make_digest(digester, "g", POLICY, 2)]
         )
         comparison.add(E, [make_digest(digester, "e", POLICY)])
-        comparison.judge()
-        assert comparison.settled() == {"level": 1}
+        comparison.classify()
+        assert comparison.count_settled() == {"level": 1}
 
 
 def test_later_tombstone_removes_a_record():
@@ -180,8 +182,8 @@ def test_later_tombstone_removes_a_record():
     )
     with open_comparison(digester) as comparison:
         comparison.add(G, [make_digest(digester, "g", POLICY), tombstone])
-        comparison.judge()
-        assert comparison.settled() == {}
+        comparison.classify()
+        assert comparison.count_settled() == {}
         assert list(comparison.mismatches()) == []
 
 
@@ -200,7 +202,7 @@ def test_invalid_record_is_reported_with_its_counterpart():
     with open_comparison(digester) as comparison:
         comparison.add(G, [make_digest(digester, "g", POLICY)])
         comparison.add(E, [invalid])
-        comparison.judge()
+        comparison.classify()
         (mismatch,) = next(comparison.mismatches())
     assert (mismatch.what, mismatch.refs) == ("invalid", {G: "g", E: "e"})
 
@@ -246,14 +248,14 @@ def test_a_record_without_its_parent_is_an_orphan():
     schedules, slots = (Digester(KINDS[name], None, references) for name in ("schedule", "slot"))
     slot = {"schedule_id": "1", "starts_at": "2031-11-23T10:00:00+03:00"}
     with ScratchDb(memory=128) as notes_db:
-        parents = Comparison(notes_db, schedules)
+        parents = SqlComparison(notes_db, schedules)
         parents.add(E, [make_digest(schedules, "s1", {"schedule_id": "1"})])
-        parents.judge()
-        comparison = Comparison(notes_db, slots)
+        parents.classify()
+        comparison = SqlComparison(notes_db, slots)
         comparison.add(
             E, [make_digest(slots, "a", slot), make_digest(slots, "b", slot | {"schedule_id": "2"})]
         )
-        comparison.judge()
+        comparison.classify()
         ((orphan,),) = comparison.orphans("schedule_id", parents)
     assert (orphan.what, orphan.refs[E], orphan.fields) == ("orphan", "b", ("schedule_id",))
 
@@ -269,7 +271,7 @@ def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
     numbers = [f"{number:016}" for number in range(50)]
     for attempt in range(2):
         with ScratchDb(128, path) as notes_db:
-            comparison = Comparison(notes_db, digester, name="a", passing=False)
+            comparison = SqlComparison(notes_db, digester, name="a", passing=False)
             docs = {
                 number: digester.document({"n": number, "v": attempt if number == numbers[7] else 0})
                 for number in numbers
@@ -282,7 +284,7 @@ def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
                 if doc not in cached
             ]
             comparison.add(G, new)
-            comparison.judge()
+            comparison.classify()
             assert comparison.records() == {(G, "live"): 50}
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
@@ -291,7 +293,9 @@ def test_corrupted_cache_is_recreated(tmp_path: Path):
     path = tmp_path / "notes.db"
     path.write_bytes(b"no database" * 1000)
     with ScratchDb(128, path) as notes_db:
-        assert not Comparison(notes_db, Digester(KINDS["policy"], bytes(32)), name="a", passing=False).notes
+        assert not SqlComparison(
+            notes_db, Digester(KINDS["policy"], bytes(32)), name="a", passing=False
+        ).notes
 
 
 # ---------------------------------------------------------------- known differences
@@ -385,7 +389,7 @@ def test_known_differences_leave_a_report_healthy():
     report = AuditReport(started="", kinds={"policy": KindCounts()})
     report.kinds["policy"].enter_known("differing", "conflict")
     assert report.healthy
-    report.find(Finding(kind="policy", what="differing", refs={}))
+    report.find(AuditFinding(kind="policy", what="differing", refs={}))
     assert not report.healthy
     assert report.kinds["policy"].differing == 2
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from medmost.features.runs.audit.report import finding_rows
-from medmost.features.runs.audit.schemas import Finding
+from medmost.features.runs.audit.schemas import AuditFinding
 from medmost.features.runs.migration.cli import print_audit as audited
 from medmost.mapping import load_mappings
 from medmost.terminal.output import out
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
-FINDING = Finding(
+FINDING = AuditFinding(
     kind="policy",
     what="differing",
     refs={"gosuslugi": "g1", "emias": "e1"},

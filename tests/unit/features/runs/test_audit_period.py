@@ -10,7 +10,7 @@ import orjson
 from medmost.features.runs.audit.period import compared_periods
 from medmost.features.runs.audit.period_report import write_period
 from medmost.features.runs.audit.report import bars, describe_repair, line, write_report
-from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
+from medmost.features.runs.audit.schemas import AuditFinding, AuditReport, KindCounts
 from medmost.features.runs.store import RunRow
 from medmost.mapping import load_mappings
 
@@ -22,7 +22,7 @@ def audit_run(id_: int, kind: str, in_sync: int, **findings: int) -> RunRow:
     for finding_type, count in findings.items():
         for _ in range(count):
             # `finding_type` is always a valid `What` value.
-            report.find(Finding(kind=kind, what=finding_type, refs={}))  # type: ignore[arg-type]
+            report.find(AuditFinding(kind=kind, what=finding_type, refs={}))  # type: ignore[arg-type]
     return RunRow(id=id_, what="audit", state="done", summary=report.summary(), finished_at=id_ * 86400.0)
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from medmost.domain.errors import Fatal
 from medmost.features.runs.audit.report import write_report
-from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
+from medmost.features.runs.audit.schemas import AuditFinding, AuditReport, KindCounts
 from medmost.mapping import load_mappings
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
@@ -28,9 +28,11 @@ def report() -> AuditReport:
     )
     refs: dict[str, str | None] = {"gosuslugi": INJECTION, "emias": None}
     report.find(
-        Finding(kind="policy", what="missing_at_emias", refs=refs, key="77******0013", fields=["phone"])
+        AuditFinding(kind="policy", what="missing_at_emias", refs=refs, key="77******0013", fields=["phone"])
     )
-    report.list_foreign(Finding(kind="slot", what="missing_at_emias", refs={"gosuslugi": "g-7"}, key="sch-1"))
+    report.list_foreign(
+        AuditFinding(kind="slot", what="missing_at_emias", refs={"gosuslugi": "g-7"}, key="sch-1")
+    )
     report.kinds["policy"].enter_known("differing", "conflict")
     return report
 

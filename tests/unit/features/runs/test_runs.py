@@ -49,7 +49,7 @@ def test_run_without_progress_is_marked_lost(tx: sqlite3.Connection) -> None:
 def test_old_reports_are_deleted_but_their_summaries_remain(
     tx: sqlite3.Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(runs, "MOST_REPORTS", 2)
+    monkeypatch.setattr(runs, "MAX_REPORTS", 2)
     ids = [runs.start(tx, "audit", "", {}, float(at)) for at in range(4)]
     for id_ in ids:
         runs.end(tx, id_, "done", {"findings": id_}, {"kinds": {"policy": id_}}, 10.0 + id_)

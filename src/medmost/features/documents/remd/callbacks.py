@@ -57,7 +57,7 @@ class RemdEndpoint:
     A document is identified by an unguessable UID that is disclosed only to РЭМД.
 
     Args:
-        ring: A callback that wakes up the deliveries to Gosuslugi.
+        wake_up: A callback that wakes up the deliveries to Gosuslugi.
         allow: The networks that may call the endpoint.
         trusted: Certificates (DER), one of which must have signed each request. If this is empty, signatures
             are not verified.

@@ -29,10 +29,10 @@ from medmost.features.runs.audit.known_state import (
     refine_finding_type,
 )
 from medmost.features.runs.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
-from medmost.features.runs.audit.scan import Reader
-from medmost.features.runs.audit.schemas import MISSING_AT, AuditReport, Finding, KindCounts
+from medmost.features.runs.audit.scan import RecordLoader
+from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding, AuditReport, KindCounts
 from medmost.features.runs.audit.scratch_db import ScratchDb
-from medmost.features.runs.audit.sql_compare import ComparedObject, Comparison
+from medmost.features.runs.audit.sql_compare import ComparedObject, SqlComparison
 from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
 from medmost.sync.guards.brakes import count_at_side
@@ -43,7 +43,7 @@ Progress = Callable[[str, int, int | None], None]
 """A callback that receives the kind, the number of records read and the total, if the systems report one."""
 DIGEST_VERSION = 2
 """The version of the digest format. Increment it when the format changes, to invalidate cached digests."""
-MOST_LOOKED_AT = 2_000
+MAX_RECHECKS = 2_000
 """The maximum number of objects to recheck. With more suspects, the systems are clearly out of sync."""
 
 
@@ -106,7 +106,7 @@ class Classifier:
     async def recheck(self, pauses: Sequence[float] = RECHECK_DELAYS) -> AuditReport:
         """Read the suspects again, and return the finished report."""
         rechecker = Rechecker(self._context, self._database, self._systems, self.digesters, pauses)
-        for suspect, verdict in await rechecker.settle(self.suspects):
+        for suspect, verdict in await rechecker.recheck(self.suspects):
             self.add_verdict(suspect, verdict)
         self.report.finished = _now(self._context)
         return self.report
@@ -115,14 +115,14 @@ class Classifier:
         """Compare the documents of a kind with their registry, if it has one."""
         for finding in await document_findings(self._context, self._database, self._systems, kind):
             if finding.what == "document_unknown":  # the clinic's other software may have registered it
-                self.report.kinds[kind].enter(finding.what)
+                self.report.kinds[kind].increment(finding.what)
                 self.report.list_foreign(finding)
             elif finding.what == "document_erased":  # not listed, because the ID would identify the patient
-                self.report.kinds[kind].enter(finding.what)
+                self.report.kinds[kind].increment(finding.what)
             else:
                 self.report.find(finding)
 
-    def suspect_again(self, finding: Finding) -> None:
+    def suspect_again(self, finding: AuditFinding) -> None:
         """Add the finding of an earlier audit to the suspects."""
         if finding.kind not in self.digesters:
             self.report.kinds[finding.kind] = KindCounts()
@@ -184,7 +184,7 @@ class Classifier:
         self._add_suspect(suspect, foreign)
 
     def _add_suspect(self, suspect: Suspect, foreign: bool) -> None:
-        if len(self.suspects) < MOST_LOOKED_AT:
+        if len(self.suspects) < MAX_RECHECKS:
             self.suspects.append(suspect)
         else:
             self.add_verdict(suspect, _verdict_without_recheck(suspect, foreign))
@@ -199,7 +199,7 @@ class Classifier:
         elif verdict.state is not None:
             counts.enter_known(verdict.account, verdict.state)
         elif verdict.account != "gone":
-            counts.enter(verdict.account)
+            counts.increment(verdict.account)
 
 
 class _Audit(Classifier):
@@ -215,7 +215,7 @@ class _Audit(Classifier):
     ) -> None:
         super().__init__(context, database, systems)
         self._progress, self._scratch_db = progress, scratch_db
-        self._comparisons: dict[str, Comparison] = {}
+        self._comparisons: dict[str, SqlComparison] = {}
 
     async def compare(self, kind: Kind) -> None:
         """Read and compare all records of one kind."""
@@ -224,14 +224,16 @@ class _Audit(Classifier):
         digester = self.digesters[kind.name] = Digester(
             kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
         )
-        reader = Reader(self._context, self._database, self._systems, partial(self._progress, kind.name))
+        reader = RecordLoader(
+            self._context, self._database, self._systems, partial(self._progress, kind.name)
+        )
         name = cipher.blind("audit name", rules)[:6].hex()
         comparison = await asyncio.to_thread(
-            partial(Comparison, self._scratch_db, digester, name=name, passing=kind.personal)
+            partial(SqlComparison, self._scratch_db, digester, name=name, passing=kind.personal)
         )
         self._comparisons[kind.name] = comparison
         await reader.fill(comparison, digester)
-        await asyncio.to_thread(comparison.judge, self._context.clock.now())
+        await asyncio.to_thread(comparison.classify, self._context.clock.now())
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled, counts.from_list = reader.recalled, reader.from_list
         await self._compare_totals(kind, counts, reader)
@@ -241,7 +243,7 @@ class _Audit(Classifier):
         await self._find_orphans(kind, counts, comparison)
         await self.check_documents(kind.name)
 
-    async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: Reader) -> None:
+    async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: RecordLoader) -> None:
         """Record each system's reported total, any shortfall in the records read, and the stored count."""
         for side in BOTH:
             reported = counts.said[side.value] = reader.totals.get(side)
@@ -250,7 +252,7 @@ class _Audit(Classifier):
                 partial(count_at_side, side=side, kind=kind.name)
             )
 
-    async def _find_orphans(self, kind: Kind, counts: KindCounts, comparison: Comparison) -> None:
+    async def _find_orphans(self, kind: Kind, counts: KindCounts, comparison: SqlComparison) -> None:
         for field, parent in kind.parents.items():
             if parent not in self._comparisons or len(self._context.kind(parent).key) > 1:
                 continue  # the parent kind was not read or has a composite key, so it cannot be checked
@@ -263,7 +265,7 @@ class _Audit(Classifier):
 
 
 def _verdict_without_recheck(suspect: Suspect, foreign: bool) -> RecheckVerdict:
-    finding = Finding(
+    finding = AuditFinding(
         kind=suspect.kind,
         what=suspect.what,  # type: ignore[arg-type]  # a mismatch from the SQL comparison is always a What
         refs={side.value: suspect.refs.get(side) for side in BOTH},
@@ -278,15 +280,15 @@ def _locations(mismatch: ComparedObject) -> list[RecordLocation]:
     return locations + [(locations[0][0], ref) for ref in mismatch.others]
 
 
-def _initial_counts(kind: Kind, comparison: Comparison) -> KindCounts:
+def _initial_counts(kind: Kind, comparison: SqlComparison) -> KindCounts:
     """Return the counts that do not depend on a recheck."""
     counts = KindCounts()
     for (side, category), count in comparison.records().items():
         counts.listed[side.value] = counts.listed.get(side.value, 0) + count
         if category != "gone":
-            counts.enter(side.value, count)
+            counts.increment(side.value, count)
         if category in ("no_consent", "expired"):
-            counts.enter(category, count)
-    for category, count in comparison.settled().items():
-        counts.enter(one_sided_category(kind) if category == "rejected" else category, count)
+            counts.increment(category, count)
+    for category, count in comparison.count_settled().items():
+        counts.increment(one_sided_category(kind) if category == "rejected" else category, count)
     return counts

@@ -95,7 +95,7 @@ class Digester:
             key,
             self.kind.key_released(fields),
             is_valid_alone(self.kind, observation.side, fields),
-            tuple(self.place(parent, fields.get(name)) for name, parent in self.kind.parents.items()),
+            tuple(self.key_digest(parent, fields.get(name)) for name, parent in self.kind.parents.items()),
             self.digests(fields, key),
         )
 
@@ -105,9 +105,9 @@ class Digester:
 
     def key(self, fields: Fields) -> int | None:
         """Return the digest of a record's natural key, or None if it has no key."""
-        return self.place(self.kind.name, self.kind.key_of(fields))
+        return self.key_digest(self.kind.name, self.kind.key_of(fields))
 
-    def place(self, kind: str, key: str | None) -> int | None:
+    def key_digest(self, kind: str, key: str | None) -> int | None:
         """Return the keyed digest of a natural key, which matches the record and references to it."""
         if not key:
             return None

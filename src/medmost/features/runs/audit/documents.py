@@ -11,7 +11,7 @@ from functools import partial
 
 from medmost.domain.record import Side
 from medmost.features.runs.audit.known_state import find_known_pairs
-from medmost.features.runs.audit.schemas import Finding
+from medmost.features.runs.audit.schemas import AuditFinding
 from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
@@ -33,7 +33,7 @@ def registry_for(systems: Mapping[Side, System], kind: str) -> RegistryChannel |
 
 async def document_findings(
     context: Context, database: Database, systems: Mapping[Side, System], kind: str
-) -> list[Finding]:
+) -> list[AuditFinding]:
     """Return findings for documents that the registry has lost or that medmost did not submit.
 
     Errors from the registry are propagated.
@@ -45,7 +45,7 @@ async def document_findings(
 
 def _findings(
     tx: Transaction, context: Context, kind: str, differences: Sequence[RegistryDifference]
-) -> list[Finding]:
+) -> list[AuditFinding]:
     locations = [(G, difference.ref) for difference in differences if difference.what == "document_lost"]
     known = find_known_pairs(tx, kind, locations)
     rows = pairs.by_ids(tx, context.cipher, {owner.pair for owner in known.values()})
@@ -55,7 +55,7 @@ def _findings(
         fields = (
             identifying_fields(rows[owner.pair].pair) if owner is not None and owner.pair in rows else None
         )
-        finding = Finding(
+        finding = AuditFinding(
             kind=kind,
             what=difference.what,
             refs={G.value: difference.ref, G.other.value: owner.refs[G.other] if owner else None},
@@ -66,7 +66,7 @@ def _findings(
     return findings
 
 
-async def resubmit_document(systems: Mapping[Side, System], finding: Finding) -> bool:
+async def resubmit_document(systems: Mapping[Side, System], finding: AuditFinding) -> bool:
     """Submit a lost document again. Return False if an operator has to fix the finding instead."""
     registry, ref = registry_for(systems, finding.kind), finding.refs.get(G.value)
     if finding.what != "document_lost" or registry is None or not ref:

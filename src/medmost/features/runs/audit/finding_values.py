@@ -10,7 +10,7 @@ from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
 from medmost.features.common.service import coded_value_labels, field_title
-from medmost.features.runs.audit.schemas import Finding
+from medmost.features.runs.audit.schemas import AuditFinding
 from medmost.features.runs.schemas import FieldValues, ShowFindingValues, ShowRun
 from medmost.features.runs.service import show_run
 from medmost.systems.http.limits import request_purpose
@@ -28,7 +28,7 @@ async def show_finding_values(app: App, request: ShowFindingValues) -> list[Fiel
     findings = (report.get("compared") or report).get("findings") or []
     if not 0 <= request.number < len(findings):
         raise Fatal("MM-RUN-NONE", _("the report contains no such finding"))
-    finding = msgspec.convert(findings[request.number], Finding)
+    finding = msgspec.convert(findings[request.number], AuditFinding)
     values_by_side = {side: await _fetch_fields(app, finding, side) for side in BOTH}
     fields = finding.fields or [field.name for field in app.context.kind(finding.kind).fields]
     codes = coded_value_labels(app, finding.kind)
@@ -44,7 +44,7 @@ async def show_finding_values(app: App, request: ShowFindingValues) -> list[Fiel
     ]
 
 
-async def _fetch_fields(app: App, finding: Finding, side: Side) -> dict[str, Any]:
+async def _fetch_fields(app: App, finding: AuditFinding, side: Side) -> dict[str, Any]:
     """Fetch the current fields of a record. Return an empty dict if the system has no such record."""
     ref = finding.refs.get(side.value)
     if not ref:

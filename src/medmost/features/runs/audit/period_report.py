@@ -8,7 +8,7 @@ from typing import Any
 
 from medmost.domain.kinds import Kind
 from medmost.features.runs.audit.report import check_target, render_report, write_report_file
-from medmost.features.runs.audit.report_text import Lang, word
+from medmost.features.runs.audit.report_text import Lang, label
 from medmost.features.runs.schemas import Period
 from medmost.files.reports import ReportTable
 
@@ -24,9 +24,9 @@ def write_period(
         Fatal: MM-AUDIT-REPORT if the suffix is unsupported or the file cannot be written.
     """
     titles = {name: kind.title.text(lang) for name, kind in kinds.items()}
-    headers = [word(name, lang) for name in ("what", "former_period", "present_period", "change")]
+    headers = [label(name, lang) for name in ("what", "former_period", "present_period", "change")]
     by_what = [
-        _row(word(name, lang), previous.by_what[name], count) for name, count in current.by_what.items()
+        _row(label(name, lang), previous.by_what[name], count) for name, count in current.by_what.items()
     ]
     by_kind = [
         _row(titles.get(name, name), previous.by_kind[name], count) for name, count in current.by_kind.items()
@@ -54,7 +54,7 @@ def _total_rows(previous: Period, current: Period, lang: Lang) -> list[list[Any]
         for period in (previous, current)
     ]
     return [
-        _row(word(name, lang), *pair) for name, pair in zip(NUMBERS, zip(*values, strict=True), strict=True)
+        _row(label(name, lang), *pair) for name, pair in zip(NUMBERS, zip(*values, strict=True), strict=True)
     ]
 
 

@@ -28,7 +28,7 @@ from medmost.features.runs.audit.known_state import (
     one_sided_category,
     refine_finding_type,
 )
-from medmost.features.runs.audit.schemas import MISSING_AT, Finding, What
+from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
@@ -54,7 +54,7 @@ class Suspect(msgspec.Struct, kw_only=True):
     fields: list[str] = []
 
     @property
-    def places(self) -> list[RecordLocation]:
+    def locations(self) -> list[RecordLocation]:
         duplicates = [(side, ref) for side in BOTH for ref in self.others if self.refs.get(side)]
         return [(side, ref) for side in BOTH if (ref := self.refs.get(side))] + duplicates
 
@@ -68,7 +68,7 @@ class RecheckVerdict(msgspec.Struct, kw_only=True):
 
     account: str
     state: str | None = None
-    finding: Finding | None = None
+    finding: AuditFinding | None = None
 
 
 class _CheckResult(msgspec.Struct, kw_only=True):
@@ -79,7 +79,7 @@ class _CheckResult(msgspec.Struct, kw_only=True):
     fields: list[str] = []
     key: str = ""
     young: bool = False
-    standing: KnownPair | None = None
+    known: KnownPair | None = None
 
 
 class Rechecker:
@@ -97,7 +97,7 @@ class Rechecker:
         self._digesters, self._pauses = digesters, pauses
         self._semaphore = asyncio.Semaphore(MAX_CONCURRENT_READS)
 
-    async def settle(self, suspects: Sequence[Suspect]) -> list[tuple[Suspect, RecheckVerdict]]:
+    async def recheck(self, suspects: Sequence[Suspect]) -> list[tuple[Suspect, RecheckVerdict]]:
         """Return a verdict for each suspect. Errors from the systems are propagated."""
         verdicts: list[tuple[Suspect, RecheckVerdict]] = []
         pending = list(suspects)
@@ -123,7 +123,7 @@ class Rechecker:
             return RecheckVerdict(
                 account=check.what, finding=_finding(suspect, check) if check.what == "foreign" else None
             )
-        state, fields = explain_difference(kind, check.what, check.fields, check.standing)
+        state, fields = explain_difference(kind, check.what, check.fields, check.known)
         if state is not None:
             return RecheckVerdict(account=check.what, state=state)
         check.fields = fields
@@ -136,7 +136,7 @@ class Rechecker:
     async def _check_all(self, suspects: Sequence[Suspect]) -> list[_CheckResult]:
         locations: dict[str, list[RecordLocation]] = {}
         for suspect in suspects:
-            locations.setdefault(suspect.kind, []).extend(suspect.places)
+            locations.setdefault(suspect.kind, []).extend(suspect.locations)
 
         def query(tx: Transaction) -> dict[str, dict[RecordLocation, KnownPair]]:
             return {
@@ -153,7 +153,7 @@ class Rechecker:
             return await self._check_duplicates(suspect, known)
         if suspect.what == "orphan":
             return await self._check_orphan(suspect, known)
-        known_pair = next((known[location] for location in suspect.places if location in known), None)
+        known_pair = next((known[location] for location in suspect.locations if location in known), None)
         refs = dict(suspect.refs)
         if known_pair is not None:
             refs = {side: refs.get(side) or known_pair.refs[side] for side in BOTH}
@@ -178,7 +178,7 @@ class Rechecker:
         current_refs = {
             side: record.observation.ref if (record := records.get(side)) else None for side in BOTH
         }
-        check = _CheckResult(what="gone", refs=current_refs, versions=versions, standing=known_pair)
+        check = _CheckResult(what="gone", refs=current_refs, versions=versions, known=known_pair)
         if present:
             record = next(iter(present.values()))
             check.key = self._context.kind(suspect.kind).masked_key(_fields(record))
@@ -229,7 +229,7 @@ class Rechecker:
         """Recheck records on one side that had the same key. They are duplicates if two still hold it."""
         kind = self._context.kind(suspect.kind)
         side = next(side for side in BOTH if suspect.refs.get(side))
-        locations = [location for location in suspect.places if location[0] is side]
+        locations = [location for location in suspect.locations if location[0] is side]
         records = [
             record for _, ref in locations if (record := await self._read(kind.name, side, ref)) is not None
         ]
@@ -242,7 +242,7 @@ class Rechecker:
             )
             recent = any(self._is_recent(record.observation) for record in key_holders)
             return _CheckResult(
-                what="duplicate", refs=suspect.refs, versions={}, key=key, young=recent, standing=known_pair
+                what="duplicate", refs=suspect.refs, versions={}, key=key, young=recent, known=known_pair
             )
         remaining_ref = (
             key_holders[0].observation.ref
@@ -263,7 +263,7 @@ class Rechecker:
         side = next(side for side in BOTH if suspect.refs.get(side))
         kind, (field,) = self._context.kind(suspect.kind), suspect.fields
         parent = self._context.mappings[kind.parents[field]]
-        known_pair = next((known[location] for location in suspect.places if location in known), None)
+        known_pair = next((known[location] for location in suspect.locations if location in known), None)
         record = await self._read(kind.name, side, suspect.refs[side])
         parent_key = _fields(record).get(field) if record is not None else None
         if record is None or parent_key is None:
@@ -280,7 +280,7 @@ class Rechecker:
             fields=[field],
             key=kind.masked_key(_fields(record)),
             young=self._is_recent(record.observation),
-            standing=known_pair,
+            known=known_pair,
         )
 
     async def _read(self, kind: str, side: Side, ref: str | None) -> MappedObservation | None:
@@ -320,7 +320,7 @@ class Rechecker:
 
 def _may_be_in_transit(check: _CheckResult) -> bool:
     """Return whether the change is being delivered, or is recent and has not been received yet."""
-    known_pair = check.standing
+    known_pair = check.known
     if known_pair is not None and known_pair.delivering:
         return True
     received = known_pair is not None and all(
@@ -337,11 +337,13 @@ def _updated_suspect(suspect: Suspect, check: _CheckResult) -> Suspect:
     )
 
 
-def _finding(suspect: Suspect, check: _CheckResult) -> Finding:
+def _finding(suspect: Suspect, check: _CheckResult) -> AuditFinding:
     what = cast(What, suspect.what if check.what == "foreign" else check.what)
     refs = {side.value: check.refs.get(side) for side in BOTH}
     others = list(suspect.others) if check.what == "duplicate" else []
-    return Finding(kind=suspect.kind, what=what, refs=refs, key=check.key, fields=check.fields, others=others)
+    return AuditFinding(
+        kind=suspect.kind, what=what, refs=refs, key=check.key, fields=check.fields, others=others
+    )
 
 
 def _fields(record: MappedObservation) -> Fields:

@@ -21,7 +21,7 @@ from medmost.features.runs.audit.known_state import (
     explain_difference,
     find_known_pairs,
 )
-from medmost.features.runs.audit.schemas import MISSING_AT, Finding
+from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding
 from medmost.features.runs.schemas import Repaired
 from medmost.store.controls import stages
 from medmost.store.database import Database
@@ -48,12 +48,12 @@ class _RollbackPlan(Exception):
 
 class _BatchResult(msgspec.Struct):
     learned: int
-    mended: dict[int, RepairResult]
+    repaired: dict[int, RepairResult]
     known: dict[RecordLocation, KnownPair]
 
 
 async def repair(
-    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[Finding]
+    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
 ) -> Repaired:
     """Read the records of these findings again and ingest them, in one transaction per batch.
 
@@ -117,7 +117,7 @@ async def release_quarantined(
 
 
 async def plan(
-    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[Finding]
+    context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
 ) -> None:
     """Set the `plan` of each finding to the action that a repair would take.
 
@@ -160,7 +160,7 @@ def _double_entry_kinds(tx: Transaction) -> set[str]:
 def _repair_and_roll_back(
     tx: Transaction,
     context: Context,
-    batch: Sequence[Finding],
+    batch: Sequence[AuditFinding],
     records: Sequence[MappedObservation],
     lost: Sequence[RecordLocation],
 ) -> None:
@@ -170,7 +170,7 @@ def _repair_and_roll_back(
 def _repair_batch(
     tx: Transaction,
     context: Context,
-    batch: Sequence[Finding],
+    batch: Sequence[AuditFinding],
     records: Sequence[MappedObservation],
     lost: Sequence[RecordLocation],
     correlation: str,
@@ -188,12 +188,12 @@ def _repair_batch(
     return _BatchResult(learned, results, find_known_pairs(tx, kind, _locations(batch)))
 
 
-def _owner(finding: Finding, known: Mapping[RecordLocation, KnownPair]) -> KnownPair | None:
+def _owner(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> KnownPair | None:
     return next((known[location] for location in _locations([finding]) if location in known), None)
 
 
 def _count_outcome(
-    context: Context, finding: Finding, result: _BatchResult, totals: Repaired, *, sends: bool
+    context: Context, finding: AuditFinding, result: _BatchResult, totals: Repaired, *, sends: bool
 ) -> None:
     """Count a finding as queued for delivery, waiting for an operator or unresolved."""
     owners = [result.known[location] for location in _locations([finding]) if location in result.known]
@@ -205,13 +205,13 @@ def _count_outcome(
         totals.left.append(finding)
 
 
-def _is_listed(context: Context, finding: Finding, owner: KnownPair) -> bool:
+def _is_listed(context: Context, finding: AuditFinding, owner: KnownPair) -> bool:
     return explain_difference(context.kind(finding.kind), finding.what, finding.fields, owner)[0] is not None
 
 
-def _describe_plan(context: Context, finding: Finding, result: _BatchResult) -> str:
+def _describe_plan(context: Context, finding: AuditFinding, result: _BatchResult) -> str:
     owner = _owner(finding, result.known)
-    pair_result = result.mended.get(owner.pair) if owner is not None else None
+    pair_result = result.repaired.get(owner.pair) if owner is not None else None
     if finding.what == "orphan" or owner is None or pair_result is None:
         return "person"
     writes = [
@@ -224,7 +224,7 @@ def _describe_plan(context: Context, finding: Finding, result: _BatchResult) -> 
 
 
 async def _fetch_records(
-    context: Context, database: Database, systems: Mapping[Side, System], batch: Sequence[Finding]
+    context: Context, database: Database, systems: Mapping[Side, System], batch: Sequence[AuditFinding]
 ) -> tuple[list[MappedObservation], list[RecordLocation]]:
     """Return the current records, and the locations at which a record no longer exists.
 
@@ -251,7 +251,7 @@ async def _fetch_records(
     ]
 
 
-def _locations(findings: Sequence[Finding]) -> list[RecordLocation]:
+def _locations(findings: Sequence[AuditFinding]) -> list[RecordLocation]:
     locations: list[RecordLocation] = []
     for finding in findings:
         for side in BOTH:

@@ -17,8 +17,8 @@ import msgspec
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Kind
 from medmost.features.runs.audit.period import in_sync_share
-from medmost.features.runs.audit.report_text import LABELS, Labels, Lang, word
-from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts
+from medmost.features.runs.audit.report_text import LABELS, Labels, Lang, label
+from medmost.features.runs.audit.schemas import AuditFinding, AuditReport, KindCounts
 from medmost.features.runs.store import RunRow
 from medmost.files.access import reason
 from medmost.files.reports import ReportTable, page, workbook
@@ -90,21 +90,21 @@ def render_report(
     lang: Lang,
     *,
     package: str = "medmost.features.runs.audit",
-    words: Labels = LABELS,
+    labels: Labels = LABELS,
     **variables: Any,
 ) -> bytes:
     """Render a report as JSON, an HTML page or a workbook.
 
     `data` is the content of the JSON format. The HTML `template` receives `variables`, the sheets keyed by
-    title, and a function `w` that returns a label from `words`.
+    title, and a function `w` that returns a label from `labels`.
     """
     if suffix == ".json":
         return msgspec.json.format(msgspec.json.encode(data)) + b"\n"
-    titled = {words[name].text(lang): sheet for name, sheet in sheets.items()}
+    titled = {labels[name].text(lang): sheet for name, sheet in sheets.items()}
     if suffix == ".xlsx":
         return workbook(titled)
     return page(
-        template, package, lang=lang, w=lambda name: words[name].text(lang), sheets=titled, **variables
+        template, package, lang=lang, w=lambda name: labels[name].text(lang), sheets=titled, **variables
     ).encode()
 
 
@@ -133,9 +133,9 @@ def _sheets(report: AuditReport, kinds: Mapping[str, Kind], lang: Lang) -> dict[
     titles = _titles(kinds, lang)
 
     def labels(*names: str) -> list[str]:
-        return [word(name, lang) for name in names]
+        return [label(name, lang) for name in names]
 
-    def findings_sheet(findings: list[Finding], total: int, *note_names: str) -> ReportTable:
+    def findings_sheet(findings: list[AuditFinding], total: int, *note_names: str) -> ReportTable:
         notes = [*note_names, "more"] if total > len(findings) else note_names
         return ReportTable(labels(*COLUMNS), finding_rows(findings, kinds, lang), ". ".join(labels(*notes)))
 
@@ -166,22 +166,22 @@ def _slice_rows(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> l
     return [
         [
             titles[part.kind],
-            word(f"at_{part.system}", lang),
+            label(f"at_{part.system}", lang),
             part.since or "–",
             part.until,
-            part.verified_at or word("not_verified", lang),
+            part.verified_at or label("not_verified", lang),
         ]
         for part in report.slices
     ]
 
 
-def finding_rows(findings: list[Finding], kinds: Mapping[str, Kind], lang: Lang) -> list[list[Any]]:
+def finding_rows(findings: list[AuditFinding], kinds: Mapping[str, Kind], lang: Lang) -> list[list[Any]]:
     """Return a localized row for each finding: kind, problem, masked key, fields, references and repair."""
     titles = _titles(kinds, lang)
     return [
         [
             titles[finding.kind],
-            word(finding.what, lang),
+            label(finding.what, lang),
             finding.key,
             ", ".join(kinds[finding.kind].title_of(name, lang) for name in finding.fields),
             _format_refs(finding, "gosuslugi"),
@@ -192,14 +192,14 @@ def finding_rows(findings: list[Finding], kinds: Mapping[str, Kind], lang: Lang)
     ]
 
 
-def _format_refs(finding: Finding, side: str) -> str:
+def _format_refs(finding: AuditFinding, side: str) -> str:
     ref = finding.refs.get(side)
     return ", ".join([ref, *finding.others]) if ref else ""
 
 
 def _known_rows(report: AuditReport, titles: Mapping[str, str], lang: Lang) -> list[list[Any]]:
     return [
-        [titles[kind], word(state, lang), count]
+        [titles[kind], label(state, lang), count]
         for kind, counts in report.kinds.items()
         for state, count in counts.known.items()
     ]
@@ -220,7 +220,7 @@ def _record_count_rows(report: AuditReport, titles: Mapping[str, str], lang: Lan
     return [
         [
             titles[kind],
-            word(f"at_{side}", lang),
+            label(f"at_{side}", lang),
             "–" if (reported := counts.said.get(side)) is None else reported,
             counts.listed.get(side, 0),
             counts.held.get(side, 0),
@@ -236,11 +236,11 @@ def describe_repair(plan: str, kind: Kind, lang: Lang) -> str:
     for part in filter(None, plan.split("; ")):
         target, __, action = part.partition(" ")
         if target == "person":
-            parts.append(word("by_person", lang) + (f": {word(action, lang)}" if action else ""))
+            parts.append(label("by_person", lang) + (f": {label(action, lang)}" if action else ""))
         else:
             operation, __, names = action.partition(" ")
             fields = ", ".join(kind.title_of(name, lang) for name in names.split(", ") if name)
-            parts.append(f"{word(f'at_{target}', lang)}: {word(f'to_{operation}', lang)} {fields}".strip())
+            parts.append(f"{label(f'at_{target}', lang)}: {label(f'to_{operation}', lang)} {fields}".strip())
     return "; ".join(parts)
 
 
@@ -258,7 +258,7 @@ class Bar(msgspec.Struct, frozen=True):
     found: float
 
 
-class Line(msgspec.Struct, frozen=True):
+class TrendChart(msgspec.Struct, frozen=True):
     """The trend chart: SVG points for the number of findings and the share of objects in sync per audit."""
 
     findings: str
@@ -282,7 +282,7 @@ def bars(report: AuditReport) -> list[Bar]:
     return result
 
 
-def line(runs: Sequence[RunRow]) -> Line | None:
+def line(runs: Sequence[RunRow]) -> TrendChart | None:
     """Return the trend chart, or None if there are fewer than two audits to plot."""
     completed = [run for run in runs if run.state == "done" and in_sync_share(run.summary) is not None]
     if len(completed) < 2:
@@ -290,7 +290,7 @@ def line(runs: Sequence[RunRow]) -> Line | None:
     findings = [run.summary["findings"] for run in completed]
     shares = [in_sync_share(run.summary) or 0.0 for run in completed]
     min_share = min(99.0, *shares)
-    return Line(
+    return TrendChart(
         findings=_points([count / max(*findings, 1) for count in findings]),
         level=_points([(share - min_share) / (100 - min_share) for share in shares]),
         most=max(findings),

@@ -112,6 +112,6 @@ _LABELS: Final[dict[str, Message]] = {
 LABELS: Final = TitledTexts(_LABELS)
 
 
-def word(name: str, lang: Lang) -> str:
+def label(name: str, lang: Lang) -> str:
     """Return the label with this name in the given language."""
     return LABELS[name].text(lang)

@@ -13,7 +13,7 @@ from medmost.domain.held_records import within_limits
 from medmost.domain.record import Observation, Side
 from medmost.features.runs.audit.digest import Digester, RecordDigest
 from medmost.features.runs.audit.known_state import paired_refs, stored_documents
-from medmost.features.runs.audit.sql_compare import Comparison
+from medmost.features.runs.audit.sql_compare import SqlComparison
 from medmost.store.database import Database
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
@@ -34,7 +34,7 @@ ProgressCallback = Callable[[int, int | None], None]
 """A callback that receives the number of records read and an estimated total, if a system reports one."""
 
 
-class Reader:
+class RecordLoader:
     """A reader that loads the records of one kind into a comparison.
 
     `totals` contains the number of records that each system reports, or None if it reports no total.
@@ -61,7 +61,7 @@ class Reader:
         self.from_list = 0
         """The number of records whose details were not fetched, because the listed version is stored."""
 
-    async def fill(self, comparison: Comparison, digester: Digester) -> None:
+    async def fill(self, comparison: SqlComparison, digester: Digester) -> None:
         """Read both systems into `comparison`. Transient errors are retried before they are propagated."""
         if digester.kind.releases_key:
             await self._bind_existing_pairs(comparison, digester.kind.name)
@@ -72,7 +72,7 @@ class Reader:
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None
 
-    async def _bind_existing_pairs(self, comparison: Comparison, kind: str) -> None:
+    async def _bind_existing_pairs(self, comparison: SqlComparison, kind: str) -> None:
         """Load the existing pairs, because records that have released their key cannot be matched by key."""
         after = 0
         while True:
@@ -82,7 +82,7 @@ class Reader:
             if not after:
                 return
 
-    async def _read_side(self, side: Side, comparison: Comparison, digester: Digester) -> None:
+    async def _read_side(self, side: Side, comparison: SqlComparison, digester: Digester) -> None:
         for retries_left in reversed(range(MAX_ATTEMPTS)):
             self._read_counts[side], self.totals[side] = 0, None
             try:
@@ -130,7 +130,7 @@ class Reader:
         ]
 
     async def _add_records(
-        self, side: Side, observations: Sequence[Observation], comparison: Comparison, digester: Digester
+        self, side: Side, observations: Sequence[Observation], comparison: SqlComparison, digester: Digester
     ) -> None:
         """Add records to the comparison. Records that are unchanged in the cache are not mapped."""
         docs = await asyncio.to_thread(_document_digests, observations, digester)

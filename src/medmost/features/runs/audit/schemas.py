@@ -37,14 +37,14 @@ Scope = Literal["full", "sliced", "nightly"]
 - `sliced`: all records, in slices that any worker can execute.
 - `nightly`: recent changes and a rotating share of the other records, in slices.
 """
-BESIDE_RECORDS: Final = frozenset(("orphan", "document_lost", "document_unknown", "document_erased"))
+NON_RECORD_CATEGORIES: Final = frozenset(("orphan", "document_lost", "document_unknown", "document_erased"))
 """The finding types that are excluded from the object total, because their objects have another category."""
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
-MOST_LISTED = 10_000
+MAX_LISTED = 10_000
 """The maximum number of findings listed in a report. Additional findings are only counted."""
 
 
-class Finding(msgspec.Struct, kw_only=True):
+class AuditFinding(msgspec.Struct, kw_only=True):
     """A difference in one object, identified by its references and masked key. It contains no values."""
 
     kind: str
@@ -123,10 +123,10 @@ class KindCounts(msgspec.Struct, kw_only=True):
             + self.rejected
             + self.moving
             + self.foreign
-            + sum(int(getattr(self, what)) for what in get_args(What) if what not in BESIDE_RECORDS)
+            + sum(int(getattr(self, what)) for what in get_args(What) if what not in NON_RECORD_CATEGORIES)
         )
 
-    def enter(self, account: str, number: int = 1) -> None:
+    def increment(self, account: str, number: int = 1) -> None:
         """Add `number` to the count of a category."""
         setattr(self, account, getattr(self, account) + number)
 
@@ -146,7 +146,7 @@ class KindCounts(msgspec.Struct, kw_only=True):
 
     def enter_known(self, account: str, state: str) -> None:
         """Count a difference that an open pair state explains."""
-        self.enter(account)
+        self.increment(account)
         self.known = {**self.known, state: self.known.get(state, 0) + 1}
 
 
@@ -157,8 +157,10 @@ class AuditReport(msgspec.Struct, kw_only=True):
     finished: str = ""
     mapping: str = ""  # the hash of the mappings that the audit used
     kinds: dict[str, KindCounts] = {}
-    findings: list[Finding] = []
-    foreign: list[Finding] = []  # for information only: objects that exist only where they do not originate
+    findings: list[AuditFinding] = []
+    foreign: list[
+        AuditFinding
+    ] = []  # for information only: objects that exist only where they do not originate
     scope: Scope = "full"
     partial: list[str] = []  # the kinds of which only some slices were audited
     slices: list[VerifiedSlice] = []  # empty if the scope is `full`
@@ -167,18 +169,18 @@ class AuditReport(msgspec.Struct, kw_only=True):
     def healthy(self) -> bool:
         return not any(counts.findings or counts.unlisted for counts in self.kinds.values())
 
-    def find(self, finding: Finding) -> None:
+    def find(self, finding: AuditFinding) -> None:
         """Count and list a newly found difference."""
         counts = self.kinds[finding.kind]
-        counts.enter(finding.what)
+        counts.increment(finding.what)
         counts.findings += 1
-        if len(self.findings) < MOST_LISTED:
+        if len(self.findings) < MAX_LISTED:
             self.findings.append(finding)
 
-    def list_foreign(self, finding: Finding) -> None:
+    def list_foreign(self, finding: AuditFinding) -> None:
         """Count and list a foreign object."""
         self.kinds[finding.kind].foreign += 1
-        if len(self.foreign) < MOST_LISTED:
+        if len(self.foreign) < MAX_LISTED:
             self.foreign.append(finding)
 
     def add(self, other: AuditReport) -> None:
@@ -188,11 +190,11 @@ class AuditReport(msgspec.Struct, kw_only=True):
         known = {finding.identity for finding in self.findings} if other.findings else set()
         for finding in other.findings:
             if finding.identity in known:
-                self.kinds[finding.kind].enter(finding.what, -1)
+                self.kinds[finding.kind].increment(finding.what, -1)
                 self.kinds[finding.kind].findings -= 1
-            elif len(self.findings) < MOST_LISTED:
+            elif len(self.findings) < MAX_LISTED:
                 self.findings.append(finding)
-        self.foreign += other.foreign[: MOST_LISTED - len(self.foreign)]
+        self.foreign += other.foreign[: MAX_LISTED - len(self.foreign)]
 
     def summary(self) -> dict[str, Any]:
         """Return only the counts, which are stored for the trend."""

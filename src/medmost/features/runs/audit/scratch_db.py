@@ -30,11 +30,11 @@ THREAD_MEMORY_MB = 125
 class ScratchDb:
     """A DuckDB database for record digests.
 
-    `memory` is the memory limit in megabytes, regardless of the amount of data. `kept` is the path of the
+    `memory` is the memory limit in megabytes, regardless of the amount of data. `path` locates the
     cache file that persists between audits.
     """
 
-    def __init__(self, memory: int = 512, kept: Path | None = None) -> None:
+    def __init__(self, memory: int = 512, path: Path | None = None) -> None:
         import duckdb  # takes a sixth of a second to import, and only audits need it
 
         self._spill = PrivateDirectory()
@@ -49,7 +49,7 @@ class ScratchDb:
             "autoload_known_extensions": "false",
         }
         self.base = duckdb.connect(str(self.folder / f"{TEMPORARY_DB}.db"), config=config)
-        self.has_cache = kept is not None and self._attach(kept)
+        self.has_cache = path is not None and self._attach(path)
 
     def _attach(self, path: Path) -> bool:
         """Attach the cache file. Return False if another audit has locked it.

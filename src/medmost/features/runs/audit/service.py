@@ -17,7 +17,7 @@ from medmost.features.runs.audit.period import compared_periods
 from medmost.features.runs.audit.period_report import write_period
 from medmost.features.runs.audit.repair import plan, release_quarantined, repair
 from medmost.features.runs.audit.report import check_target, finding_rows, write_report
-from medmost.features.runs.audit.schemas import AuditReport, Finding
+from medmost.features.runs.audit.schemas import AuditFinding, AuditReport
 from medmost.features.runs.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
 from medmost.features.runs.schemas import Audited, AuditNow, ComparedPeriods, Period, ShowPeriod
@@ -107,7 +107,7 @@ async def _release_quarantined(app: App, report: AuditReport) -> int:
     return await release_quarantined(app.context, app.database, app.systems, kinds)
 
 
-async def _update_gates(app: App, report: AuditReport, unresolved: list[Finding]) -> None:
+async def _update_gates(app: App, report: AuditReport, unresolved: list[AuditFinding]) -> None:
     """Store the unresolved findings, because unexplained differences block the promotion of a kind."""
     differing: dict[str, list[Refs]] = {}
     for finding in unresolved:

@@ -24,7 +24,7 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.audit import coverage
 from medmost.features.runs.audit.compare import Classifier, audit
 from medmost.features.runs.audit.documents import registry_for
-from medmost.features.runs.audit.schemas import AuditReport, Finding, KindCounts, Scope
+from medmost.features.runs.audit.schemas import AuditFinding, AuditReport, KindCounts, Scope
 from medmost.features.runs.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.features.runs.audit.verify_range import RangeVerifier
 from medmost.features.runs.progress import RunTracker
@@ -236,14 +236,14 @@ async def _recheck_earlier_findings(app: App, report: AuditReport) -> None:
             report.find(finding)
 
 
-def _latest_findings(tx: Transaction, kinds: Sequence[str]) -> list[Finding]:
+def _latest_findings(tx: Transaction, kinds: Sequence[str]) -> list[AuditFinding]:
     """Return the findings of the latest completed audit of each kind."""
     remaining, findings = set(kinds), []
-    for run in runs.newest(tx, "audit", limit=runs.MOST_REPORTS):
+    for run in runs.newest(tx, "audit", limit=runs.MAX_REPORTS):
         covered = remaining & run.summary.get("kinds", {}).keys() if run.state == "done" else set()
         if covered and run.summary.get("findings"):
             stored = (runs.report(tx, run.id) or {}).get("findings", [])
-            findings += [msgspec.convert(item, Finding) for item in stored if item["kind"] in covered]
+            findings += [msgspec.convert(item, AuditFinding) for item in stored if item["kind"] in covered]
         remaining -= covered
     return findings
 

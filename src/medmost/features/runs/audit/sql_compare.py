@@ -142,7 +142,7 @@ _TEMP_OBJECTS = (
     "TABLE judged",
 )
 RESET_TEMP_TABLES: Final = (
-    *(f"DROP {one.replace(' ', ' IF EXISTS temp.')}" for one in _TEMP_OBJECTS),
+    *(f"DROP {name.replace(' ', ' IF EXISTS temp.')}" for name in _TEMP_OBJECTS),
     "CREATE TEMP TABLE twice (place UBIGINT)",
     "CREATE TEMP TABLE odd (key UBIGINT)",
     "CREATE TEMP TABLE bound (g VARCHAR, e VARCHAR)",
@@ -166,10 +166,10 @@ class ComparedObject(msgspec.Struct, frozen=True):
     others: tuple[str, ...] = ()
 
 
-class Comparison:
+class SqlComparison:
     """A comparison of one kind's records in both systems.
 
-    Add the records, call `judge`, and then read the results. The digests remain in the scratch database so
+    Add the records, call `classify`, and then read the results. The digests remain in the scratch database so
     that child kinds can check their references.
 
     This class is not thread-safe, and only one comparison at a time can use a scratch database.
@@ -183,7 +183,7 @@ class Comparison:
         """
         self._db, self._names, self._parents = db, digester.names, digester.parents
         self.kind, self._schema, self._now = digester.kind.name, db.home(passing=passing), 0.0
-        self.seen = f'{self._schema}."seen {self.kind} {name}"'
+        self.seen_table = f'{self._schema}."seen {self.kind} {name}"'
         self._drop_outdated_tables(name)
         db.run("BEGIN")
         self._adding = True
@@ -201,9 +201,9 @@ class Comparison:
         columns = (
             COLUMNS + parent_columns + "".join(f", f{index} UBIGINT" for index in range(len(self._names)))
         )
-        self._target, self._unchanged_table = self.seen, f'{self._schema}."again"'
-        self._db.run(f"CREATE TABLE IF NOT EXISTS {self.seen} ({columns})")
-        cached_count = self._count(self.seen)
+        self._target, self._unchanged_table = self.seen_table, f'{self._schema}."again"'
+        self._db.run(f"CREATE TABLE IF NOT EXISTS {self.seen_table} ({columns})")
+        cached_count = self._count(self.seen_table)
         if not cached_count:
             return 0
         self._target = f'{self._schema}."fresh"'
@@ -240,7 +240,7 @@ class Comparison:
 
         These records do not need to be added again.
         """
-        self._db.run(HIT.format(seen=self.seen), [list(docs)])
+        self._db.run(HIT.format(seen=self.seen_table), [list(docs)])
         self._db.run(MARK_UNCHANGED.format(again=self._unchanged_table))
         return {doc for (doc,) in self._db.run("SELECT doc FROM hit").fetchall()}
 
@@ -279,11 +279,11 @@ class Comparison:
             return
         self._adding = False
         for query in UPDATE_CACHE if self.notes else ():
-            self._db.run(query.format(seen=self.seen, fresh=self._target, again=self._unchanged_table))
+            self._db.run(query.format(seen=self.seen_table, fresh=self._target, again=self._unchanged_table))
         self._db.run("COMMIT")
 
     # ------------------------------------------------------------ comparing
-    def judge(self, now: float = 0.0) -> None:
+    def classify(self, now: float = 0.0) -> None:
         """Match and classify the added records.
 
         Records are matched first by existing pair, then by key and release status, and finally by key alone.
@@ -291,7 +291,7 @@ class Comparison:
         """
         self._now = now
         self.end_adding()
-        parts = -(-self._count(self.seen) // self._db.max_rows_per_batch) or 1
+        parts = -(-self._count(self.seen_table) // self._db.max_rows_per_batch) or 1
         for part in range(parts):
             self._run(REPEATED_RECORDS, part=f"place % {parts} = {part}")
         for part in range(parts):
@@ -318,7 +318,7 @@ class Comparison:
     def _run(self, query: str, **extra: str) -> list[tuple[int, ...]]:
         plain = PLAIN.format(now=self._now)
         placeholders = {
-            "seen": self.seen,
+            "seen": self.seen_table,
             "now": self._now,
             "plain": plain,
             "once": getattr(self, "_once", ""),
@@ -338,7 +338,7 @@ class Comparison:
             counts[SIDES[side], str(category)] = counts.get((SIDES[side], str(category)), 0) + count
         return counts
 
-    def settled(self) -> dict[str, int]:
+    def count_settled(self) -> dict[str, int]:
         """Count the objects that need no recheck: those in sync, and those valid on one side only."""
         (plain,), (irregular,) = (
             self._run("SELECT count(*) FROM {seen} {once} WHERE {plain}"),
@@ -376,11 +376,13 @@ class Comparison:
         refs, versions = {Side.GOSUSLUGI: g, Side.EMIAS: e}, {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
         return ComparedObject(what, refs, versions, fields if what == "differing" else ())
 
-    def orphans(self, field: str, parent: Comparison) -> Iterator[list[ComparedObject]]:
+    def orphans(self, field: str, parent: SqlComparison) -> Iterator[list[ComparedObject]]:
         """Yield batches of records whose `field` refers to an object that is missing from their system."""
         connection = self._db.base
         column = f"p{self._parents.index(field)}"
-        connection.execute(ORPHANS.format(seen=self.seen, field=column, parent=parent.seen, now=self._now))
+        connection.execute(
+            ORPHANS.format(seen=self.seen_table, field=column, parent=parent.seen_table, now=self._now)
+        )
         while rows := connection.fetchmany(BATCH):
             yield [
                 ComparedObject(

@@ -83,7 +83,7 @@ class RangeVerifier:
                 inside = [record for record in page.observations if lists.contains(part, record)]
                 if inside:
                     await self._add(await self._database.read(partial(self._check_page, inside)))
-                self._counts.enter(part.side, sum(not record.gone for record in inside))
+                self._counts.increment(part.side, sum(not record.gone for record in inside))
                 part.position = page.cursor
                 if lists.is_passed(part, page):
                     return
@@ -91,7 +91,7 @@ class RangeVerifier:
     async def _add(self, verdicts: Sequence[Verdict]) -> None:
         for verdict in verdicts:
             if isinstance(verdict, str):
-                self._counts.enter(verdict)
+                self._counts.increment(verdict)
         if mismatches := [verdict for verdict in verdicts if isinstance(verdict, ComparedObject)]:
             await self._classifier.classify_batch(self._kind, self._counts, mismatches)
 

@@ -71,7 +71,7 @@ def plan_file(plan: Plan, suffix: str, kinds: Mapping[str, Kind], lang: Lang = "
         _sheets(plan, kinds, lang),
         lang,
         package="medmost.features.runs.migration",
-        words=LABELS,
+        labels=LABELS,
         plan=plan,
         writes=plan.writes(),
     )

@@ -180,18 +180,18 @@ def render_screen(
     request: WebRequest,
     template: str,
     *,
-    trouble: MedmostError | str | None = None,
+    error: MedmostError | str | None = None,
     status_code: int = 200,
     **values: Any,
 ) -> Response[str]:
     """Render a console page for the current user, with a menu of the pages that the user may open.
 
-    `trouble` is the reason why an action was rejected. The page displays it, and an exception also determines
+    `error` is the reason why an action was rejected. The page displays it, and an exception also determines
     the response status. If there is no error, the page displays the confirmation that the `said` query
     parameter selects.
     """
-    if isinstance(trouble, MedmostError):
-        status_code = status_of(trouble)
+    if isinstance(error, MedmostError):
+        status_code = status_of(error)
     lang, user = page_language(request), optional_user(request)
     conditions = request.app.state.get("conditions", Conditions())
     menu_groups = menu(user, request.url.path, lang, conditions.unused_pages) if user else []
@@ -199,8 +199,8 @@ def render_screen(
     kinds: Mapping[str, Kind] = request.app.state.get("kinds", {})
     values |= {
         "banners": banners(conditions, user, lang, kind_titles) if user else [],
-        "trouble": trouble,
-        "said": "" if trouble else request.query_params.get("said", ""),
+        "error": error,
+        "said": "" if error else request.query_params.get("said", ""),
         "openid": request.app.state.get("openid", False),
         "has_passkeys": request.app.state.get("has_passkeys", False),
         "field_name": partial(field_name, kinds, lang),

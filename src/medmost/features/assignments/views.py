@@ -25,7 +25,7 @@ async def _render_badge(
     if not is_htmx_request(request):
         return Redirect(f"/pairs/{pair}", status_code=303)
     return render_screen(
-        request, "assignment.html", pair=pair, hands=await assignments_of(ports), trouble=error
+        request, "assignment.html", pair=pair, hands=await assignments_of(ports), error=error
     )
 
 

@@ -69,7 +69,7 @@ async def _render_brake(
         states=CHANGE_FILTERS,
         names=await record_names(request, ports, [row.pair for row in details.rows]),
         reasons=REASONS,
-        trouble=error,
+        error=error,
         change_filter_labels=CHANGE_FILTER_LABELS,
     )
 

@@ -58,7 +58,7 @@ REJECT_BUTTON_LABELS: Final = Choices(
 async def _page(
     request: WebRequest,
     ports: ConsolePorts,
-    trouble: MedmostError | None = None,
+    error: MedmostError | None = None,
     draft: tuple[int, str] = (0, ""),
 ) -> Response[str]:
     """Render the list. After an error, `draft` is the report ID and the reply that the operator entered."""
@@ -76,7 +76,7 @@ async def _page(
         states=STATES,
         max_length=MAX_TEXT_LENGTH,
         draft=draft,
-        trouble=trouble,
+        error=error,
         confirm_button_labels=CONFIRM_BUTTON_LABELS,
         reject_button_labels=REJECT_BUTTON_LABELS,
         report_effect_labels=REPORT_EFFECT_LABELS,

@@ -69,7 +69,7 @@ async def _render(
         has_more=len(queue) > MAX_BATCH,
         overdue={line.id for line, __ in rows if line.made_at < cutoff},
         results=results,
-        trouble=error,
+        error=error,
     )
 
 

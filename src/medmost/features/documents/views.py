@@ -88,7 +88,7 @@ async def _render_list(
         withheld=listing.withheld,
         stopped=listing.stopped,
         warnings=listing.warnings,
-        trouble=error,
+        error=error,
         document_state_labels=DOCUMENT_STATE_LABELS,
     )
 

@@ -117,7 +117,7 @@ async def judge(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | R
         request,
         "entry.html",
         row=row,
-        trouble=failure,
+        error=failure,
         hands=await assignments_of(ports),
         names=await record_names(request, ports, [row["pair"]]),
     )

@@ -27,7 +27,7 @@ async def erase(request: WebRequest, ports: Ports) -> Response[str]:
     try:
         done = await ports.run(operation)
     except MedmostError as error:
-        return render_screen(request, "erasure.html", trouble=error, entered=entered, done=None)
+        return render_screen(request, "erasure.html", error=error, entered=entered, done=None)
     certificate = await ports.run(ShowErasureCertificate(done.id))
     return render_screen(request, "erasure.html", entered={}, done=done, act=certificate)
 

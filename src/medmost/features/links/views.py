@@ -23,7 +23,7 @@ LINKS: Final = {"right": Right.LINKS}
 
 
 async def _page(
-    request: WebRequest, ports: ConsolePorts, trouble: MedmostError | None = None, **form: Any
+    request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None, **form: Any
 ) -> Response[str]:
     """Render the list and the form.
 
@@ -55,7 +55,7 @@ async def _page(
         exported=exported,
         states=STATES,
         clinics=await ports.run(ListClinics()),
-        trouble=trouble,
+        error=error,
         wanted=form.get("wanted", ""),
         entered=form.get("entered") or {},
         wrong=form.get("wrong"),

@@ -138,13 +138,13 @@ async def mapping_try(request: WebRequest, ports: Ports, kind: FromPath[str]) ->
     form = await request.form()
     text, side = str(form.get("text", "")), str(form.get("side", "emias"))
     trial: Tried | None = None
-    trouble: MedmostError | None = None
+    failure: MedmostError | None = None
     try:
         trial = await ports.run(TryMapping(kind, side, _document(text), text))
     except MedmostError as error:
-        trouble = error
+        failure = error
     return render_screen(
-        request, "try.html", kind=kind, text=text, side=side, trial=trial, trouble=trouble, as_text=as_text
+        request, "try.html", kind=kind, text=text, side=side, trial=trial, error=failure, as_text=as_text
     )
 
 

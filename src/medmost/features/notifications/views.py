@@ -80,7 +80,7 @@ async def _render_page(
         usual=[event for event in rules.events if event not in ONLY_IF_NAMED],
         kinds=await kinds_of(ports),
         trial=trial,
-        trouble=error,
+        error=error,
         entered=entered,
         window=format_window,
         wrong=getattr(error, "field", None),

@@ -158,6 +158,6 @@ async def search(request: WebRequest, ports: Ports) -> Response[str]:
     try:
         rows = await ports.run(FindPairs(text))
     except MedmostError as error:
-        return render_screen(request, "search.html", rows=None, trouble=error, entered=text)
+        return render_screen(request, "search.html", rows=None, error=error, entered=text)
     names = await record_names(request, ports, [row.pair for row in rows])
     return render_screen(request, "search.html", rows=rows, entered=text, names=names)

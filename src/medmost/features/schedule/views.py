@@ -90,7 +90,7 @@ async def _render_page(
         days=DAYS,
         window=format_window,
         place=section,
-        trouble=error,
+        error=error,
         entered=entered,
         day_labels=DAY_LABELS,
         limit_labels=LIMIT_LABELS,

@@ -37,7 +37,7 @@ async def _render_stages(
     request: WebRequest, ports: ConsolePorts, error: MedmostError | None = None
 ) -> Response[str]:
     kinds = await ports.run(ShowStages(possible=True))
-    return render_screen(request, "stages.html", kinds=kinds, trouble=error)
+    return render_screen(request, "stages.html", kinds=kinds, error=error)
 
 
 @get("/stages", include_in_schema=False, opt=STATE)

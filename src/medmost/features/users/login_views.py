@@ -49,7 +49,7 @@ def _render_form(
         page_language(request),
         status_code=status_code,
         next=next_url,
-        trouble=error_message,
+        error=error_message,
         name=name,
         support=ports.support,
         provider=ports.provider is not None,
@@ -126,9 +126,7 @@ async def sign_out(request: WebRequest, ports: Ports) -> Redirect:
 @get("/sign-in/again", include_in_schema=False, opt=OWN)
 async def again_page(request: WebRequest, ports: Ports) -> Response[str]:
     next_url = safe_redirect_target(request.query_params.get("next", "/"))
-    return render_screen(
-        request, "again.html", next=next_url, trouble="", provider=ports.provider is not None
-    )
+    return render_screen(request, "again.html", next=next_url, error="", provider=ports.provider is not None)
 
 
 @post("/sign-in/again", include_in_schema=False, opt=OWN, status_code=200)
@@ -145,7 +143,7 @@ async def again(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
         "again.html",
         status_code=400,
         next=next_url,
-        trouble=_WRONG_CREDENTIALS.text(page_language(request)),
+        error=_WRONG_CREDENTIALS.text(page_language(request)),
         provider=ports.provider is not None,
     )
 

@@ -34,7 +34,7 @@ async def _render_page(
     return render_screen(
         request,
         "own.html",
-        trouble=error,
+        error=error,
         spare=recovery_codes,
         secret=" ".join(re.findall("....", secret)),
         address=second_factor.provisioning_uri(secret, user.name),

@@ -38,7 +38,7 @@ async def _render_page(
     accounts = await ports.run(ListUsers())
     rows, more = paginate(accounts, lambda account: account.name, request.query_params.get("after", ""))
     return render_screen(
-        request, "users.html", rows=rows, more=more, roles=list(Role), trouble=error, entered=entered
+        request, "users.html", rows=rows, more=more, roles=list(Role), error=error, entered=entered
     )
 
 

@@ -38,7 +38,7 @@
 
   function signsIn(session) {
     dialog = template.content.firstElementChild.cloneNode(true);
-    const form = dialog.querySelector("form"), trouble = dialog.querySelector("[role=alert]");
+    const form = dialog.querySelector("form"), errorText = dialog.querySelector("[role=alert]");
     for (const part of dialog.querySelectorAll("[data-when]")) part.hidden = part.dataset.when !== (session ? "again" : "over");
     document.body.append(dialog);
     dialog.showModal();
@@ -65,11 +65,11 @@
           const answer = await fetch(session ? "/sign-in/again" : "/sign-in", { method: "POST", body, headers: { accept: "text/html" } });
           if (answer.ok) { end(await answer.json()); return; }
           const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-          trouble.textContent = page.querySelector("main [role=alert]")?.textContent ?? texts.away;
+          errorText.textContent = page.querySelector("main [role=alert]")?.textContent ?? texts.away;
         } catch {
-          trouble.textContent = texts.away;
+          errorText.textContent = texts.away;
         }
-        trouble.hidden = false;
+        errorText.hidden = false;
         if (form.elements.code) form.elements.code.value = ""; // each is good once
         form.elements.password.select();
       });
@@ -113,7 +113,7 @@
     if (xhr.status === 401) admitted(false).catch(() => say(texts.away));
     else say(JSON.parse(xhr.responseText).detail ?? texts.away);
   });
-  for (const trouble of ["htmx:sendError", "htmx:timeout"]) document.addEventListener(trouble, () => say(texts.away));
+  for (const name of ["htmx:sendError", "htmx:timeout"]) document.addEventListener(name, () => say(texts.away));
 
   // A page that follows the exchange has lost its stream: is it the session?
   document.addEventListener("session-asked", () => admitted(false).catch(() => {}));

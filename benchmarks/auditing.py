@@ -84,8 +84,9 @@ def measure(pairs: int, seed: int, memory: int) -> Result:
         seconds, cpu_seconds = time.perf_counter() - started, time.process_time() - cpu_started
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         started = time.perf_counter()
+        table = comparison.seen_table
         ceiling_query = (
-            f"SELECT count(*) FROM (SELECT key FROM {comparison.seen_table} GROUP BY key HAVING bit_xor(row) <> 0)"
+            f"SELECT count(*) FROM (SELECT key FROM {table} GROUP BY key HAVING bit_xor(row) <> 0)"
         )
         database.run(ceiling_query).fetchall()
         ceiling_seconds = time.perf_counter() - started

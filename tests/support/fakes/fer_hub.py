@@ -65,7 +65,7 @@ class FakeHubClient:
         self.notifications: list[tuple[str, str, str]] = []
         self.error: Exception | None = None
 
-    async def tell(self, booking: str, status: str, comment: str = "") -> None:
+    async def report_status(self, booking: str, status: str, comment: str = "") -> None:
         if self.error is not None:
             raise self.error
         self.notifications.append((booking, status, comment))

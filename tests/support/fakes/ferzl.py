@@ -59,7 +59,7 @@ class Register:
         self.deferred: dict[str, Any] = {}
         self.fetched: list[str] = []
 
-    async def ask(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
+    async def query_policy(self, number: str, request: str) -> RegisteredPerson | DeferredResponse:
         self.requests.append((number, request))
         return self._next_response(self.responses.get(number, RegisteredPerson()))
 

@@ -19,7 +19,7 @@ import msgspec
 import reference
 import yaml
 
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence, SendResult
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.mappings.reference import json_schema, page

@@ -15,8 +15,8 @@ import structlog
 from aiohttp.test_utils import unused_port
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
-from medmost.domain.rate_limits import BreakerRules
 from medmost.domain.record import Side
+from medmost.domain.traffic.rate_limits import BreakerRules
 from medmost.systems import error_mapping
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.system import DeclarativeSystem

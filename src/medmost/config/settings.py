@@ -9,7 +9,7 @@ import msgspec
 
 from medmost.config.urls import with_password
 from medmost.domain.kinds import BUILTIN_KINDS
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.values.contacts import CONTACT_METHODS, ContactMethod
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.settings import EmiasSettings, FerzlSettings, GosuslugiSettings

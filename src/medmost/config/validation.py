@@ -25,8 +25,8 @@ from medmost.config.urls import (
 )
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.errors import Fatal
-from medmost.domain.rollout import THRESHOLDS
-from medmost.domain.stages import stages_of
+from medmost.domain.rollout.criteria import THRESHOLDS
+from medmost.domain.rollout.stages import stages_of
 from medmost.domain.values.contacts import ADDRESS_PARSERS, CONTACT_METHODS, ContactMethod, InvalidAddress
 from medmost.domain.values.maintenance_windows import parse
 from medmost.systems.adapter.definition.load import find_system

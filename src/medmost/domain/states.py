@@ -2,8 +2,8 @@
 
 The database and all output use the enum values. Each member also has a Russian and an English description of
 the state and of what ends it, from which the States page of the documentation is generated. See
-`domain.wait_reasons` for the reasons why a delivery waits, and `domain.stages` for the operations that each
-stage allows.
+`domain.wait_reasons` for the reasons why a delivery waits, and `domain.rollout.stages` for the
+operations that each stage allows.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from medmost.domain.pair_ids import parse_pair_id
+from medmost.domain.values.pair_ids import parse_pair_id
 
 if TYPE_CHECKING:
     from medmost.domain.values.moscow_time import Span

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from medmost.domain.pair_ids import format_pair_id
+from medmost.domain.values.pair_ids import format_pair_id
 from medmost.i18n.choices import PAIR_STATE_LABELS
 from medmost.terminal.formatting import display_name
 from medmost.terminal.output import lang, localized, out

@@ -15,7 +15,7 @@ from litestar import MediaType, Response
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Kind
-from medmost.domain.pair_ids import format_pair_id
+from medmost.domain.values.pair_ids import format_pair_id
 from medmost.i18n import choices
 from medmost.i18n.field_errors import describe_valid_values, invalid_reason, invalid_value
 from medmost.i18n.formatting import (

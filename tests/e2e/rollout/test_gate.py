@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from medmost.config.settings import GateSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Observation
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.features.double_entry.scope import needed
 from medmost.features.stages import monitor, transitions
 from medmost.store.controls import stages as kind_stages

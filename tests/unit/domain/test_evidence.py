@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain import rollout
+from medmost.domain.rollout import criteria
 
 
 @pytest.fixture(scope="module")
@@ -30,12 +30,12 @@ ALPHAS = st.sampled_from([0.05, 0.01, 0.05 / 20, 1e-4])
 def test_error_bound_matches_scipy(stats: ModuleType, of: int, wrong: int, alpha: float) -> None:
     wrong = min(of, wrong)
     exact = 1.0 if wrong == of else stats.beta.ppf(1 - alpha, wrong + 1, of - wrong)
-    assert rollout.error_bound(of, wrong, alpha) == pytest.approx(exact, rel=1e-9)
+    assert criteria.error_bound(of, wrong, alpha) == pytest.approx(exact, rel=1e-9)
 
 
 @given(st.integers(0, 400), st.integers(0, 400))
 def test_mcnemar_p_value_matches_scipy(stats: ModuleType, ours: int, theirs: int) -> None:
-    assert rollout.mcnemar_p(ours, theirs) == pytest.approx(
+    assert criteria.mcnemar_p(ours, theirs) == pytest.approx(
         stats.binom.cdf(ours, ours + theirs, 0.5), rel=1e-9
     )
 
@@ -43,13 +43,13 @@ def test_mcnemar_p_value_matches_scipy(stats: ModuleType, ours: int, theirs: int
 @given(st.integers(0, 100_000), st.integers(0, 50))
 def test_evidence_matches_scipy_likelihood_ratio(stats: ModuleType, of: int, wrong: int) -> None:
     wrong = min(of, wrong)
-    exact = stats.binom.logpmf(wrong, of, rollout.GOOD) - stats.binom.logpmf(wrong, of, rollout.BAD)
-    assert rollout.log_evidence(of, wrong) == pytest.approx(exact, rel=1e-9, abs=1e-9)
+    exact = stats.binom.logpmf(wrong, of, criteria.GOOD) - stats.binom.logpmf(wrong, of, criteria.BAD)
+    assert criteria.log_evidence(of, wrong) == pytest.approx(exact, rel=1e-9, abs=1e-9)
 
 
 def test_error_bound_is_accurate_for_many_errors(stats: ModuleType) -> None:
     exact = stats.beta.ppf(0.95, 2_001, 2_000)
-    assert rollout.error_bound(4_000, 2_000, 0.05) == pytest.approx(exact, rel=1e-9)
+    assert criteria.error_bound(4_000, 2_000, 0.05) == pytest.approx(exact, rel=1e-9)
 
 
 @pytest.mark.parametrize(
@@ -58,18 +58,18 @@ def test_error_bound_is_accurate_for_many_errors(stats: ModuleType) -> None:
 )
 def test_sample_size_matches_reference_values(rate: float, alpha: float, errors: int, total: int) -> None:
     """The expected values are the exact minimum sample sizes."""
-    assert rollout.sample_size(rate, alpha, errors) == total
-    assert rollout.error_bound(total, errors, alpha) <= rate < rollout.error_bound(total - 1, errors, alpha)
+    assert criteria.sample_size(rate, alpha, errors) == total
+    assert criteria.error_bound(total, errors, alpha) <= rate < criteria.error_bound(total - 1, errors, alpha)
 
 
 def test_evidence_of_100_requires_5115_clean_cases() -> None:
-    assert rollout.clean_needed(100) == 5115
-    assert math.exp(rollout.log_evidence(5115, 0)) >= 100 > math.exp(rollout.log_evidence(5114, 0))
-    assert 2550 < rollout.clean_needed(100, 1) - 5115 < 2565  # extra cases for each mismatch
+    assert criteria.clean_needed(100) == 5115
+    assert math.exp(criteria.log_evidence(5115, 0)) >= 100 > math.exp(criteria.log_evidence(5114, 0))
+    assert 2550 < criteria.clean_needed(100, 1) - 5115 < 2565  # extra cases for each mismatch
 
 
 def test_evidence_of_1_requires_no_cases() -> None:
-    assert rollout.clean_needed(1.0) == 0
+    assert criteria.clean_needed(1.0) == 0
 
 
 def test_daily_checks_stay_within_false_positive_rate() -> None:
@@ -77,14 +77,14 @@ def test_daily_checks_stay_within_false_positive_rate() -> None:
     rate.
     """
     rng = np.random.default_rng(20261123)
-    errors = rng.binomial(500, rollout.BAD, size=(20_000, 90)).cumsum(axis=1)
-    needed = np.array([rollout.clean_needed(100, number) for number in range(int(errors.max()) + 1)])
+    errors = rng.binomial(500, criteria.BAD, size=(20_000, 90)).cumsum(axis=1)
+    needed = np.array([criteria.clean_needed(100, number) for number in range(int(errors.max()) + 1)])
     clean = 500 * np.arange(1, 91) - errors
     opened = (clean >= needed[errors]).any(axis=1).mean()
     assert 0 < opened <= 0.01
 
 
 def test_cases_of_same_patient_reduce_effective_sample() -> None:
-    assert rollout.effective_sample(1000, 1000, 0.2) == 1000
-    assert rollout.effective_sample(1000, 100, 0.05) == pytest.approx(1000 / 1.45)  # ten in each group
-    assert rollout.effective_sample(0, 0, 0.05) == rollout.effective_sample(5, 0, 0.05) == 0
+    assert criteria.effective_sample(1000, 1000, 0.2) == 1000
+    assert criteria.effective_sample(1000, 100, 0.05) == pytest.approx(1000 / 1.45)  # ten in each group
+    assert criteria.effective_sample(0, 0, 0.05) == criteria.effective_sample(5, 0, 0.05) == 0

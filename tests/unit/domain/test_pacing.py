@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain.rate_limits import (
+from medmost.domain.traffic.rate_limits import (
     MAX_FAST_RETRIES,
     OUTAGE,
     Backoff,

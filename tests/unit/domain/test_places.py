@@ -6,8 +6,13 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from medmost.domain.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS, Bulkheads, SlotsSnapshot
 from medmost.domain.record import Side
+from medmost.domain.traffic.bulkheads import (
+    PREFETCH_PER_SLOT,
+    SLOW_RESPONSE_SECONDS,
+    Bulkheads,
+    SlotsSnapshot,
+)
 from medmost.mapping import load_mappings
 from medmost.systems.contract import Write
 from support.memory.app import MemoryEnv, memory_env

@@ -12,8 +12,8 @@ from medmost.domain.held_records import HELD
 from medmost.domain.horizon import DAY_SECONDS, Horizon, end_of_life
 from medmost.domain.kinds import Kind
 from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, MB, Limit, is_too_deep
-from medmost.domain.pair_ids import format_pair_id, parse_pair_id
 from medmost.domain.record import Observation, Side
+from medmost.domain.values.pair_ids import format_pair_id, parse_pair_id
 from medmost.translation import EMPTY
 
 KIND = Kind(name="visit", collection="visits", title_ru="", title_en="", key=(), fields=())

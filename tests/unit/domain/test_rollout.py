@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain.rollout import (
+from medmost.domain.rollout.criteria import (
     PROFILES,
     ComparisonVerdict,
     Condition,

@@ -15,7 +15,7 @@ import structlog
 from msgspec import structs
 
 from medmost.domain.errors import Fatal, Transient
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import PairState
 from medmost.features.booking.book import BookingHandler, BookingReply
 from medmost.features.booking.citizen_visits import VISIT

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.record import Fields, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, DocumentState, Hold, PairState, Presence
 from medmost.domain.values.moscow_time import moscow_time
 from medmost.domain.wait_reasons import WaitReason

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from medmost.domain.record import Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.dictionaries import store as dictionaries
 from medmost.features.documents.drafts import DraftBuilder

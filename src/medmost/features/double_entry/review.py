@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from medmost.domain.double_entry import RECORD
 from medmost.domain.errors import Fatal
-from medmost.domain.rollout import USER_ERRORS, ComparisonVerdict
+from medmost.domain.rollout.criteria import USER_ERRORS, ComparisonVerdict
+from medmost.domain.rollout.double_entry import RECORD
 from medmost.features.double_entry.schemas import Correction, Entry, EntryLine
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.mapping.compiler import KindMapping

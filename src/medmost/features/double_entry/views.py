@@ -9,8 +9,8 @@ from litestar.response import Redirect
 from msgspec import UNSET, to_builtins
 
 from medmost.auth.roles import JUDGE, RECORDS, Right
-from medmost.domain.double_entry import RECORD
 from medmost.domain.errors import MedmostError
+from medmost.domain.rollout.double_entry import RECORD
 from medmost.features.common.views import assignments_of, kinds_of, record_names
 from medmost.features.double_entry.schemas import Entry, JudgeEntries, ListCorrections, ListEntries, ShowEntry
 from medmost.features.pairs.schemas import Clinic, ListClinics

@@ -13,7 +13,7 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import ATTRIBUTES
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Presence
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import DAY, PolicyCheck

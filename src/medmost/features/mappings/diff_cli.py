@@ -6,7 +6,7 @@ from typing import Any
 
 from rich.text import Text
 
-from medmost.domain.pair_ids import format_pair_id
+from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.mappings.diff_text import OUTCOMES
 from medmost.terminal.formatting import display_name
 from medmost.terminal.output import lang, localized, out, print_localized

@@ -8,8 +8,8 @@ from typing import Annotated, Any, Final
 import typer
 from rich.table import Table
 
-from medmost.domain.pair_ids import format_pair_id
 from medmost.domain.record import SYSTEM_NAMES
+from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.pairs.choices import SENT_BY_LABELS
 from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
 from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS

@@ -7,10 +7,10 @@ from typing import Final
 
 from medmost.app import App
 from medmost.domain.errors import Fatal
-from medmost.domain.pair_ids import parse_pair_id
 from medmost.domain.record import BOTH
 from medmost.domain.states import PairState
 from medmost.domain.values import parse
+from medmost.domain.values.pair_ids import parse_pair_id
 from medmost.features.common.service import masked_key
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
 from medmost.store.records import pairs, patients, refs

@@ -1,7 +1,7 @@
 """Evaluation of a kind's gate: the criteria for promoting it to the next stage.
 
 The thresholds are recorded when a trial round starts, so a change to the settings only applies from the next
-round. This module collects the statistics, and `domain.rollout` does the calculations.
+round. This module collects the statistics, and `domain.rollout.criteria` does the calculations.
 """
 
 from __future__ import annotations
@@ -16,11 +16,18 @@ import orjson
 from msgspec.structs import replace
 
 from medmost.config.settings import GateSettings
-from medmost.domain import rollout
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
-from medmost.domain.rollout import PROFILES, Condition, Count, CriterionName, Profile, TrialStatistics
-from medmost.domain.stages import Stage, trial_of
+from medmost.domain.rollout import criteria
+from medmost.domain.rollout.criteria import (
+    PROFILES,
+    Condition,
+    Count,
+    CriterionName,
+    Profile,
+    TrialStatistics,
+)
+from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.features.documents.dry_run import planned_documents
 from medmost.features.stages import schemas as stages
 from medmost.mapping.version import kind_hash
@@ -140,11 +147,11 @@ def evaluate(tx: Transaction, context: Context, gate: GateSettings, kind: str) -
     if trial is None:
         return result
     statistics, profile = collect_statistics(tx, context, trial, stage), recorded_profile(trial)
-    conditions = rollout.gate(statistics, profile)
+    conditions = criteria.gate(statistics, profile)
     per_day = statistics.whole.of / max(statistics.days, 1 / 1440)
-    result.open = rollout.is_gate_open(conditions)
+    result.open = criteria.is_gate_open(conditions)
     result.conditions = [_describe_condition(condition) for condition in conditions]
-    result.forecast_days = rollout.days_until_open(conditions, per_day)
+    result.forecast_days = criteria.days_until_open(conditions, per_day)
     result.trial = stages.TrialCounts(
         round=trial.round,
         since=trial.began_at,

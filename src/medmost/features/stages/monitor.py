@@ -11,10 +11,10 @@ import asyncio
 import structlog
 
 from medmost.config.settings import GateSettings
-from medmost.domain import double_entry
 from medmost.domain.merge import merge
 from medmost.domain.record import Side
-from medmost.domain.stages import Stage, trial_of
+from medmost.domain.rollout import double_entry
+from medmost.domain.rollout.stages import Stage, trial_of
 from medmost.features.stages import transitions
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages

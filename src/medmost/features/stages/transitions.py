@@ -8,11 +8,11 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from medmost.config.settings import GateSettings
-from medmost.domain import rollout
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH
-from medmost.domain.rollout import Count, TrialStatistics
-from medmost.domain.stages import SHARES, Stage, stage_named, stages_of, trial_of
+from medmost.domain.rollout import criteria
+from medmost.domain.rollout.criteria import Count, TrialStatistics
+from medmost.domain.rollout.stages import SHARES, Stage, stage_named, stages_of, trial_of
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.stages import gate as stage_gate
 from medmost.mapping.version import kind_hash
@@ -188,7 +188,7 @@ def kinds_to_roll_back(tx: Transaction, context: Context, gate: GateSettings) ->
         if kind not in context.mappings or not stages[kind].stage.share:
             continue
         compared = Count(*comparisons.since(tx, kind, trial.round, trial.stage_at, cutoff))
-        reason = rollout.rollback_reason(
+        reason = criteria.rollback_reason(
             TrialStatistics(whole=compared, never=trial.never), stage_gate.recorded_profile(trial)
         )
         if reason is not None:

@@ -14,7 +14,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Side
-from medmost.domain.rollout import ComparisonVerdict
+from medmost.domain.rollout.criteria import ComparisonVerdict
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store.transaction import Transaction
 

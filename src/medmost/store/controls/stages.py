@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.store.controls import brakes, mapping_versions
 from medmost.store.transaction import Deferred, Transaction
 

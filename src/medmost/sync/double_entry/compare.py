@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from medmost.domain import double_entry
-from medmost.domain.double_entry import RECORD
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS
 from medmost.domain.record import Fields, Observation
-from medmost.domain.rollout import ComparisonVerdict
-from medmost.domain.stages import Stage
+from medmost.domain.rollout import double_entry
+from medmost.domain.rollout.criteria import ComparisonVerdict
+from medmost.domain.rollout.double_entry import RECORD
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Hold, Presence
 from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages

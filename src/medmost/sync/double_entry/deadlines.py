@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from medmost.domain import double_entry
-from medmost.domain.double_entry import MIN_SIMILARITY, RECORD
 from medmost.domain.merge import merge
 from medmost.domain.record import Side
+from medmost.domain.rollout import double_entry
+from medmost.domain.rollout.double_entry import MIN_SIMILARITY, RECORD
 from medmost.store.controls import comparisons
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import VOID, EntryComparison

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from medmost.domain import double_entry
-from medmost.domain.double_entry import RECORD
 from medmost.domain.record import Fields, SideState
-from medmost.domain.rollout import ComparisonVerdict
+from medmost.domain.rollout import double_entry
+from medmost.domain.rollout.criteria import ComparisonVerdict
+from medmost.domain.rollout.double_entry import RECORD
 from medmost.domain.states import Hold, Presence
 from medmost.mapping.compiler import KindMapping
 from medmost.store.controls import comparisons

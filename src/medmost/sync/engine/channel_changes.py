@@ -12,7 +12,7 @@ from functools import partial
 from medmost.domain.errors import Fatal
 from medmost.domain.pairing import reset_side
 from medmost.domain.record import Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Hold
 from medmost.store import settings
 from medmost.store.controls import stages

@@ -17,7 +17,7 @@ import structlog
 from medmost import failures
 from medmost.domain.errors import Unusable
 from medmost.domain.record import BOTH, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.operations.progress import Progress, no_progress
 from medmost.queue.contract import Queue
 from medmost.queue.embedded import Wakeup

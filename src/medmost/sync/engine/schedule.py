@@ -14,9 +14,9 @@ from types import MappingProxyType
 import msgspec
 
 from medmost.domain.errors import MedmostError, Transient
-from medmost.domain.rate_limits import next_interval, next_start
 from medmost.domain.record import BOTH, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
+from medmost.domain.traffic.rate_limits import next_interval, next_start
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database
 from medmost.store.history import events as event_log

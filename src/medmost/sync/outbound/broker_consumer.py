@@ -15,8 +15,8 @@ import msgspec
 import structlog
 
 from medmost.domain.errors import MedmostError, Transient
-from medmost.domain.rate_limits import OUTAGE
 from medmost.domain.record import Side
+from medmost.domain.traffic.rate_limits import OUTAGE
 from medmost.queue.contract import Batch, Consumer, Queue
 from medmost.queue.embedded import Wakeup
 from medmost.store.records import broker_marks

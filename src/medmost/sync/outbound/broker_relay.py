@@ -14,9 +14,9 @@ from functools import partial
 import structlog
 
 from medmost.domain.errors import MedmostError, Unusable
-from medmost.domain.rate_limits import OUTAGE
 from medmost.domain.record import BOTH, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
+from medmost.domain.traffic.rate_limits import OUTAGE
 from medmost.queue.contract import Queue
 from medmost.queue.embedded import Wakeup
 from medmost.store.controls import stages

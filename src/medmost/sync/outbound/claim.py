@@ -14,15 +14,15 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from medmost.domain import history
-from medmost.domain.bulkheads import SlotsSnapshot
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import MergeResult, is_rejected_record, merge
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
+from medmost.domain.traffic.bulkheads import SlotsSnapshot
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages

@@ -13,9 +13,9 @@ from functools import partial
 import structlog
 
 from medmost import failures
-from medmost.domain.bulkheads import SlotsSnapshot
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation, Side
+from medmost.domain.traffic.bulkheads import SlotsSnapshot
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database
 from medmost.store.records import deliveries, pairs, refs

@@ -12,9 +12,9 @@ from collections.abc import Callable, Sequence
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.held_records import RECORD_FAILED
-from medmost.domain.rate_limits import OUTAGE, retry_delay
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
+from medmost.domain.traffic.rate_limits import OUTAGE, retry_delay
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow

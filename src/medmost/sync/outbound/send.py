@@ -10,10 +10,10 @@ import msgspec
 from medmost import failures
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
 from medmost.domain.held_records import RECORD_FAILED
-from medmost.domain.rate_limits import Purpose
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
+from medmost.domain.traffic.rate_limits import Purpose
 from medmost.sync.outbound.schema_check import SchemaCheck, is_outdated
 from medmost.systems.contract import Accepted, System, Unready, Write
 from medmost.systems.error_mapping import local_limit_error, lost_response_error

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 
-from medmost.domain.bulkheads import PREFETCH_PER_SLOT, Bulkheads, SlotsSnapshot
+from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, Bulkheads, SlotsSnapshot
 from medmost.sync.outbound.send import OutboundRequest
 
 

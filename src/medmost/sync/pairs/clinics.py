@@ -10,8 +10,8 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from medmost.domain.double_entry import organization
 from medmost.domain.record import BOTH
+from medmost.domain.rollout.double_entry import organization
 from medmost.domain.states import PairState
 from medmost.store import settings
 from medmost.store.database import Database

@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import chain
 
 from medmost.domain.record import Pair, Side
-from medmost.domain.stages import Stage, bucket_of
+from medmost.domain.rollout.stages import Stage, bucket_of
 from medmost.domain.states import DeliveryState, PairState
 from medmost.store.channels import documents
 from medmost.store.controls import trials

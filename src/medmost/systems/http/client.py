@@ -16,8 +16,8 @@ import msgspec
 import orjson
 
 from medmost.domain.errors import MedmostError, Refused, Transient
-from medmost.domain.rate_limits import Breaker
 from medmost.domain.record import Side
+from medmost.domain.traffic.rate_limits import Breaker
 from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError

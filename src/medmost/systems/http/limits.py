@@ -9,7 +9,8 @@ from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from typing import Literal
 
-from medmost.domain.rate_limits import (
+from medmost.domain.record import Side
+from medmost.domain.traffic.rate_limits import (
     Breaker,
     BreakerRules,
     BreakerState,
@@ -18,7 +19,6 @@ from medmost.domain.rate_limits import (
     SharedWindow,
     Traffic,
 )
-from medmost.domain.record import Side
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import breaker_open_error, local_limit_error, rate_limit_error
 from medmost.systems.http.context_vars import set_temporarily

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
-from medmost.domain.double_entry import (
+from medmost.domain.kinds import Field, Kind, Owner, Style
+from medmost.domain.record import Side
+from medmost.domain.rollout.double_entry import (
     changed_fields,
     differing,
     non_empty,
@@ -13,8 +15,6 @@ from medmost.domain.double_entry import (
     similarity,
     typo_distance,
 )
-from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.record import Side
 
 KIND = Kind(
     name="thing",

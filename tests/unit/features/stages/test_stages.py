@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 from medmost.domain.errors import Fatal
-from medmost.domain.stages import BUCKETS, Stage, bucket_of, stage_named, stages_of, trial_of
+from medmost.domain.rollout.stages import BUCKETS, Stage, bucket_of, stage_named, stages_of, trial_of
 
 ROLL_OUT = ["roll-out:1", "roll-out:5", "roll-out:25", "roll-out:100", "full"]
 

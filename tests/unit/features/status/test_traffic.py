@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain.rate_limits import SHARES, Purpose, SharedWindow, Traffic
+from medmost.domain.traffic.rate_limits import SHARES, Purpose, SharedWindow, Traffic
 
 PURPOSES: list[Purpose] = ["sync", "retry", "audit", "interactive"]
 

@@ -9,11 +9,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.bulkheads import Bulkheads, SlotsSnapshot
 from medmost.domain.errors import Transient
 from medmost.domain.reassignment import detach_record
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.states import Hold, SendResult
+from medmost.domain.traffic.bulkheads import Bulkheads, SlotsSnapshot
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
 from medmost.store import settings

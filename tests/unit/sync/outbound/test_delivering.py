@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from medmost.domain.bulkheads import PREFETCH_PER_SLOT
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import SendResult
+from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT
 from medmost.sync.outbound.broker_consumer import ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed
 from medmost.sync.outbound.deliver import Deliverer

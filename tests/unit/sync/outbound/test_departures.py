@@ -6,8 +6,8 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from medmost.domain.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
 from medmost.domain.record import Side
+from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, SLOW_RESPONSE_SECONDS
 from medmost.mapping import load_mappings
 from medmost.store.records import deliveries
 from medmost.sync.outbound.send import OutboundRequest

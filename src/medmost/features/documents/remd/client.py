@@ -22,8 +22,8 @@ from lxml import etree
 from markupsafe import Markup
 
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.rate_limits import CallWindow
 from medmost.domain.record import Side
+from medmost.domain.traffic.rate_limits import CallWindow
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.documents.cda.parse import DocumentCard, card_values, organization_and_patient
 from medmost.systems import error_mapping

@@ -13,7 +13,7 @@ from functools import partial
 import msgspec
 
 from medmost.domain.record import BOTH, Observation, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.features.runs.audit.documents import PLANS, resubmit_document
 from medmost.features.runs.audit.known_state import (
     KnownPair,

@@ -10,7 +10,7 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Transient
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.period import compared_periods

@@ -19,7 +19,7 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.record import BOTH, Side
-from medmost.domain.stages import Stage
+from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.features.runs import store as runs
 from medmost.features.runs.audit.report import check_target

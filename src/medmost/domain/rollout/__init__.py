@@ -1,0 +1,1 @@
+"""The staged rollout of a kind: its stages, double entry and the criteria for promotion."""

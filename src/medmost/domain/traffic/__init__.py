@@ -1,0 +1,1 @@
+"""Rules that limit the requests to a remote system."""

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import sqlite3
 import tempfile
 import time
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, closing
 from functools import cache
 from pathlib import Path
 
 import aiohttp
+from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
-from medmost.auth import passwords
 from medmost.auth import store as accounts
 from medmost.auth.roles import Role
 from medmost.auth.sessions import Auth
@@ -30,8 +28,9 @@ PASSWORD = "Stand-pult-1"
 
 @cache
 def _password_hash() -> str:
-    with ThreadPoolExecutor(1) as thread:  # the test's event loop is already running in this thread
-        return thread.submit(lambda: asyncio.run(passwords.hash_password(PASSWORD))).result()
+    """Return a hash with the lowest Argon2 cost. Verification takes its parameters from the hash."""
+    hasher = Argon2id(salt=bytes(16), length=32, iterations=1, lanes=1, memory_cost=8)
+    return hasher.derive_phc_encoded(PASSWORD.encode())
 
 
 def add_accounts(tx: Transaction) -> None:

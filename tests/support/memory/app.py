@@ -31,7 +31,7 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.records import links
+from medmost.store.records import deliveries, links
 from medmost.store.schema import upgrade
 from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.patient_links import read_backlog
@@ -50,6 +50,16 @@ class ManualClock(StoreClock):
 
     def now(self) -> float:
         return self.at
+
+
+class SkippingClock(StoreClock):
+    """The real time plus the waits that `MemoryEnv.skip_waits` has skipped."""
+
+    def __init__(self) -> None:
+        self.skipped_seconds = 0.0
+
+    def now(self) -> float:
+        return super().now() + self.skipped_seconds
 
 
 @dataclass
@@ -77,6 +87,23 @@ class MemoryEnv:
                 await deliverer.run_until_idle(1.0)
             if not any(result.new for result in results.values()):
                 return
+
+    def skip_waits(self) -> None:
+        """Make `engine.run_until_idle` advance the clock instead of waiting for a postponed delivery.
+
+        Operations call that method, so without this, a delay of a minute makes the test take a minute.
+        """
+        clock, run_until_idle = self.context.clock, self.engine.run_until_idle
+        assert isinstance(clock, SkippingClock)
+
+        async def run_without_waiting(patience: float | None = None) -> None:
+            await run_until_idle(0.0)
+            deadline = clock.now() + (self.context.patience if patience is None else patience)
+            while (due_at := await self.database.read(deliveries.next_wake)) and due_at <= deadline:
+                clock.skipped_seconds += max(due_at - clock.now(), 0.01)
+                await run_until_idle(0.0)
+
+        self.engine.run_until_idle = run_without_waiting  # type: ignore[method-assign]  # only this engine
 
     async def link(self, *policies: str) -> None:
         """Link these policies, as if their holders had given consent, and read their records."""
@@ -181,6 +208,7 @@ async def memory_env(
     """
     kind_mappings = load_mappings(overlay) if overlay is not None else dict(mappings())
     kind_mappings = with_channels(kind_mappings, channels or {})
+    context_options.setdefault("clock", SkippingClock())
     context = Context(kind_mappings, Cipher(master), **context_options)
     context.cipher.patient_key_file = PatientKeyFile.read(folder / "medmost.people") if patient_keys else None
     path = folder / "state.db"

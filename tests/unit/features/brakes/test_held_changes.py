@@ -103,6 +103,7 @@ async def test_released_change_is_not_sent_as_a_delete(env: ConsoleEnv) -> None:
     stop, refs = await stop_with_changes(env, changed=1)
     selected = (await show_stop(env, stop))["rows"][0]["id"]
     env.backend.gosuslugi.start_outage()
+    env.backend.skip_waits()
     await env.operate("brakes.release", ids=[stop], only=[selected], alone=False)
     env.backend.emias.remove("policy", refs[0])
     await env.backend.engine.poll_once(["policy"])

@@ -178,6 +178,7 @@ async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: 
     async def run() -> AsyncIterator[MemoryEnv]:
         async with memory_env(tmp_path, systems=systems, patient_keys=True) as env:
             await check_for_rollback(env.context, env.database, RecoveryFiles(state))
+            env.skip_waits()
             yield env
 
     async def resume(env: MemoryEnv) -> Scenario:

@@ -38,6 +38,7 @@ async def test_undone_decision_has_no_effect(tmp_path: Path, decision: dict[str,
         ] > env.backend.context.clock.now()
         await env.operate("conflicts.undo", id=id_, actor="anna")
         assert await open_conflicts(env) == [id_]
+        env.backend.skip_waits()
         await env.operate("conflicts.resolve", id=id_, take="gosuslugi", actor="anna")
         await env.backend.synchronize()
         assert last_names(env) == [("Чижова", "Чижова")]
@@ -86,6 +87,7 @@ async def test_decision_on_a_delete_conflict_can_be_undone(tmp_path: Path) -> No
             await env.operate("conflicts.resolve", id=id_, take=winner, undo=True)
             await env.operate("conflicts.undo", id=id_)
             assert await open_conflicts(env) == [id_]
+        env.backend.skip_waits()
         await env.operate("conflicts.resolve", id=id_, take="emias")
         await env.backend.synchronize()
         assert env.backend.gosuslugi.refs("policy") == []

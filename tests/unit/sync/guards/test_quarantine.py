@@ -141,8 +141,9 @@ async def test_other_patient_in_response_is_quarantined(tmp_path: Path, same_id:
         await env.engine.deliverers[G].run_until_idle(0.1)
         assert await env.states("policy") == {"quarantined": 1, "level": 1}
         env.gosuslugi.return_correct_records()
+        env.skip_waits()
         assert (await release_pair(env, "policy", ANNA))[0] == 0
-        await env.engine.deliverers[G].run_until_idle(100)
+        await env.engine.run_until_idle(100)
         assert await env.states("policy") == {"level": 2}
         assert "Страхование" not in str(env.gosuslugi.doc("policy", refs[BORIS][G]))
         assert "Страхование" in str(env.gosuslugi.doc("policy", refs[ANNA][G]))

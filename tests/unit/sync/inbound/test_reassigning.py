@@ -102,6 +102,9 @@ async def test_record_entered_by_patient_causes_conflict(tmp_path: Path) -> None
         env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         await env.synchronize()
         env.emias.edit("visit", env.emias.refs("visit")[0], policyNumber=BORIS)
+        await env.engine.poll_once()
+        env.skip_waits()
+        await env.engine.run_until_idle(600)
         await env.synchronize()
         assert sorted(patients(env, G, "visit")) == sorted([ANNA, BORIS])
         (item,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
@@ -181,7 +184,7 @@ async def test_mass_correction_triggers_safety_stop(tmp_path: Path) -> None:
 @pytest.mark.parametrize("fault", ["drop_responses", "drop_requests"])
 async def test_lost_request_or_response_leaves_exactly_one_copy(tmp_path: Path, fault: str) -> None:
     systems = None
-    async with memory_env(tmp_path, lease=0.3, deadline=0.1) as env:
+    async with memory_env(tmp_path) as env:
         systems = env.systems
         await register(env, ANNA, BORIS)
         ref = env.emias.put("result", record("result", E, policy_number=ANNA))
@@ -191,12 +194,11 @@ async def test_lost_request_or_response_leaves_exactly_one_copy(tmp_path: Path, 
         await env.engine.poll_once()
         await env.engine.deliverers[G].run_until_idle(0.05)
     # Simulate a restart.
-    async with memory_env(tmp_path, systems=systems, lease=0.3, deadline=0.1) as env:
-        for _ in range(20):
-            await env.synchronize()
-            if patients(env, G, "result") == [BORIS]:
-                break
-            await env.engine.deliverers[G].run_until_idle(0.3)
+    async with memory_env(tmp_path, systems=systems) as env:
+        env.skip_waits()
+        await env.synchronize()
+        await env.engine.run_until_idle(600)
+        await env.synchronize()
         assert patients(env, G, "result") == [BORIS]
 
 
@@ -428,13 +430,16 @@ async def test_edit_does_not_resolve_patient_mismatch(tmp_path: Path) -> None:
 # ---------------------------------------------------------------- edge cases of mix-up detection
 async def test_copy_corrected_before_response_is_not_a_mix_up(tmp_path: Path) -> None:
     """The origin ID identifies the original patient, although medmost never read the copy as Anna's."""
-    async with memory_env(tmp_path, lease=0.3, deadline=0.1) as env:
+    async with memory_env(tmp_path) as env:
         await register(env, ANNA, BORIS)
         env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         env.emias.drop_responses(1)
         await env.engine.poll_once()
         await env.engine.deliverers[E].run_until_idle(0.05)
         env.emias.edit("visit", env.emias.refs("visit")[0], policyNumber=BORIS)
+        await env.engine.poll_once()
+        env.skip_waits()
+        await env.engine.run_until_idle(600)
         await env.synchronize()
         assert sorted(patients(env, G, "visit")) == sorted([ANNA, BORIS])
         assert await env.states("visit") == {"conflict": 1, "level": 1}

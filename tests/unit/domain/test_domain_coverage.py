@@ -18,7 +18,7 @@ double_entry places reassigned_pairs kinds typed paths mapping_picked stages pol
 waiting plain_slips taking_back contact_addresses restore_rules consent_rules xml_text record_bounds
 error_messages
 """.split()
-NEEDS_APP = "planned_work or one_of_many"
+NEEDS_APP = "planned_work or one_of_many or registry_does_not_affect or work_on_postgresql"
 """Tests in these files that start the whole application, which the domain does not need."""
 PLUGINS = ["-p", "no:schemathesis", "-p", "no:playwright"]
 """Plugins that take longer to import under coverage than many of these tests take to run."""

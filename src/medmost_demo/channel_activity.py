@@ -28,15 +28,17 @@ async def book_visit(endpoint: str, policy: Body) -> bool:
     hub = HubSession(endpoint)
     names = {"OMS_Number": "policyNumber", "Last_Name": "lastName", "Birth_Date": "birthDate"}
     try:
-        await hub.ask(
+        await hub.call_method(
             "GetPatientInfo", {"Patient_Data": {name: policy.get(key) for name, key in names.items()}}
         )
-        for clinic in (await hub.ask("GetMOInfoExtended", {})).iter("{*}MO_OID"):
-            for doctor in (await hub.ask("GetMOResourceInfo", {"MO_OID": clinic.text})).iter("{*}Resource"):
+        for clinic in (await hub.call_method("GetMOInfoExtended", {})).iter("{*}MO_OID"):
+            for doctor in (await hub.call_method("GetMOResourceInfo", {"MO_OID": clinic.text})).iter(
+                "{*}Resource"
+            ):
                 if text_of(doctor, "Available_Date"):
                     query = {"Specialist_SNILS": text_of(doctor, "SNILS"), "MO_OID": clinic.text}
-                    *_, slot = (await hub.ask("GetScheduleInfo", query)).iter("{*}Slot_Id")
-                    await hub.ask("CreateAppointment", {"Slot_Id": slot.text})
+                    *_, slot = (await hub.call_method("GetScheduleInfo", query)).iter("{*}Slot_Id")
+                    await hub.call_method("CreateAppointment", {"Slot_Id": slot.text})
                     return True
     except RequestRejected:
         return False

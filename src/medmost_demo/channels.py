@@ -35,14 +35,14 @@ DEFAULT_PEOPLE: Final = 30
 _STEP_TIMEOUT_SECONDS: Final = 600.0
 
 
-class Signer(msgspec.Struct, frozen=True):
+class DemoDoctor(msgspec.Struct, frozen=True):
     """The doctor whom the visitor plays, and a citizen with a result for that doctor to sign."""
 
     snils: str
     citizen: Body
 
 
-async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> Signer | None:
+async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> DemoDoctor | None:
     """Choose a doctor with a final laboratory result, and stop the simulator from signing for that doctor."""
     citizens = {
         person["policy_number"]: person for person in people if person["trusted"] and not person["planted"]
@@ -57,11 +57,11 @@ async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> Si
             command = '"medmost_stand.doctor"'
             text = settings.read_text(encoding="utf-8").replace(command, f'{command}, "--except", "{snils}"')
             settings.write_text(text, encoding="utf-8")
-            return Signer(snils, citizens[result["policyNumber"]])
+            return DemoDoctor(snils, citizens[result["policyNumber"]])
     return None
 
 
-async def invite_visitor(app: App, signer: Signer | None, password: str) -> list[str]:
+async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> list[str]:
     """Create the doctor's account, and return suggestions for trying the channels."""
     booking = localized(_("КУ ФЭР: book a visit in «Моё здоровье»."))
     if signer is None:
@@ -87,7 +87,7 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
             await run(app, ImportLinks(consents), progress)
             progress("sync", 0, None)
             await _wait_for(lambda: _is_idle(app), server)
-            await _act(app, {consent["policy_number"] for consent in consents})
+            await _simulate_activity(app, {consent["policy_number"] for consent in consents})
             await app.engine.poll_once()
             await _wait_for(lambda: _is_idle(app), server)
             await _wait_for(lambda: _has_checked_policies(app), server)
@@ -100,7 +100,7 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
     return 0 if audit.healthy else 1
 
 
-async def _act(app: App, policy_numbers: set[str]) -> None:
+async def _simulate_activity(app: App, policy_numbers: set[str]) -> None:
     """Book one visit and complete the open requests."""
     endpoint = app.config.console.url + app.config.systems.gosuslugi.fer.path
     async with aiohttp.ClientSession(app.config.systems.emias.base_url) as emias:

@@ -175,7 +175,7 @@ class Visit(msgspec.Struct, frozen=True):
     showcase: dict[str, Any] | None
     """The citizen whose policy the visitor links."""
     others: list[dict[str, Any]]
-    signer: channels.Signer | None
+    signer: channels.DemoDoctor | None
 
 
 async def prepare_visit(

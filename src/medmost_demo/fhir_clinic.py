@@ -31,7 +31,7 @@ SNILS = "https://fhir.ru/ig/core/systems/snils"
 CLINICS = "https://fhir.ru/ig/core/CodeSystem/core-cs-nsi-register-of-medical-organizations"
 ORDER = ("organization", "schedule", "policy", "slot", "visit", "result", "vaccination")
 """The load order. Referenced kinds come first because servers reject dangling references."""
-PLACES = {
+REFERENCE_TYPES = {
     "patient": "Patient",
     "subject": "Patient",
     "managingOrganization": "Organization",
@@ -41,7 +41,7 @@ PLACES = {
 }
 """Members that always refer to one resource type. Other references specify their type."""
 SERVICES = Path(__file__).parents[2] / "tools" / "services.py"
-AT_ONCE = 100
+BATCH_SIZE = 100
 Known = dict[tuple[str, str], str]
 """A map from the type and identifier of each loaded resource to its reference."""
 
@@ -140,7 +140,7 @@ def _with_references(value: Any, known: Known, member: str = "") -> Any:
     if not isinstance(value, dict):
         return value
     identifier = value.get("identifier")
-    resource = value.get("type", PLACES.get(member))
+    resource = value.get("type", REFERENCE_TYPES.get(member))
     if isinstance(identifier, dict) and isinstance(resource, str):
         reference = known.get((resource, str(identifier.get("value"))))
         if reference is not None:
@@ -181,8 +181,8 @@ async def fill(url: str, people: int, seed: int) -> Counter[str]:
     """Load the clinic data into the FHIR server at `url`. Return the number of resources of each type."""
     converted = list(resources(await clinic_records(people, seed)))
     async with aiohttp.ClientSession(headers={"Accept": "application/fhir+json"}) as session:
-        for start in range(0, len(converted), AT_ONCE):
-            await put_all(session, url, converted[start : start + AT_ONCE])
+        for start in range(0, len(converted), BATCH_SIZE):
+            await put_all(session, url, converted[start : start + BATCH_SIZE])
     return Counter(str(resource["resourceType"]) for resource in converted)
 
 

@@ -9,7 +9,7 @@ MOSCOW = timezone(timedelta(hours=3), "MSK")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-class Clock:
+class OffsetClock:
     """The clock of one system: the host's time plus an offset in seconds (`POST /stand/clock`)."""
 
     def __init__(self) -> None:

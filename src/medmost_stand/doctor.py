@@ -68,8 +68,10 @@ def sign(file: bytes, snils: str) -> bytes:
     key = ec.generate_private_key(ec.SECP256R1())
     named = [x509.NameAttribute(NameOID.COMMON_NAME, "Врач стенда медмост"), x509.NameAttribute(SNILS, snils)]
     name, now = x509.Name(named), datetime.now(UTC)
-    begins, ends = now - VALID_BEFORE, now + VALID_AFTER
-    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), begins, ends)
+    not_before, not_after = now - VALID_BEFORE, now + VALID_AFTER
+    builder = x509.CertificateBuilder(
+        name, name, key.public_key(), x509.random_serial_number(), not_before, not_after
+    )
     certificate = builder.sign(key, hashes.SHA256())
     signed = pkcs7.PKCS7SignatureBuilder().set_data(file).add_signer(certificate, key, hashes.SHA256())
     options = [pkcs7.PKCS7Options.DetachedSignature, pkcs7.PKCS7Options.Binary]

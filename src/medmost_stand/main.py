@@ -12,7 +12,7 @@ from pathlib import Path
 
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
-from medmost_stand.stand import Settings, Stand
+from medmost_stand.simulator import Simulator, SimulatorSettings
 
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
 
@@ -33,7 +33,7 @@ def _number(text: str, least: float, most: float, kind: type[int] | type[float])
     return value
 
 
-def _whole(least: int, most: int) -> Callable[[str], int]:
+def _int_in_range(least: int, most: int) -> Callable[[str], int]:
     return lambda text: int(_number(text, least, most, int))
 
 
@@ -42,21 +42,31 @@ def _parser() -> argparse.ArgumentParser:
         prog="medmost-stand", description="Испытательный стенд: Госуслуги и ЕМИАС с вымышленными людьми."
     )
     add = parser.add_argument
-    port = _whole(0, 65535)
+    port = _int_in_range(0, 65535)
     add("--gosuslugi-port", type=port, default=8801, help="порт Госуслуг, 0 — любой свободный (8801)")
     add("--emias-port", type=port, default=8802, help="порт ЕМИАС, 0 — любой свободный (8802)")
     add("--only", choices=("gosuslugi", "emias"), help="запустить только одну из систем")
     add("--host", default="127.0.0.1", help="адрес, на котором слушать (127.0.0.1)")
-    add("--people", type=_whole(10, 1_000_000), default=1000, help="число вымышленных жителей (1000)")
-    add("--seed", type=_whole(-(2**63), 2**63), default=1, help="начальное значение генератора (1)")
+    add("--people", type=_int_in_range(10, 1_000_000), default=1000, help="число вымышленных жителей (1000)")
+    add("--seed", type=_int_in_range(-(2**63), 2**63), default=1, help="начальное значение генератора (1)")
     add(
         "--life",
         type=lambda text: _number(text, 0, 1000, float),
         default=0.0,
         help="действий пользователей в секунду (0)",
     )
-    add("--limit", type=_whole(1, 10**9), default=60_000, help="обращений к Госуслугам в минуту (60000)")
-    add("--token-life", type=_whole(1, 86_400), default=3600, help="срок действия токенов, секунд (3600)")
+    add(
+        "--limit",
+        type=_int_in_range(1, 10**9),
+        default=60_000,
+        help="обращений к Госуслугам в минуту (60000)",
+    )
+    add(
+        "--token-life",
+        type=_int_in_range(1, 86_400),
+        default=3600,
+        help="срок действия токенов, секунд (3600)",
+    )
     add("--state", type=Path, help="файл или папка, где стенд хранит состояние между запусками")
     add("--collections", type=Path, metavar="DIR", help="папка с файлами дополнительных коллекций")
     add(
@@ -99,7 +109,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def settings_of(arguments: list[str]) -> Settings:
+def settings_of(arguments: list[str]) -> SimulatorSettings:
     """Parse the command line. Print an error and exit with status 2 if it is invalid."""
     parser = _parser()
     args = parser.parse_args(arguments)
@@ -114,7 +124,7 @@ def settings_of(arguments: list[str]) -> Settings:
         parser.error(f"--semd-rules: {error}")
     if args.empty and args.write_config is not None:
         parser.error("--empty и --write-config исключают друг друга: готовой настройки у новичка нет")
-    return Settings(
+    return SimulatorSettings(
         ports={"gosuslugi": args.gosuslugi_port, "emias": args.emias_port},
         only=args.only,
         host=args.host,
@@ -138,21 +148,21 @@ def settings_of(arguments: list[str]) -> Settings:
     )
 
 
-async def serve(settings: Settings) -> None:
+async def serve(settings: SimulatorSettings) -> None:
     """Run until SIGTERM or SIGINT. Print each system's URL once the simulator is ready."""
-    stand = Stand(settings)
+    simulator = Simulator(settings)
     stopped = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopped.set)
-    await stand.start()
+    await simulator.start()
     try:
-        for name in stand.ends:
-            sys.stdout.write(f"{TITLES[name]} {stand.addresses[name]}\n")
+        for name in simulator.ends:
+            sys.stdout.write(f"{TITLES[name]} {simulator.addresses[name]}\n")
         sys.stdout.flush()
         await stopped.wait()
     finally:
-        await stand.stop()
+        await simulator.stop()
 
 
 def main() -> None:

@@ -18,7 +18,7 @@ VERSION = "0.1"
 """The version of the samples. It is lower than any official version."""
 
 
-def answers(oid: str) -> dict[str, Body] | None:
+def sample_responses(oid: str) -> dict[str, Body] | None:
     """Return the registry's `passport` and `data` responses, or None if there is no sample for `oid`."""
     dictionary = _dictionaries().get(oid)
     if dictionary is None:
@@ -46,7 +46,7 @@ def write_dictionaries(folder: Path) -> None:
     folder.mkdir(exist_ok=True)
     for oid in _dictionaries():
         if not (file := folder / f"{oid}.json").exists():
-            file.write_bytes(orjson.dumps(answers(oid), option=orjson.OPT_INDENT_2))
+            file.write_bytes(orjson.dumps(sample_responses(oid), option=orjson.OPT_INDENT_2))
 
 
 @cache

@@ -22,7 +22,7 @@ from medmost.systems.connect import connect_emias, connect_gosuslugi
 from medmost.systems.contract import KnownRecords, Page, System, Write, no_records
 from medmost.systems.http.transport import Transport
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
-from medmost_stand.stand import Settings, Stand
+from medmost_stand.simulator import Simulator, SimulatorSettings
 from medmost_stand.world import World, build_world
 
 COLLECTIONS = {kind: {"policy": "policies"}.get(kind, f"{kind}s") for kind in BUILTIN_KINDS}
@@ -59,7 +59,7 @@ class SystemHarness:
     """One running simulated system and the adapters connected to it."""
 
     side: Side
-    simulator: Stand
+    simulator: Simulator
     session: aiohttp.ClientSession
     vault: MemoryVault = field(default_factory=MemoryVault)
     adapters: list[System] = field(default_factory=list)
@@ -241,8 +241,10 @@ async def running(
 ) -> AsyncIterator[SystemHarness]:
     """Run one simulated system on a free port, with 40 patients unless `world` is passed."""
     world_factory = world or (lambda: build_world(40, 7, TODAY))
-    simulator = Stand(
-        Settings(ports={"gosuslugi": 0, "emias": 0}, only=side.value, world=world_factory, **settings)
+    simulator = Simulator(
+        SimulatorSettings(
+            ports={"gosuslugi": 0, "emias": 0}, only=side.value, world=world_factory, **settings
+        )
     )
     await simulator.start()
     try:

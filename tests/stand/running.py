@@ -11,7 +11,7 @@ from urllib.parse import quote
 import aiohttp
 import orjson
 
-from medmost_stand.stand import Settings, Stand, SystemName
+from medmost_stand.simulator import Simulator, SimulatorSettings, SystemName
 from medmost_stand.world import World
 from stand.tiny import tiny_world
 
@@ -68,7 +68,7 @@ class Client:
     """An HTTP client for one system. By default, `call` sends the registered client's token and API key."""
 
     name: SystemName
-    simulator: Stand
+    simulator: Simulator
     session: aiohttp.ClientSession
     headers: dict[str, str] = field(default_factory=dict)
 
@@ -138,7 +138,7 @@ class Client:
 class Running:
     """A running simulator and its authenticated clients."""
 
-    simulator: Stand
+    simulator: Simulator
     clients: dict[SystemName, Client]
 
     def __getitem__(self, name: SystemName) -> Client:
@@ -154,7 +154,7 @@ async def running_simulator(
     If `world` is None, generate the data from the `people` and `seed` settings.
     """
     ports: dict[SystemName, int] = {"gosuslugi": 0, "emias": 0}
-    simulator = Stand(Settings(ports=ports, only=only, world=world, **settings))
+    simulator = Simulator(SimulatorSettings(ports=ports, only=only, world=world, **settings))
     await simulator.start()
     try:
         async with aiohttp.ClientSession() as session:

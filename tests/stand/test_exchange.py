@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from medmost_stand.clock import MOSCOW
-from medmost_stand.stand import SystemName
+from medmost_stand.simulator import SystemName
 from stand.running import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 

@@ -14,7 +14,7 @@ from lxml import etree
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
-from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
+from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from stand.running import Client, running_simulator
 from support.ports import free_port
 
@@ -63,7 +63,7 @@ class FakeRequest:
 
 
 async def book(faults: HubFaultInjector, url: str, slot: str, patient: str = ANNA) -> etree._Element:
-    return await faults.ask(HubSession(url), "CreateAppointment", {"Slot_Id": slot}, patient)
+    return await faults.call_method(HubSession(url), "CreateAppointment", {"Slot_Id": slot}, patient)
 
 
 async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version() -> None:
@@ -71,11 +71,11 @@ async def test_hub_repeats_requests_sends_them_concurrently_and_switches_version
     async with clinic.serve() as url:
         await book(faults, url, "t-1")
         assert clinic.requests == [(V2, "t-1")]
-        await faults.tell(FakeRequest({"repeat": True, "dialect": 1}))
+        await faults.configure(FakeRequest({"repeat": True, "dialect": 1}))
         await book(faults, url, "t-2")
         assert clinic.requests[1:] == [(V1, "t-2"), (V1, "t-2")]
         assert clinic.max_concurrent == 1
-        await faults.tell(FakeRequest({"twice": True, "count": 2}))
+        await faults.configure(FakeRequest({"twice": True, "count": 2}))
         for _ in range(3):
             await book(faults, url, "t-3")
         assert clinic.requests[3:] == [(V2, "t-3")] * 5, "only the first two bookings are duplicated"
@@ -86,7 +86,7 @@ async def test_hub_requests_a_slot_that_another_citizen_has_booked() -> None:
     clinic, faults = FakeClinic(), HubFaultInjector()
     async with clinic.serve() as url:
         for patient in (ANNA, BORIS):
-            await faults.tell(FakeRequest({"gone": True}))
+            await faults.configure(FakeRequest({"gone": True}))
             await book(faults, url, "t-1", patient)
             await book(faults, url, "t-2", patient)
         assert [slot for _, slot in clinic.requests] == ["0", "t-2", "t-2", "t-2"]
@@ -96,7 +96,7 @@ async def test_hub_disconnects_before_the_response() -> None:
     clinic, faults = FakeClinic(), HubFaultInjector()
     clinic.delay_seconds = 5
     async with clinic.serve() as url:
-        await faults.tell(FakeRequest({"hang_up": 0.1}))
+        await faults.configure(FakeRequest({"hang_up": 0.1}))
         with pytest.raises(RequestRejected, match="попробуйте позже"):
             await book(faults, url, "t-1")
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from medmost_stand.activity.users import Life
+from medmost_stand.activity.users import UserActivity
 from medmost_stand.world import MOSCOW, World, build_world
 
 TODAY = date(2026, 11, 23)
@@ -57,7 +57,7 @@ class FakeDesk:
 
 async def simulate(system: str, seed: int = 3) -> FakeDesk:
     desk = FakeDesk(build_world(120, 4, TODAY), system)
-    life = Life(system, seed, desk, now=lambda: NOON)
+    life = UserActivity(system, seed, desk, now=lambda: NOON)
     for _ in range(ACTION_COUNT):
         await life.act()
     return desk

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from schemathesis.generation import GenerationMode
 
-from medmost_stand.stand import Settings, Stand, SystemName
+from medmost_stand.simulator import Simulator, SimulatorSettings, SystemName
 from support.fuzzing import background_loop, contract_violations
 
 EXAMPLES = 20 if os.environ.get("MEDMOST_FULL") else 2
@@ -27,7 +27,7 @@ class ApiServer:
 
 @pytest.fixture(scope="module")
 def api_server() -> Iterator[ApiServer]:
-    simulator = Stand(Settings(ports={"gosuslugi": 0, "emias": 0}, people=10, seed=3))
+    simulator = Simulator(SimulatorSettings(ports={"gosuslugi": 0, "emias": 0}, people=10, seed=3))
     with background_loop() as run:
         run(simulator.start())
         headers: dict[SystemName, dict[str, str]] = {}

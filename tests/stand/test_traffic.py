@@ -214,7 +214,7 @@ async def test_replay_reproduces_the_responses(client: Client, tmp_path: Path) -
     replay = Replay(tape.read(file))
     async with served(replay.app()) as address:
         replayed = await run_scenario(redirect(client, address))
-    assert (replay.answered, replay.missed) == (6, [])
+    assert (replay.served, replay.missed) == (6, [])
     assert [(status, tag) for status, _, tag in replayed] == [(status, tag) for status, _, tag in original]
     mask = Mask(KEY)
     assert replayed[0][1] == mask.document(original[0][1])

@@ -13,9 +13,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost_stand.world import Part, World, build, build_world, part_world, stream_world
+from medmost_stand.world import World, WorldPart, build, build_world, part_world, stream_world
 from medmost_stand.world import __main__ as command_line
-from medmost_stand.world.fast_random import Dice
+from medmost_stand.world.fast_random import FastRandom
 
 TODAY = date(2026, 11, 23)
 
@@ -45,7 +45,7 @@ def unique_values(world: World) -> set[str]:
 
 @pytest.fixture(scope="module")
 def parts() -> list[World]:
-    return [part_world(150, 1_000_000, Part(7, number, 1000), TODAY) for number in (0, 1, 500, 999)]
+    return [part_world(150, 1_000_000, WorldPart(7, number, 1000), TODAY) for number in (0, 1, 500, 999)]
 
 
 def test_parts_share_no_identifier(parts: list[World]) -> None:
@@ -74,8 +74,8 @@ def test_each_part_has_every_difference(parts: list[World]) -> None:
 
 
 def test_part_is_generated_independently_and_reproducibly(parts: list[World]) -> None:
-    assert part_world(150, 1_000_000, Part(7, 500, 1000), TODAY) == parts[2]
-    assert part_world(150, 1_000_000, Part(8, 500, 1000), TODAY) != parts[2]
+    assert part_world(150, 1_000_000, WorldPart(7, 500, 1000), TODAY) == parts[2]
+    assert part_world(150, 1_000_000, WorldPart(8, 500, 1000), TODAY) != parts[2]
 
 
 def test_small_data_set_is_one_part() -> None:
@@ -97,7 +97,7 @@ def test_large_data_set_streams_every_citizen_once() -> None:
 
 
 def test_parts_join_into_one_data_set() -> None:
-    first, second = (part_world(20, 40, Part(1, number, 2), TODAY) for number in range(2))
+    first, second = (part_world(20, 40, WorldPart(1, number, 2), TODAY) for number in range(2))
     writes = [part.planted["emias"]["visits"]["writes"] for part in (first, second)]
     invalid = [list(part.planted["emias"]["visits"]["invalid"]) for part in (first, second)]
     first.join(second)
@@ -151,7 +151,7 @@ def test_invalid_arguments_are_rejected(arguments: tuple[str, ...]) -> None:
 
 @given(seed=st.integers(), low=st.integers(-(10**9), 10**9), width=st.integers(1, 10**12))
 def test_dice_matches_the_standard_random_generator(seed: int, low: int, width: int) -> None:
-    dice, reference = Dice(seed), Random(seed)
+    dice, reference = FastRandom(seed), Random(seed)
     for _ in range(3):
         assert dice.randrange(low, low + width) == reference.randrange(low, low + width)
         assert dice.randrange(width) == reference.randrange(width)

@@ -6,7 +6,7 @@ Background activity does not change the visits, policies or documents of these p
 from __future__ import annotations
 
 
-class Played:
+class ReservedPatients:
     """A set of policy numbers, shared by both systems and stored in memory until the simulator stops."""
 
     def __init__(self) -> None:

@@ -11,12 +11,12 @@ _LOG = logging.getLogger("medmost_stand.life")
 
 
 class ActionSource(Protocol):
-    """An object that performs one user action at a time, such as `medmost_stand.activity.users.Life`."""
+    """An object that performs one user action at a time, such as `users.UserActivity`."""
 
     async def act(self) -> None: ...
 
 
-class Living:
+class ActivityScheduler:
     """The scheduler of background activity. `rate` is in actions per second, and 0 means stopped.
 
     If an action fails, the exception type is logged and the activity continues.
@@ -26,7 +26,7 @@ class Living:
         self._life = life
         self._task: asyncio.Task[None] | None = None
         self.rate = 0.0
-        self.acts = 0
+        self.action_count = 0
         self.failed = 0
 
     async def set(self, rate: float) -> None:
@@ -51,7 +51,7 @@ class Living:
         while True:
             try:
                 await self._life.act()
-                self.acts += 1
+                self.action_count += 1
             # A failed action must not stop the loop. Log only the exception type, not any data.
             except Exception as error:
                 self.failed += 1

@@ -9,10 +9,10 @@ import random
 
 import orjson
 
-from medmost_stand.activity.reserved_patients import Played
+from medmost_stand.activity.reserved_patients import ReservedPatients
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.rules import PERSON
 from medmost_stand.data.schema import Body, Form, at
 from medmost_stand.data.system import System
@@ -21,13 +21,13 @@ from medmost_stand.gosuslugi.orders.rules import Orders
 MAX_SAMPLE_ATTEMPTS = 20
 
 
-class PersonDesk:
+class UserWriter:
     """The operations that a simulated user can perform in one system.
 
     `orders` is set only for Gosuslugi, which represents a request as a portal order.
     """
 
-    def __init__(self, system: System, orders: Orders | None, seed: int, played: Played) -> None:
+    def __init__(self, system: System, orders: Orders | None, seed: int, played: ReservedPatients) -> None:
         self._system = system
         self._played = played
         self._orders = orders
@@ -38,7 +38,7 @@ class PersonDesk:
     def sample(self, collection: str) -> tuple[str, Body] | None:
         """Return the ID and body of a random live record, or None if no suitable record is found.
 
-        This uses the object's own random generator and skips the patients in `Played`.
+        This uses the object's own random generator and skips the patients in `ReservedPatients`.
         """
         path = self._patient_paths.get(collection)
         for _ in range(MAX_SAMPLE_ATTEMPTS):
@@ -66,7 +66,7 @@ class PersonDesk:
         try:
             record = self.do(method, collection, record_id, body or {}, None)
         except RequestRejected as rejection:
-            return dialect.refusal_status(rejection), dialect.refusal_body(rejection)
+            return dialect.rejection_status(rejection), dialect.rejection_body(rejection)
         await self._system.storage.committed()
         created = method in ("POST", "MOVE")
         return (201 if created else 200), orjson.loads(dialect.exported(record))
@@ -81,17 +81,19 @@ class PersonDesk:
                 return self._orders.submit(body, self._actor)
             return system.create(collection, body, self._actor)
         if record_id is None:
-            raise RequestRejected(Reason.BAD_REQUEST, "Не указана запись", "id")
+            raise RequestRejected(RejectionReason.BAD_REQUEST, "Не указана запись", "id")
         if method == "PUT":
             if collection == "requests" and self._orders is not None:
-                return self._orders.act_on(record_id, body, expected, self._actor)
+                return self._orders.apply_action(record_id, body, expected, self._actor)
             return system.replace(collection, record_id, body, expected, self._actor)
         if method == "DELETE":
             return system.delete(collection, record_id, expected, self._actor)
         if method == "MOVE" and collection == "visits" and system.dialect.visit.keeps_grid:
             return system.move(record_id, body, expected, self._actor)
         raise RequestRejected(
-            Reason.WRONG_METHOD, "Можно POST, PUT, DELETE; переносит записи на приём только ЕМИАС", "method"
+            RejectionReason.WRONG_METHOD,
+            "Можно POST, PUT, DELETE; переносит записи на приём только ЕМИАС",
+            "method",
         )
 
 
@@ -99,7 +101,7 @@ def _patient_path(form: Form) -> str | None:
     """Return the path of the field that contains the patient's policy number, if there is one.
 
     Return None for requests, because the department processes the requests of every patient, including those
-    in `Played`.
+    in `ReservedPatients`.
     """
     if form.collection == "policies":
         return form.key[0]

@@ -7,13 +7,13 @@ from datetime import datetime
 from random import Random
 
 from medmost_stand.world.actions import emias, gosuslugi
-from medmost_stand.world.actions.base import Desk, Scene
+from medmost_stand.world.actions.base import ActionContext, UserInterface
 from medmost_stand.world.model import MOSCOW
 
-__all__ = ["Desk", "Life"]
+__all__ = ["UserActivity", "UserInterface"]
 
 MAX_ATTEMPTS = 20
-"""The number of actions that `Life.act` tries before giving up.
+"""The number of actions that `UserActivity.act` tries before giving up.
 
 An action can be impossible, for example if there is no visit to cancel or no free slot.
 """
@@ -23,7 +23,7 @@ def _moscow_now() -> datetime:
     return datetime.now(MOSCOW)
 
 
-class Life:
+class UserActivity:
     """A seeded generator of user actions in one system, which performs one action at a time.
 
     It never edits planted records and never creates a conflict on purpose. The users of the two systems
@@ -31,8 +31,10 @@ class Life:
     the system to reject an action because another user was faster.
     """
 
-    def __init__(self, system: str, seed: int, desk: Desk, now: Callable[[], datetime] = _moscow_now) -> None:
-        self._actions = gosuslugi.ACTS if system == "gosuslugi" else emias.ACTS
+    def __init__(
+        self, system: str, seed: int, desk: UserInterface, now: Callable[[], datetime] = _moscow_now
+    ) -> None:
+        self._actions = gosuslugi.ACTIONS if system == "gosuslugi" else emias.ACTIONS
         self._desk = desk
         self._now = now
         self._rng = Random(f"{seed}/life/{system}")
@@ -44,7 +46,7 @@ class Life:
         weights = [weight for _, weight in self._actions]
         for _ in range(MAX_ATTEMPTS):
             self._count += 1
-            scene = Scene(self._desk, self._rng, self._now().astimezone(MOSCOW), self._count)
+            scene = ActionContext(self._desk, self._rng, self._now().astimezone(MOSCOW), self._count)
             action = self._rng.choices(planners, weights)[0](scene)
             if action is not None:
                 await self._desk.act(action.method, action.collection, action.id, action.body)

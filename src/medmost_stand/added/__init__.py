@@ -1,6 +1,6 @@
 """Additional collections that are defined in files (`--collections DIR`) and served by both systems."""
 
 from medmost_stand.added.files import CollectionErrors, load_collections
-from medmost_stand.added.model import Added
+from medmost_stand.added.model import AddedCollection
 
-__all__ = ["Added", "CollectionErrors", "load_collections"]
+__all__ = ["AddedCollection", "CollectionErrors", "load_collections"]

@@ -8,13 +8,13 @@ from typing import Any
 from medmost_stand.added.generators import parse_generator
 from medmost_stand.added.model import Column
 from medmost_stand.added.types import TYPES, Type, code
-from medmost_stand.data.schema import Status
+from medmost_stand.data.schema import StatusField
 from medmost_stand.world.model import SYSTEMS, System
 
 _ROW = ("type", "emias", "gosuslugi", "required", "refers", "codes", "onward", "make", "share")
 
 
-class Reader:
+class YamlReader:
     """Reads values from a parsed YAML file and collects the validation errors."""
 
     def __init__(self, name: str) -> None:
@@ -62,7 +62,7 @@ class Reader:
         return value
 
 
-def column_of(reader: Reader, name: str, row: Any) -> Column | None:
+def column_of(reader: YamlReader, name: str, row: Any) -> Column | None:
     """Parse the definition of a field. Return None if it has an error."""
     if not row:
         return None
@@ -87,19 +87,19 @@ def column_of(reader: Reader, name: str, row: Any) -> Column | None:
     return Column(name, found, at, make, float(part))
 
 
-def _type(reader: Reader, name: str, row: Any, kind: Any) -> Type | None:
+def _type(reader: YamlReader, name: str, row: Any, kind: Any) -> Type | None:
     if kind == "code":
-        words = reader.mapping(row, "codes", name, required=True)
-        for neutral in words:
-            values = words[neutral]
+        codes = reader.mapping(row, "codes", name, required=True)
+        for neutral in codes:
+            values = codes[neutral]
             if not isinstance(values, Mapping) or not all(
                 isinstance(values.get(system), str) for system in SYSTEMS
             ):
                 reader.error(
-                    words, neutral, f"поле «{name}»: у кода «{neutral}» нужны слова emias и gosuslugi"
+                    codes, neutral, f"поле «{name}»: у кода «{neutral}» нужны слова emias и gosuslugi"
                 )
                 return None
-        return code(words) if words else None
+        return code(codes) if codes else None
     if kind not in TYPES:
         allowed = ", ".join((*TYPES, "code"))
         reader.error(row, "type", f"поле «{name}»: тип «{kind}» неизвестен; можно: {allowed}")
@@ -109,15 +109,17 @@ def _type(reader: Reader, name: str, row: Any, kind: Any) -> Type | None:
     return TYPES[kind]
 
 
-def status_of(reader: Reader, fields: Any, columns: Sequence[Column], system: System) -> Status | None:
+def status_of(
+    reader: YamlReader, fields: Any, columns: Sequence[Column], system: System
+) -> StatusField | None:
     """Return a collection's forward-only status in one system's codes, or None if no field has `onward`."""
     for column in columns:
         row = fields[column.name]
         onward = reader.mapping(row, "onward", column.name)
         if not onward:
             continue
-        words = row.get("codes") or {}
-        system_codes = {neutral: words[neutral][system] for neutral in words}
+        codes = row.get("codes") or {}
+        system_codes = {neutral: codes[neutral][system] for neutral in codes}
         for neutral, following in onward.items():
             if (
                 neutral not in system_codes
@@ -132,7 +134,7 @@ def status_of(reader: Reader, fields: Any, columns: Sequence[Column], system: Sy
             system_codes[old]: frozenset(system_codes[new] for new in new_codes)
             for old, new_codes in onward.items()
         }
-        return Status(column.at[system], steps)
+        return StatusField(column.at[system], steps)
     return None
 
 

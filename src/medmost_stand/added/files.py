@@ -11,9 +11,9 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 
-from medmost_stand.added.columns import Reader, column_of, status_of
-from medmost_stand.added.model import Added, Column, Seeding
-from medmost_stand.data.schema import COLLECTIONS, Field, Form
+from medmost_stand.added.columns import YamlReader, column_of, status_of
+from medmost_stand.added.model import AddedCollection, Column, Seeding
+from medmost_stand.data.schema import COLLECTIONS, Form, WireField
 from medmost_stand.world.model import SYSTEMS, System
 
 _NAME = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
@@ -33,14 +33,14 @@ class CollectionErrors(Exception):
         return "\n".join(self.lines)
 
 
-def load_collections(folder: Path) -> tuple[Added, ...]:
+def load_collections(folder: Path) -> tuple[AddedCollection, ...]:
     """Load the collections in order of file name, or raise `CollectionErrors` with all errors."""
     if not folder.is_dir():
         raise CollectionErrors([f"{folder}: нужна папка с файлами *.yaml"])
-    added: list[Added] = []
+    added: list[AddedCollection] = []
     errors: list[str] = []
     for path in sorted(folder.glob("*.y*ml")):
-        known = {*COLLECTIONS, *(one.collection for one in added)}
+        known = {*COLLECTIONS, *(item.collection for item in added)}
         found, wrong = _load(path, known)
         errors += wrong
         if found is not None:
@@ -52,7 +52,7 @@ def load_collections(folder: Path) -> tuple[Added, ...]:
     return tuple(added)
 
 
-def _load(path: Path, known: set[str]) -> tuple[Added | None, list[str]]:
+def _load(path: Path, known: set[str]) -> tuple[AddedCollection | None, list[str]]:
     try:
         document = YAML(typ="rt").load(path.read_text(encoding="utf-8-sig"))
     except MarkedYAMLError as error:
@@ -62,12 +62,12 @@ def _load(path: Path, known: set[str]) -> tuple[Added | None, list[str]]:
         return None, [f"{path.name}:1: файл не разбирается как YAML: {str(error).splitlines()[0]}"]
     if not isinstance(document, Mapping):
         return None, [f"{path.name}:1: нужно отображение с полями {', '.join(_TOP)}"]
-    reader = Reader(path.name)
+    reader = YamlReader(path.name)
     added = _added(reader, document, known)
     return (None if reader.errors else added), reader.errors
 
 
-def _added(reader: Reader, document: Any, known: set[str]) -> Added | None:
+def _added(reader: YamlReader, document: Any, known: set[str]) -> AddedCollection | None:
     reader.check_keys(document, _TOP, "")
     name = reader.text(document, "collection", "", required=True)
     if name and (not _NAME.fullmatch(name) or name in _TAKEN | known):
@@ -101,14 +101,15 @@ def _added(reader: Reader, document: Any, known: set[str]) -> Added | None:
     for system in SYSTEMS:
         spots = {column.name: column.at[system] for column in columns}
         result = tuple(
-            Field(spots[one.name], one.type.format[system], need, refers) for one, need, refers in checks
+            WireField(spots[item.name], item.type.format[system], need, refers)
+            for item, need, refers in checks
         )
         status = status_of(reader, fields, columns, system)
         forms[system] = Form(name, result, tuple(spots[part] for part in key), unique, status)
-    return Added(name, kind, forms, tuple(columns), tuple(key), personal, seeding)
+    return AddedCollection(name, kind, forms, tuple(columns), tuple(key), personal, seeding)
 
 
-def _key(reader: Reader, document: Any, names: list[str]) -> list[str]:
+def _key(reader: YamlReader, document: Any, names: list[str]) -> list[str]:
     key = document.get("key")
     if not isinstance(key, list) or not key or not all(part in names for part in key):
         reader.error(document, "key", f"key: нужен непустой список полей; есть: {', '.join(names)}")
@@ -116,7 +117,7 @@ def _key(reader: Reader, document: Any, names: list[str]) -> list[str]:
     return [str(part) for part in key]
 
 
-def _seeding(reader: Reader, document: Any, columns: Iterable[Column]) -> Seeding | None:
+def _seeding(reader: YamlReader, document: Any, columns: Iterable[Column]) -> Seeding | None:
     world = reader.mapping(document, "world", "")
     if not world:
         return None

@@ -8,7 +8,7 @@ from datetime import date, datetime, time, timedelta
 from random import Random
 from typing import Any
 
-from medmost_stand.world.clinics import Desk
+from medmost_stand.world.clinics import DoctorSchedule
 from medmost_stand.world.model import MOSCOW, Citizen
 
 
@@ -18,7 +18,7 @@ class Inputs:
 
     rng: Random
     citizen: Citizen
-    desk: Desk
+    desk: DoctorSchedule
     number: int
     today: date
 

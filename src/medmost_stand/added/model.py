@@ -11,9 +11,9 @@ from typing import Any
 from medmost_stand.added.generators import Generator, Inputs
 from medmost_stand.added.types import Type
 from medmost_stand.data.schema import Form
-from medmost_stand.world.clinics import Desk
-from medmost_stand.world.differences.entities import DIFFERING, ONLY_EMIAS, Maker, handful, share
-from medmost_stand.world.differences.roles import Cast
+from medmost_stand.world.clinics import DoctorSchedule
+from medmost_stand.world.differences.entities import DIFFERING, ONLY_EMIAS, EntityBuilder, case_count, share
+from medmost_stand.world.differences.roles import Roles
 from medmost_stand.world.model import Body, Citizen, Entity, Record, System
 
 OTHER: Mapping[System, System] = {"emias": "gosuslugi", "gosuslugi": "emias"}
@@ -48,7 +48,7 @@ class Seeding:
 
 
 @dataclass(frozen=True, slots=True)
-class Added:
+class AddedCollection:
     """An added collection. `kind` is its name in medmost, if the file specifies one."""
 
     collection: str
@@ -72,7 +72,9 @@ class Added:
         """Return `body` bound to one system."""
         return lambda record: self.body(system, record)
 
-    def entities(self, make: Maker, parts: Cast, desks: list[Desk], people: int, today: date) -> list[Entity]:
+    def entities(
+        self, make: EntityBuilder, parts: Roles, desks: list[DoctorSchedule], people: int, today: date
+    ) -> list[Entity]:
         """Generate the records: in sync, one-sided, differing, unlinked, invalid and foreign."""
         if self.seeding is None:
             return []
@@ -82,12 +84,12 @@ class Added:
         if self.personal and self.seeding.flow != "gosuslugi":
             entities += generator.at_emias(parts.newcomers, share(count, 0.03), "one_sided")
             entities += generator.at_emias(parts.unlinked, share(count, 0.17), "unlinked")
-        entities += generator.invalid(parts, handful(people, 2))
+        entities += generator.invalid(parts, case_count(people, 2))
         if self.seeding.flow is not None:
             other = OTHER[self.seeding.flow]
             entities += [
                 make.only(other, generator.record(parts.patients), "foreign")
-                for _ in range(handful(people, 4))
+                for _ in range(case_count(people, 4))
             ]
         return entities
 
@@ -95,7 +97,14 @@ class Added:
 class _RecordGenerator:
     """Generates the records of one collection, each with a unique key."""
 
-    def __init__(self, added: Added, seeding: Seeding, make: Maker, desks: list[Desk], today: date) -> None:
+    def __init__(
+        self,
+        added: AddedCollection,
+        seeding: Seeding,
+        make: EntityBuilder,
+        desks: list[DoctorSchedule],
+        today: date,
+    ) -> None:
         self.added = added
         self.seeding = seeding
         self.make = make
@@ -120,7 +129,7 @@ class _RecordGenerator:
                 self._taken.add(key)
                 return result
 
-    def patients(self, parts: Cast, count: int) -> list[Entity]:
+    def patients(self, parts: Roles, count: int) -> list[Entity]:
         indexes = list(range(count))
         self.rng.shuffle(indexes)
         fresh = set(indexes[: share(count, ONLY_EMIAS)])
@@ -134,7 +143,7 @@ class _RecordGenerator:
             elif index in changed:
                 entities.append(self.differing(record, parts.patients, len(entities)))
             else:
-                entities.append(self.make.level(record))
+                entities.append(self.make.in_sync(record))
         return entities
 
     def differing(self, record: Record, citizens: list[Citizen], turn: int) -> Entity:
@@ -148,12 +157,12 @@ class _RecordGenerator:
                 record = {**record, name: value}
             elif value != record[name]:
                 return self.make.differing(self.seeding.differ[name], record, {**record, name: value})
-        return self.make.level(record)
+        return self.make.in_sync(record)
 
     def at_emias(self, citizens: list[Citizen], count: int, mark: Any) -> list[Entity]:
         return [self.make.only("emias", self.record(citizens), mark) for _ in range(count)]
 
-    def invalid(self, parts: Cast, count: int) -> list[Entity]:
+    def invalid(self, parts: Roles, count: int) -> list[Entity]:
         """Generate records with an invalid value, in the system in which the collection is entered."""
         side: System = self.seeding.flow or "emias"
         breakable = [

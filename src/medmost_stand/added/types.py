@@ -72,10 +72,10 @@ TYPES: Mapping[str, Type] = {
 """The `code` type is missing here, because `code()` builds it for each list of codes."""
 
 
-def code(words: Mapping[str, Mapping[str, str]]) -> Type:
-    """Return an enumerated type. `words` maps each canonical code to its value in each system."""
+def code(codes: Mapping[str, Mapping[str, str]]) -> Type:
+    """Return an enumerated type. `codes` maps each canonical code to its value in each system."""
     by_system = {
-        system: {neutral: row[system] for neutral, row in words.items()} for system in ("emias", "gosuslugi")
+        system: {neutral: row[system] for neutral, row in codes.items()} for system in ("emias", "gosuslugi")
     }
     return Type(
         {system: table.__getitem__ for system, table in by_system.items()},

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 from aiohttp import BasicAuth, web
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
+class SimulatorAccount:
     """A test account. `role` determines which pages it can access."""
 
     login: str
@@ -23,18 +23,18 @@ class Account:
 
 
 STAFF = (
-    Account("registrar", "Demo-1", "Регистратор поликлиники", "clerk"),
-    Account("integrator", "Demo-1", "Администратор интеграции", "integrator"),
+    SimulatorAccount("registrar", "Demo-1", "Регистратор поликлиники", "clerk"),
+    SimulatorAccount("integrator", "Demo-1", "Администратор интеграции", "integrator"),
 )
 """Accounts for the EMIAS staff pages. The password is public because all data is synthetic."""
 
 
-def find_staff_account(login: str) -> Account | None:
+def find_staff_account(login: str) -> SimulatorAccount | None:
     """Return the EMIAS staff account with this login, or None if it does not exist."""
     return next((account for account in STAFF if account.login == login), None)
 
 
-def basic(request: web.Request, find: Callable[[str], Account | None], role: str) -> str:
+def basic(request: web.Request, find: Callable[[str], SimulatorAccount | None], role: str) -> str:
     """Authenticate a request by its `Authorization: Basic` header and return the login.
 
     Raises:
@@ -49,10 +49,12 @@ def basic(request: web.Request, find: Callable[[str], Account | None], role: str
     if account is None or not hmac.compare_digest(account.password.encode(), credentials.password.encode()):
         raise _authentication_error("неверный логин или пароль")
     if account.role != role:
-        raise RequestRejected(Reason.NOT_ALLOWED, "Этой учётной записи регистрация систем не разрешена")
+        raise RequestRejected(
+            RejectionReason.NOT_ALLOWED, "Этой учётной записи регистрация систем не разрешена"
+        )
     return account.login
 
 
 def _authentication_error(reason: str) -> RequestRejected:
     headers = {"WWW-Authenticate": 'Basic realm="registration", charset="UTF-8"'}
-    return RequestRejected(Reason.CREDENTIALS_WRONG, f"Вход не выполнен: {reason}", headers=headers)
+    return RequestRejected(RejectionReason.CREDENTIALS_WRONG, f"Вход не выполнен: {reason}", headers=headers)

@@ -12,7 +12,7 @@ import hmac
 import re
 from dataclasses import asdict, dataclass
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 
 _WEIGHTS = (2, 4, 10, 3, 5, 9, 4, 6, 8)
@@ -28,7 +28,7 @@ class Organization:
     inn: str
     owner: str
 
-    def shown(self) -> Body:
+    def to_json(self) -> Body:
         """Return the API representation, which omits the owner."""
         return {"name": self.name, "ogrn": self.ogrn, "inn": self.inn}
 
@@ -53,7 +53,7 @@ class Secret:
         """Return whether `plain` is this secret, using a constant-time comparison."""
         return hmac.compare_digest(self.digest, digest(plain))
 
-    def shown(self) -> Body:
+    def to_json(self) -> Body:
         """Return the API representation, which never contains the secret itself."""
         return {"id": self.id, "end": "…" + self.end}
 
@@ -77,18 +77,20 @@ def organization_of(body: Body, owner: str) -> Organization:
     named(name, "name", "наименование организации до 255 знаков")
     if not is_valid_ogrn(ogrn):
         raise RequestRejected(
-            Reason.INVALID_FIELD, "Поле «ogrn»: нужны 13 цифр ОГРН с верной контрольной цифрой", "ogrn"
+            RejectionReason.INVALID_FIELD,
+            "Поле «ogrn»: нужны 13 цифр ОГРН с верной контрольной цифрой",
+            "ogrn",
         )
     if not is_valid_inn(inn):
         text = "Поле «inn»: нужны 10 цифр ИНН юридического лица с верной контрольной цифрой"
-        raise RequestRejected(Reason.INVALID_FIELD, text, "inn")
+        raise RequestRejected(RejectionReason.INVALID_FIELD, text, "inn")
     return Organization(name, ogrn, inn, owner)
 
 
 def named(text: str, field: str, expected: str) -> str:
     """Validate and return a name that a user entered, or raise `RequestRejected` (INVALID_FIELD)."""
     if not _NAME.fullmatch(text):
-        raise RequestRejected(Reason.INVALID_FIELD, f"Поле «{field}»: нужно {expected}", field)
+        raise RequestRejected(RejectionReason.INVALID_FIELD, f"Поле «{field}»: нужно {expected}", field)
     return text
 
 

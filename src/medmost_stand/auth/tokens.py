@@ -11,8 +11,8 @@ from typing import Any, Protocol
 
 import orjson
 
-from medmost_stand.clock import Clock
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.clock import OffsetClock
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 _MAX_CACHED_TOKENS = 5000  # maximum number of tokens whose parsed claims are cached
 
@@ -78,10 +78,10 @@ class Claims:
 class Tokens:
     """A token issuer and validator. `life` is the token lifetime in seconds and may change at run time."""
 
-    def __init__(self, issuer: str, seal: TokenSigner, life: int, clock: Clock) -> None:
+    def __init__(self, issuer: str, signer: TokenSigner, life: int, clock: OffsetClock) -> None:
         self.life = life
         self.issuer = issuer
-        self.seal = seal
+        self.signer = signer
         self.issued: list[dict[str, object]] = []
         self._clock = clock
         self._revoked_until = 0.0
@@ -101,18 +101,18 @@ class Tokens:
             "jti": secrets.token_hex(8),
         } | claims
         self.issued.append({"at": issued_at, "client": client, "life": seconds})
-        token = self.sealed(client, body, "access")
+        token = self.sign_claims(client, body, "access")
         # JWT times are rounded down to seconds. Cache the exact times so that the token is valid for the full
         # lifetime reported to the client.
         self._cache_claims(token, replace(_claims(body), issued=issued_at, expires=issued_at + seconds))
         return token, seconds
 
-    def sealed(self, client: str, claims: dict[str, Any], kind: str) -> str:
+    def sign_claims(self, client: str, claims: dict[str, Any], kind: str) -> str:
         """Return a signed JWT with these claims. `kind` is the `sbt` header value, "access" or "id"."""
-        algorithm = self.seal.algorithm(client)
+        algorithm = self.signer.algorithm(client)
         header = {"alg": algorithm, "typ": "JWT", "sbt": kind, "ver": 0}
         signed = encoded(orjson.dumps(header)) + "." + encoded(orjson.dumps(claims))
-        return signed + "." + encoded(self.seal.sign(algorithm, signed.encode()))
+        return signed + "." + encoded(self.signer.sign(algorithm, signed.encode()))
 
     def client(self, token: str) -> str:
         """Return a token's client ID, or reject it with TOKEN_INVALID or TOKEN_EXPIRED."""
@@ -126,7 +126,7 @@ class Tokens:
             self._cache_claims(token, claims)
         if claims.expires <= self._clock.seconds() or claims.issued <= self._revoked_until:
             raise RequestRejected(
-                Reason.TOKEN_EXPIRED, "Срок действия маркера доступа истёк, запросите новый"
+                RejectionReason.TOKEN_EXPIRED, "Срок действия маркера доступа истёк, запросите новый"
             )
         return claims
 
@@ -143,13 +143,15 @@ class Tokens:
         try:
             head, payload, signature = token.split(".")
             header, body = orjson.loads(decoded(head)), orjson.loads(decoded(payload))
-            if header["sbt"] == "access" and self.seal.verify(
+            if header["sbt"] == "access" and self.signer.verify(
                 header["alg"], f"{head}.{payload}".encode(), decoded(signature)
             ):
                 return _claims(body)
         except (ValueError, KeyError, TypeError):
             pass  # a malformed token is rejected like one with an invalid signature
-        raise RequestRejected(Reason.TOKEN_INVALID, "Маркер доступа выдан не этой системой или повреждён")
+        raise RequestRejected(
+            RejectionReason.TOKEN_INVALID, "Маркер доступа выдан не этой системой или повреждён"
+        )
 
 
 def _claims(body: dict[str, Any]) -> Claims:
@@ -173,6 +175,6 @@ def bearer(header: str | None) -> str:
     scheme, _, token = (header or "").partition(" ")
     if scheme.lower() != "bearer" or not token.strip():
         raise RequestRejected(
-            Reason.TOKEN_MISSING, "Нет маркера доступа: нужен заголовок Authorization: Bearer"
+            RejectionReason.TOKEN_MISSING, "Нет маркера доступа: нужен заголовок Authorization: Bearer"
         )
     return token.strip()

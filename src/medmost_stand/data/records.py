@@ -8,7 +8,7 @@ from collections.abc import Hashable, Iterator
 from typing import Any
 
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body, Dialect, Form, at, key_of
 
 _FIRST_ID = ""
@@ -51,7 +51,7 @@ class _ValueIndex(Index):
         return (value,) if isinstance(value, Hashable) else None
 
 
-class Shelf:
+class RecordCollection:
     """The records of one collection in one system.
 
     This class does not handle validation, persistence or clients.
@@ -162,7 +162,7 @@ class Shelf:
         return self._indexes[name]
 
 
-def found_by_key(shelf: Shelf, body: Body) -> list[Record]:
+def found_by_key(shelf: RecordCollection, body: Body) -> list[Record]:
     """Return the live records that have the same natural key as `body`.
 
     Raises:
@@ -178,6 +178,6 @@ def found_by_key(shelf: Shelf, body: Body) -> list[Record]:
             else f"нужно {form.field(invalid_path).format.expected}"
         )
         raise RequestRejected(
-            Reason.INVALID_FIELD, f"Поиск по ключу, поле «{invalid_path}»: {problem}", invalid_path
+            RejectionReason.INVALID_FIELD, f"Поиск по ключу, поле «{invalid_path}»: {problem}", invalid_path
         )
     return [shelf.records[record_id] for record_id in sorted(shelf.keyed(key))]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 
-class Reason(Enum):
+class RejectionReason(Enum):
     """The reason that a request is rejected.
 
     `emias/wire.py` and `gosuslugi/wire.py` map each reason to an HTTP status and an error code.
@@ -45,7 +45,7 @@ class RequestRejected(Exception):
 
     def __init__(
         self,
-        reason: Reason,
+        reason: RejectionReason,
         text: str,
         field: str | None = None,
         *,

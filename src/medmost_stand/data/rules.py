@@ -10,17 +10,17 @@ from datetime import date
 from typing import Any
 
 from medmost_stand.clock import moment
-from medmost_stand.data.records import Shelf
-from medmost_stand.data.rejection import Reason, RequestRejected
-from medmost_stand.data.schema import Body, Dialect, Form, Status, at, key_of
+from medmost_stand.data.records import RecordCollection
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
+from medmost_stand.data.schema import Body, Dialect, Form, StatusField, at, key_of
 
 PERSON = "person"
 
 
-class Rules:
+class WriteValidator:
     """A validator that checks writes against a system's existing records. Every error names a field."""
 
-    def __init__(self, dialect: Dialect, shelves: Mapping[str, Shelf]) -> None:
+    def __init__(self, dialect: Dialect, shelves: Mapping[str, RecordCollection]) -> None:
         self._dialect = dialect
         self._shelves = shelves
 
@@ -39,7 +39,7 @@ class Rules:
             _check_transition(form.status, "Статус", body, before)
         if collection == "visits":
             _check_transition(
-                Status(self._dialect.visit.status, self._dialect.visit.onward),
+                StatusField(self._dialect.visit.status, self._dialect.visit.onward),
                 "Статус записи на приём",
                 body,
                 before,
@@ -53,7 +53,7 @@ class Rules:
                 continue
             if not self._shelves[field.refers].named(field.format.normalize(value)):
                 raise RequestRejected(
-                    Reason.UNKNOWN_REFERENCE,
+                    RejectionReason.UNKNOWN_REFERENCE,
                     f"Поле «{field.path}» ссылается на запись, которой в системе нет",
                     field.path,
                 )
@@ -62,7 +62,7 @@ class Rules:
         if form.unique and self._shelves[form.collection].by_key(body) - {own_id}:
             names = ", ".join(f"«{path}»" for path in form.key)
             raise RequestRejected(
-                Reason.DUPLICATE, f"Запись с таким же значением {names} уже есть", form.key[0]
+                RejectionReason.DUPLICATE, f"Запись с таким же значением {names} уже есть", form.key[0]
             )
 
     def _check_visit_time(self, body: Body, before: Body | None, own_id: str | None, client: str) -> None:
@@ -76,7 +76,7 @@ class Rules:
         visits = self._shelves["visits"]
         if any(self._occupies_slot(other) for other in visits.at_time(body) - {own_id}):
             raise RequestRejected(
-                Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
+                RejectionReason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
             )
         # The portal's slots lag behind those of EMIAS, so the portal checks only its users' bookings against
         # them.
@@ -93,7 +93,7 @@ class Rules:
         for slot_id in slots.keyed(slot_key):
             if at(slots.records[slot_id].fields(), vocabulary.slot_status) != vocabulary.free:
                 raise RequestRejected(
-                    Reason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
+                    RejectionReason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
                 )
             return
         schedules = self._shelves["schedules"]
@@ -102,19 +102,21 @@ class Rules:
             first, last = _period(schedules.form, schedules.records[schedule_id].fields(), self._dialect)
             if not (first <= day <= last):
                 raise RequestRejected(
-                    Reason.UNKNOWN_REFERENCE,
+                    RejectionReason.UNKNOWN_REFERENCE,
                     "В этот день врач не принимает: расписание не действует",
                     vocabulary.start,
                 )
 
 
-def _check_transition(status: Status, title: str, body: Body, before: Body | None) -> None:
+def _check_transition(status: StatusField, title: str, body: Body, before: Body | None) -> None:
     old = None if before is None else at(before, status.path)
     new = at(body, status.path)
     if old is None or old == new or old not in status.onward or new in status.onward[old]:
         return
     raise RequestRejected(
-        Reason.STATUS_BACKWARD, f"{title} не возвращается: было «{old}», стало бы «{new}»", status.path
+        RejectionReason.STATUS_BACKWARD,
+        f"{title} не возвращается: было «{old}», стало бы «{new}»",
+        status.path,
     )
 
 
@@ -133,12 +135,16 @@ def _check_fields(form: Form, body: Body) -> None:
         if value is None:
             if field.required:
                 raise RequestRejected(
-                    Reason.INVALID_FIELD, f"Не заполнено обязательное поле «{field.path}»", field.path
+                    RejectionReason.INVALID_FIELD,
+                    f"Не заполнено обязательное поле «{field.path}»",
+                    field.path,
                 )
             continue
         try:
             field.format.normalize(value)
         except (ValueError, OverflowError):
             raise RequestRejected(
-                Reason.INVALID_FIELD, f"Поле «{field.path}»: нужно {field.format.expected}", field.path
+                RejectionReason.INVALID_FIELD,
+                f"Поле «{field.path}»: нужно {field.format.expected}",
+                field.path,
             ) from None

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 
 import orjson
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.effects import Actor, Effects
 from medmost_stand.data.record import Record
-from medmost_stand.data.records import Shelf
-from medmost_stand.data.rejection import Reason, RequestRejected
-from medmost_stand.data.rules import Rules
+from medmost_stand.data.records import RecordCollection
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
+from medmost_stand.data.rules import WriteValidator
 from medmost_stand.data.schema import Body, Dialect, at
 from medmost_stand.data.storage import Storage
 from medmost_stand.server.idempotency import Idempotency
@@ -27,7 +27,7 @@ class System:
     The caller must await `storage.committed()` before sending a response.
     """
 
-    def __init__(self, dialect: Dialect, storage: Storage, clock: Clock) -> None:
+    def __init__(self, dialect: Dialect, storage: Storage, clock: OffsetClock) -> None:
         self.dialect = dialect
         self.storage = storage
         self.clock = clock
@@ -40,9 +40,10 @@ class System:
 
     def _load_records(self, records: Iterable[Record]) -> None:
         self.shelves = {
-            name: Shelf(self.dialect.forms[name], self.dialect) for name in self.dialect.collections
+            name: RecordCollection(self.dialect.forms[name], self.dialect)
+            for name in self.dialect.collections
         }
-        self.rules = Rules(self.dialect, self.shelves)
+        self.rules = WriteValidator(self.dialect, self.shelves)
         for record in sorted(records, key=lambda record: (record.stamp, record.id)):
             if record.collection not in self.shelves:
                 # Skip a collection whose definition file was not loaded in this run. Its records stay in the
@@ -68,7 +69,7 @@ class System:
         """Return a record or its tombstone, or raise `RequestRejected` (NOT_FOUND)."""
         record = self.shelves[collection].records.get(record_id)
         if record is None:
-            raise RequestRejected(Reason.NOT_FOUND, "Такой записи нет")
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такой записи нет")
         return record
 
     def create(self, collection: str, body: Body, actor: Actor, record_id: str | None = None) -> Record:
@@ -89,7 +90,7 @@ class System:
         """
         old = self._get_at_version(collection, record_id, expected)
         if old.deleted:
-            raise RequestRejected(Reason.GONE, "Запись удалена")
+            raise RequestRejected(RejectionReason.GONE, "Запись удалена")
         before = old.fields()
         preserved = {name: before[name] for name in ("movedFrom", "movedTo") if name in before}
         body = self._client_fields(body) | preserved
@@ -115,11 +116,13 @@ class System:
         vocabulary = self.dialect.visit
         old = self._get_at_version("visits", visit_id, expected)
         if old.deleted:
-            raise RequestRejected(Reason.GONE, "Запись удалена")
+            raise RequestRejected(RejectionReason.GONE, "Запись удалена")
         before = old.fields()
         if at(before, vocabulary.status) != vocabulary.booked:
             raise RequestRejected(
-                Reason.STATUS_BACKWARD, "Перенести можно только предстоящую запись", vocabulary.status
+                RejectionReason.STATUS_BACKWARD,
+                "Перенести можно только предстоящую запись",
+                vocabulary.status,
             )
         moved = (
             before
@@ -142,7 +145,7 @@ class System:
         self.effects.add("MOVE", record, moved, actor, [cancelled, *slots])
         return record
 
-    def put_whole(self, collection: str, record_id: str, body: Body, actor: Actor) -> Record:
+    def put_unchecked(self, collection: str, record_id: str, body: Body, actor: Actor) -> Record:
         """Store the next version of a record without validation.
 
         This is for endpoints that apply their own rules, such as the one that changes the status of an order.
@@ -152,7 +155,7 @@ class System:
         self.effects.add("PUT", record, body, actor)
         return record
 
-    def keep(self, collection: str, record_id: str, body: Body, actor: Actor) -> Record:
+    def put_external(self, collection: str, record_id: str, body: Body, actor: Actor) -> Record:
         """Store a record that another service owns, under that service's ID and without validation."""
         record = self._store(collection, record_id, 1, None, body)
         self.effects.add("POST", record, body, actor)
@@ -162,7 +165,7 @@ class System:
         record = self.get(collection, record_id)
         if expected is not None and record.version != expected:
             raise RequestRejected(
-                Reason.VERSION_MISMATCH,
+                RejectionReason.VERSION_MISMATCH,
                 f"Запись изменилась: сейчас версия {record.version}, в запросе {expected}",
                 headers={"ETag": f'"{record.version}"'},
             )
@@ -174,7 +177,9 @@ class System:
             return None
         if not isinstance(origin, str) or len(origin) > 200:
             field = self.dialect.origin_field
-            raise RequestRejected(Reason.INVALID_FIELD, f"Поле «{field}»: нужна строка до 200 знаков", field)
+            raise RequestRejected(
+                RejectionReason.INVALID_FIELD, f"Поле «{field}»: нужна строка до 200 знаков", field
+            )
         return origin
 
     def _client_fields(self, body: Body) -> Body:

@@ -8,7 +8,7 @@ import orjson
 from aiohttp import BasicAuth, web
 
 from medmost_stand.auth.tokens import Tokens, bearer
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.emias.points import Points
 from medmost_stand.server.api import json_response
 from medmost_stand.server.call import Call
@@ -47,16 +47,18 @@ class EmiasAuth:
         client = self._tokens.client(bearer(request.headers.get("Authorization")))
         api_key = request.headers.get("X-API-Key")
         if not api_key:
-            raise RequestRejected(Reason.API_KEY_MISSING, "Нет ключа интеграции: нужен заголовок X-API-Key")
+            raise RequestRejected(
+                RejectionReason.API_KEY_MISSING, "Нет ключа интеграции: нужен заголовок X-API-Key"
+            )
         owner = self._points.by_key(api_key)
         if owner is None:
-            raise RequestRejected(Reason.API_KEY_UNKNOWN, "Ключ интеграции не зарегистрирован")
+            raise RequestRejected(RejectionReason.API_KEY_UNKNOWN, "Ключ интеграции не зарегистрирован")
         if owner.client_id != client:
             raise RequestRejected(
-                Reason.API_KEY_FOREIGN, "Маркер доступа и ключ интеграции выданы разным системам"
+                RejectionReason.API_KEY_FOREIGN, "Маркер доступа и ключ интеграции выданы разным системам"
             )
         if not owner.allowed:
-            raise RequestRejected(Reason.TOKEN_FOREIGN, "Этой системе обмен не разрешён")
+            raise RequestRejected(RejectionReason.TOKEN_FOREIGN, "Этой системе обмен не разрешён")
         return client
 
 
@@ -66,7 +68,9 @@ async def _credentials(request: web.Request) -> dict[str, str]:
         try:
             body = orjson.loads(await request.read())
         except orjson.JSONDecodeError:
-            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
+            raise RequestRejected(
+                RejectionReason.BAD_REQUEST, "Тело запроса не разбирается как JSON"
+            ) from None
         if isinstance(body, dict):
             fields = {name: value for name, value in body.items() if isinstance(value, str)}
     else:
@@ -77,7 +81,7 @@ async def _credentials(request: web.Request) -> dict[str, str]:
             basic = BasicAuth.decode(header, "utf-8")
         except (ValueError, binascii.Error):
             raise RequestRejected(
-                Reason.BAD_REQUEST, "Заголовок Authorization: Basic не разбирается"
+                RejectionReason.BAD_REQUEST, "Заголовок Authorization: Basic не разбирается"
             ) from None
         fields |= {"client_id": basic.login, "client_secret": basic.password}
     return fields

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.system import System
 from medmost_stand.emias.wire import error_object, status_of
 from medmost_stand.server.api import json_response
@@ -35,9 +35,13 @@ class EmiasBatch:
         """
         items = (await call.json()).get("items")
         if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
-            raise RequestRejected(Reason.INVALID_FIELD, "Поле «items»: нужен список операций", "items")
+            raise RequestRejected(
+                RejectionReason.INVALID_FIELD, "Поле «items»: нужен список операций", "items"
+            )
         if len(items) > MAX_BATCH_SIZE:
-            raise RequestRejected(Reason.TOO_LARGE, f"В пакете не больше {MAX_BATCH_SIZE} операций", "items")
+            raise RequestRejected(
+                RejectionReason.TOO_LARGE, f"В пакете не больше {MAX_BATCH_SIZE} операций", "items"
+            )
         results = [self._run_item(call, item) for item in items]
         await self._system.storage.committed()
         return json_response(b'{"items":[' + b",".join(results) + b"]}", 207)
@@ -59,17 +63,19 @@ class EmiasBatch:
         if method == "DELETE":
             return 200, serialize(self._system.delete(call.collection, record_id, _version(item), actor))
         if not isinstance(record, dict):
-            raise RequestRejected(Reason.INVALID_FIELD, "Поле «record»: нужен объект", "record")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, "Поле «record»: нужен объект", "record")
         if method == "PUT":
             expected = _version(item)
             if expected is None:
                 raise RequestRejected(
-                    Reason.VERSION_REQUIRED, "Поле «version»: нужна версия записи", "version"
+                    RejectionReason.VERSION_REQUIRED, "Поле «version»: нужна версия записи", "version"
                 )
             return 200, serialize(self._system.replace(call.collection, record_id, record, expected, actor))
         if method == "POST":
             return 201, self._create(call, record, actor)
-        raise RequestRejected(Reason.INVALID_FIELD, "Поле «method»: GET, POST, PUT или DELETE", "method")
+        raise RequestRejected(
+            RejectionReason.INVALID_FIELD, "Поле «method»: GET, POST, PUT или DELETE", "method"
+        )
 
     def _create(self, call: Call, body: dict[str, Any], actor: Actor) -> bytes:
         # Use the fingerprint of a single POST, so that a retry outside a batch counts as the same request.
@@ -83,7 +89,7 @@ class EmiasBatch:
         serialized = self._system.dialect.listed(record)
         if actor.key:
             headers = {"Location": f"/api/v1/{call.collection}/{record.id}", "ETag": f'"{record.version}"'}
-            self._system.idempotency.remember(
+            self._system.idempotency.store(
                 call.client, actor.key, request_digest, StoredResponse(201, headers, serialized)
             )
         return serialized
@@ -94,5 +100,5 @@ def _version(item: dict[str, Any]) -> int | None:
     if version is None:
         return None
     if isinstance(version, bool) or not str(version).strip('"').isdigit():
-        raise RequestRejected(Reason.INVALID_FIELD, "Поле «version»: нужна версия записи", "version")
+        raise RequestRejected(RejectionReason.INVALID_FIELD, "Поле «version»: нужна версия записи", "version")
     return int(str(version).strip('"'))

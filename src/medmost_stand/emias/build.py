@@ -5,9 +5,9 @@ from __future__ import annotations
 import secrets
 from functools import partial
 
-from medmost_stand.activity.task import Living
-from medmost_stand.activity.user_writes import PersonDesk
-from medmost_stand.activity.users import Life
+from medmost_stand.activity.task import ActivityScheduler
+from medmost_stand.activity.user_writes import UserWriter
+from medmost_stand.activity.users import UserActivity
 from medmost_stand.auth.accounts import basic, find_staff_account
 from medmost_stand.auth.credentials import MEDMOST, OGRN, Credentials
 from medmost_stand.auth.registration import Organization, Secret
@@ -19,13 +19,13 @@ from medmost_stand.emias.integration import IntegrationPage
 from medmost_stand.emias.integration_api import IntegrationApi
 from medmost_stand.emias.pages import PageTokens
 from medmost_stand.emias.points import Point, Points
-from medmost_stand.emias.portal.booking import Booking
+from medmost_stand.emias.portal.booking import BookingService
 from medmost_stand.emias.portal.cards import Cards
 from medmost_stand.emias.portal.record import PatientRecord
 from medmost_stand.emias.portal.rest import Orchestrator
 from medmost_stand.emias.portal.rpc import JsonRpc
 from medmost_stand.emias.portal.self_appointment import SelfAppointment
-from medmost_stand.emias.portal.sessions import Sessions
+from medmost_stand.emias.portal.sessions import PortalSessions
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.registry_actions import RegistryActions
 from medmost_stand.emias.routes import auth_routes, exchange_routes, subscription_routes
@@ -35,8 +35,8 @@ from medmost_stand.emias.wire import error_response
 from medmost_stand.server.admin import Admin
 from medmost_stand.server.admin_routes import admin_routes
 from medmost_stand.server.api import Route
-from medmost_stand.server.base import Core, End, EndState, Ways
-from medmost_stand.server.screens import Screens
+from medmost_stand.server.base import ServerHooks, SystemCore, SystemServer, SystemState
+from medmost_stand.server.screens import PageRenderer
 from medmost_stand.server.sessions import Sessions as ScreenSessions
 from medmost_stand.webhooks.endpoints import SubscriptionCalls
 from medmost_stand.worlds import Population
@@ -44,13 +44,15 @@ from medmost_stand.worlds import Population
 FOREIGN = "other-mis"  # a registered client that has no access to the exchange API
 
 
-def build_emias(core: Core, population: Population, credentials: Credentials, *, empty: bool = False) -> End:
+def build_emias(
+    core: SystemCore, population: Population, credentials: Credentials, *, empty: bool = False
+) -> SystemServer:
     """Create the EMIAS server from an open, populated core.
 
     If `empty` is true, no clients are preregistered.
     """
-    desk = PersonDesk(core.system, None, population.seed, core.played)
-    state = EndState(
+    desk = UserWriter(core.system, None, population.seed, core.played)
+    state = SystemState(
         core.system,
         core.clock,
         core.faults,
@@ -58,7 +60,7 @@ def build_emias(core: Core, population: Population, credentials: Credentials, *,
         core.subscriptions,
         core.webhooks,
         population,
-        Living(Life("emias", population.seed, desk)),
+        ActivityScheduler(UserActivity("emias", population.seed, desk)),
         MEDMOST,
         FOREIGN,
         played=core.played,
@@ -69,7 +71,7 @@ def build_emias(core: Core, population: Population, credentials: Credentials, *,
     subscription_api = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "items")
     integration_api = IntegrationApi(points, core.subscriptions, core.storage, core.clock)
     secret = f"emias:{credentials.token_secret}".encode()
-    screens = Screens(PAGES, ScreenSessions("staff", LOGIN, secret, core.clock))
+    screens = PageRenderer(PAGES, ScreenSessions("staff", LOGIN, secret, core.clock))
     staff_auth = StaffAuth(screens)
     routes = [
         *auth_routes(auth),
@@ -81,16 +83,16 @@ def build_emias(core: Core, population: Population, credentials: Credentials, *,
         *admin_routes(Admin(state, desk)),
     ]
     account = partial(basic, find=find_staff_account, role="integrator")
-    return End(state, routes, Ways(error_response, auth.gate, staff_auth.session, account))
+    return SystemServer(state, routes, ServerHooks(error_response, auth.gate, staff_auth.session, account))
 
 
 def _staff_routes(
-    state: EndState,
-    desk: PersonDesk,
+    state: SystemState,
+    desk: UserWriter,
     points: Points,
     api: IntegrationApi,
     staff_auth: StaffAuth,
-    screens: Screens,
+    screens: PageRenderer,
 ) -> list[Route]:
     """Return the routes of all staff pages."""
     registry = Registry(state, screens, staff_auth)
@@ -104,7 +106,7 @@ def _staff_routes(
     ]
 
 
-def _portal_routes(state: EndState, credentials: Credentials) -> list[Route]:
+def _portal_routes(state: SystemState, credentials: Credentials) -> list[Route]:
     """Return the routes for patient applications: both booking APIs and the health record API."""
     tokens = Tokens(
         "http://emias.stand/portal",
@@ -113,8 +115,8 @@ def _portal_routes(state: EndState, credentials: Credentials) -> list[Route]:
         state.clock,
     )
     sessions, booking = (
-        Sessions(tokens, lambda: state.population, state.clock, state.play),
-        Booking(state.system, state.played),
+        PortalSessions(tokens, lambda: state.population, state.clock, state.play),
+        BookingService(state.system, state.played),
     )
     cards = Cards(state.system, sessions)
     return [

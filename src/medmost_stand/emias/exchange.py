@@ -10,7 +10,7 @@ from aiohttp import web
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
 from medmost_stand.data.records import found_by_key
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.emias.pages import PageTokens, page_size
@@ -33,7 +33,7 @@ def version_of(header: str | None) -> int | None:
     text = header.strip().removeprefix("W/").strip('"')
     if not text.isascii() or not text.isdigit():
         raise RequestRejected(
-            Reason.VERSION_MISMATCH, 'If-Match: нужна версия записи в кавычках, например "3"'
+            RejectionReason.VERSION_MISMATCH, 'If-Match: нужна версия записи в кавычках, например "3"'
         )
     return int(text)
 
@@ -110,7 +110,7 @@ class EmiasExchange:
             headers = {"Location": location, "ETag": f'"{record.version}"'}
             response = StoredResponse(201, headers, self._system.dialect.listed(record))
             if actor.key:
-                self._system.idempotency.remember(call.client, actor.key, request_digest, response)
+                self._system.idempotency.store(call.client, actor.key, request_digest, response)
         await self._system.storage.committed()
         return json_response(response.body, response.status, response.headers)
 
@@ -119,7 +119,9 @@ class EmiasExchange:
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
         if expected is None:
-            raise RequestRejected(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с версией записи")
+            raise RequestRejected(
+                RejectionReason.VERSION_REQUIRED, "Нужен заголовок If-Match с версией записи"
+            )
         record = self._system.replace(call.collection, call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
         return self._record_response(record)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from aiohttp import web
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.data.schema import COLLECTIONS
 from medmost_stand.data.storage import Storage
@@ -15,7 +15,7 @@ from medmost_stand.emias.integration_api import IntegrationApi
 from medmost_stand.emias.points import Points
 from medmost_stand.emias.staff_auth import StaffAuth
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens
+from medmost_stand.server.screens import Form, PageRenderer
 from medmost_stand.webhooks.subscriptions import Subscriptions
 
 HOOK_FIELDS = ("url", "secret")
@@ -33,8 +33,8 @@ class IntegrationPage:
         points: Points,
         subscriptions: Subscriptions,
         storage: Storage,
-        clock: Clock,
-        screens: Screens,
+        clock: OffsetClock,
+        screens: PageRenderer,
         staff_auth: StaffAuth,
     ) -> None:
         self._api = api
@@ -111,4 +111,4 @@ class IntegrationPage:
     def _render(self, call: Call, status: int = 200, **values: object) -> web.Response:
         values = {"made": None, "values": {}, "problem": None} | values
         person, points = self._staff_auth.person(call), self._api.describe_points(call.client)
-        return self._screens.shown(call, "integration.html", status, person=person, points=points, **values)
+        return self._screens.render(call, "integration.html", status, person=person, points=points, **values)

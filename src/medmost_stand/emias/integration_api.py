@@ -9,7 +9,7 @@ from __future__ import annotations
 import orjson
 from aiohttp import web
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.schema import Body
 from medmost_stand.data.storage import Storage
 from medmost_stand.emias.points import Points
@@ -39,7 +39,9 @@ _INVALID = {400: "Неверный JSON", 422: "Неверное поле"}
 class IntegrationApi:
     """The registration handlers. `call.client` is the login of the account that owns the points."""
 
-    def __init__(self, points: Points, subscriptions: Subscriptions, storage: Storage, clock: Clock) -> None:
+    def __init__(
+        self, points: Points, subscriptions: Subscriptions, storage: Storage, clock: OffsetClock
+    ) -> None:
         self._points = points
         self._subscriptions = subscriptions
         self._storage = storage
@@ -75,7 +77,8 @@ class IntegrationApi:
     def describe_points(self, owner: str) -> list[Body]:
         """Return the API representations of an account's points, including their webhooks."""
         return [
-            point.shown() | {"webhooks": [hook.shown() for hook in self._subscriptions.of(point.client_id)]}
+            point.to_json()
+            | {"webhooks": [hook.to_json() for hook in self._subscriptions.of(point.client_id)]}
             for point in self._points.of(owner)
         ]
 
@@ -87,10 +90,10 @@ class IntegrationApi:
         """Create or update a point. A new point's secret is returned only in this response."""
         client_id = call.request.match_info["client_id"]
         point, new = self._points.put(call.client, client_id, await call.json())
-        body = point.shown()
+        body = point.to_json()
         if new:
             plain = self._points.new_secret(call.client, client_id)
-            body = self._points.own(call.client, client_id).shown() | {"client_secret": plain}
+            body = self._points.own(call.client, client_id).to_json() | {"client_secret": plain}
         await self._storage.committed()
         return _response(body, 201 if new else 200)
 
@@ -110,21 +113,21 @@ class IntegrationApi:
         """Revoke an API key and return the updated point."""
         point = self._points.drop_key(call.client, call.request.match_info["client_id"], call.id)
         await self._storage.committed()
-        return _response(point.shown())
+        return _response(point.to_json())
 
     async def put_hook(self, call: Call) -> web.Response:
         """Create or update the point's webhook subscription for a URL."""
         point = self._points.own(call.client, call.request.match_info["client_id"])
         hook, new = self._subscriptions.put(point.client_id, await call.json(), self._clock.seconds())
         await self._storage.committed()
-        return _response(hook.shown(), 201 if new else 200)
+        return _response(hook.to_json(), 201 if new else 200)
 
     async def drop_hook(self, call: Call) -> web.Response:
         """Delete a webhook subscription and its undelivered messages."""
         point = self._points.own(call.client, call.request.match_info["client_id"])
         hook = self._subscriptions.remove(point.client_id, call.id)
         await self._storage.committed()
-        return _response(hook.shown() | {"active": False})
+        return _response(hook.to_json() | {"active": False})
 
 
 def _route(

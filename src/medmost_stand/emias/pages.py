@@ -9,8 +9,8 @@ import hmac
 import orjson
 
 from medmost_stand.data.record import Record
-from medmost_stand.data.records import Shelf
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.records import RecordCollection
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 MAX_PAGE_SIZE = 1000
 
@@ -31,7 +31,7 @@ class PageTokens:
         payload = orjson.dumps([record.collection, record.stamp, record.id])
         return base64.urlsafe_b64encode(self._sign(payload) + payload).rstrip(b"=").decode()
 
-    def position(self, shelf: Shelf, token: str) -> int:
+    def position(self, shelf: RecordCollection, token: str) -> int:
         """Return the position at which the list continues.
 
         Raises:
@@ -43,10 +43,12 @@ class PageTokens:
             raw = b""
         signature, payload = raw[:16], raw[16:]
         if not payload or not hmac.compare_digest(signature, self._sign(payload)):
-            raise RequestRejected(Reason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
+            raise RequestRejected(RejectionReason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
         collection, stamp, record_id = orjson.loads(payload)
         if collection != shelf.form.collection:
-            raise RequestRejected(Reason.BAD_PAGE, f"pageToken выдан для списка {collection}", "pageToken")
+            raise RequestRejected(
+                RejectionReason.BAD_PAGE, f"pageToken выдан для списка {collection}", "pageToken"
+            )
         return shelf.after(stamp, record_id)
 
     def _sign(self, payload: bytes) -> bytes:
@@ -59,6 +61,6 @@ def page_size(text: str | None) -> int:
         return MAX_PAGE_SIZE
     if not text.isascii() or not text.isdigit() or not 1 <= int(text) <= MAX_PAGE_SIZE:
         raise RequestRejected(
-            Reason.INVALID_FIELD, f"pageSize: нужно число от 1 до {MAX_PAGE_SIZE}", "pageSize"
+            RejectionReason.INVALID_FIELD, f"pageSize: нужно число от 1 до {MAX_PAGE_SIZE}", "pageSize"
         )
     return int(text)

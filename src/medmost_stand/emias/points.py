@@ -15,7 +15,7 @@ from typing import Any
 import orjson
 
 from medmost_stand.auth.registration import Organization, Secret, digest, named, organization_of
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.storage import Storage
 
@@ -35,14 +35,14 @@ class Point:
     keys: tuple[Secret, ...] = ()
     allowed: bool = True
 
-    def shown(self) -> Body:
+    def to_json(self) -> Body:
         """Return the API representation for the owner, with only the last characters of each secret."""
         return {
             "client_id": self.client_id,
             "name": self.name,
-            "organization": self.organization.shown(),
-            "client_secret": None if self.secret is None else self.secret.shown(),
-            "api_keys": [key.shown() for key in self.keys],
+            "organization": self.organization.to_json(),
+            "client_secret": None if self.secret is None else self.secret.to_json(),
+            "api_keys": [key.to_json() for key in self.keys],
         }
 
 
@@ -87,10 +87,10 @@ class Points:
         """
         if not _CLIENT.fullmatch(client_id):
             text = "client_id: от 3 до 64 строчных латинских букв, цифр и дефисов, сначала буква"
-            raise RequestRejected(Reason.INVALID_FIELD, text, "client_id")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, text, "client_id")
         old = self._points.get(client_id)
         if old is not None and old.organization.owner != owner:
-            raise RequestRejected(Reason.DUPLICATE, "Этот client_id уже занят", "client_id")
+            raise RequestRejected(RejectionReason.DUPLICATE, "Этот client_id уже занят", "client_id")
         submitted = body.get("organization")
         organization = organization_of(submitted if isinstance(submitted, dict) else {}, owner)
         name = named(str(body.get("name") or client_id), "name", "название до 255 знаков")
@@ -113,7 +113,9 @@ class Points:
         point = self.own(owner, client_id)
         if len(point.keys) >= MAX_API_KEYS:
             raise RequestRejected(
-                Reason.DUPLICATE, f"У точки уже {MAX_API_KEYS} ключей: отзовите один из них", "api_keys"
+                RejectionReason.DUPLICATE,
+                f"У точки уже {MAX_API_KEYS} ключей: отзовите один из них",
+                "api_keys",
             )
         plain = secrets.token_urlsafe(24)
         key = Secret.of(uuid.uuid4().hex[:8], plain)
@@ -125,7 +127,7 @@ class Points:
         point = self.own(owner, client_id)
         remaining = tuple(key for key in point.keys if key.id != key_id)
         if len(remaining) == len(point.keys):
-            raise RequestRejected(Reason.NOT_FOUND, "Такого ключа нет")
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такого ключа нет")
         self._put(replace(point, keys=remaining))
         return self._points[client_id]
 
@@ -133,7 +135,7 @@ class Points:
         """Return a point that the account owns, or raise `RequestRejected` (NOT_FOUND)."""
         point = self._points.get(client_id)
         if point is None or point.organization.owner != owner:
-            raise RequestRejected(Reason.NOT_FOUND, "У вас нет такой точки интеграции", "client_id")
+            raise RequestRejected(RejectionReason.NOT_FOUND, "У вас нет такой точки интеграции", "client_id")
         return point
 
     def _put(self, point: Point) -> None:

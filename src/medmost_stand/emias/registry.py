@@ -7,14 +7,14 @@ from typing import Any
 from aiohttp import web
 
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.emias import cards
 from medmost_stand.emias.forms import VISIT
 from medmost_stand.emias.staff_auth import REGISTRY, StaffAuth
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Screens, read_form
+from medmost_stand.server.screens import PageRenderer, read_form
 from medmost_stand.world.actions.base import CANCEL_REASONS
 from medmost_stand.world.laboratory import PANELS
 
@@ -24,7 +24,7 @@ _MAX_SEARCH_RESULTS = 30
 class Registry:
     """The read-only registry pages. Patient searches are submitted in a form body, never in the URL."""
 
-    def __init__(self, state: EndState, screens: Screens, staff_auth: StaffAuth) -> None:
+    def __init__(self, state: SystemState, screens: PageRenderer, staff_auth: StaffAuth) -> None:
         self._state = state
         self._system = state.system
         self._screens = screens
@@ -104,7 +104,7 @@ class Registry:
         schedules = self._system.shelves["schedules"].equal({"scheduleId": visit["scheduleId"]})
         if not schedules:
             raise RequestRejected(
-                Reason.NOT_FOUND, "У этой записи нет расписания: переносить некуда", status=404
+                RejectionReason.NOT_FOUND, "У этой записи нет расписания: переносить некуда", status=404
             )
         policy = self.policy_of(visit)
         return self._render_slots(
@@ -137,14 +137,14 @@ class Registry:
         """
         record = self._system.shelves[collection].records.get(record_id)
         if record is None or record.deleted:
-            raise RequestRejected(Reason.NOT_FOUND, "Такой записи нет", status=404)
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такой записи нет", status=404)
         return cards.fields_with_id(record)
 
     def policy_of(self, body: Body) -> dict[str, Any]:
         """Return the policy that a patient's record references, or raise `RequestRejected` (NOT_FOUND)."""
         policies = self._system.shelves["policies"].equal({"policyNumber": body["policyNumber"]})
         if not policies:
-            raise RequestRejected(Reason.NOT_FOUND, "Полиса этой записи в системе нет", status=404)
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Полиса этой записи в системе нет", status=404)
         return cards.fields_with_id(policies[0])
 
     def _render_slots(self, call: Call, policy: Body, schedule: Body, action: str) -> web.Response:
@@ -179,7 +179,7 @@ class Registry:
 
     def _render(self, call: Call, page: str, status: int = 200, **values: Any) -> web.Response:
         helpers = {"statuses": cards.STATUSES, "result_statuses": cards.RESULTS, "when": cards.format_time}
-        return self._screens.shown(
+        return self._screens.render(
             call, page, status, person=self._staff_auth.person(call), **helpers, **values
         )
 

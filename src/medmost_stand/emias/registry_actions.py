@@ -1,6 +1,6 @@
 """Handlers for the forms that a registry clerk submits.
 
-Like every other write by a user, these go through `PersonDesk`, are validated and trigger webhooks.
+Like every other write by a user, these go through `UserWriter`, are validated and trigger webhooks.
 """
 
 from __future__ import annotations
@@ -12,16 +12,16 @@ from decimal import Decimal, InvalidOperation
 
 from aiohttp import web
 
-from medmost_stand.activity.user_writes import PersonDesk
+from medmost_stand.activity.user_writes import UserWriter
 from medmost_stand.clock import MOSCOW
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.emias import cards
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.staff_auth import REGISTRY
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens
+from medmost_stand.server.screens import Form, PageRenderer
 from medmost_stand.world.laboratory import PANELS, Panel, Test, flag
 
 _INTERPRETATIONS = {"none": "N", "low": "L", "high": "H"}
@@ -30,7 +30,9 @@ _INTERPRETATIONS = {"none": "N", "low": "L", "high": "H"}
 class RegistryActions:
     """The registry form handlers. Each one redirects to a page that displays the result."""
 
-    def __init__(self, state: EndState, desk: PersonDesk, screens: Screens, registry: Registry) -> None:
+    def __init__(
+        self, state: SystemState, desk: UserWriter, screens: PageRenderer, registry: Registry
+    ) -> None:
         self._system = state.system
         self._played = state.played
         self._desk = desk
@@ -74,7 +76,7 @@ class RegistryActions:
         """Mark a visit as arrived, fulfilled or missed, or cancel it with a reason."""
         visit, status = self._fields("visits", call.id), fields.get("status", "")
         if status not in cards.STATUSES or status == "REJECTED":
-            raise RequestRejected(Reason.INVALID_FIELD, "Выберите, что произошло с записью")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите, что произошло с записью")
         changed = visit | {"status": status}
         if status == "CANCELLED":
             changed["cancelReason"] = fields.get("reason") or "Отменено регистратурой"
@@ -100,7 +102,8 @@ class RegistryActions:
         slot, new_status = self._fields("slots", call.id), fields.get("status", "")
         if (slot["status"], new_status) not in (("FREE", "CLOSED"), ("CLOSED", "FREE")):
             raise RequestRejected(
-                Reason.STATUS_BACKWARD, "Закрыть можно только свободное время, открыть — только закрытое"
+                RejectionReason.STATUS_BACKWARD,
+                "Закрыть можно только свободное время, открыть — только закрытое",
             )
         message = f"{cards.format_time(slot['startTime'])}: {cards.SLOTS[new_status]}"
         return await self._write_and_redirect(
@@ -131,7 +134,7 @@ class RegistryActions:
             fields = await self._screens.form(call)
             panel = next((candidate for candidate in PANELS if candidate.code == fields.get("panel")), None)
             if panel is None:
-                raise RequestRejected(Reason.INVALID_FIELD, "Выберите анализ из списка")
+                raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите анализ из списка")
             body = self._document(policy, panel, fields)
             return await self._write_and_redirect(
                 call, "POST", "results", None, body, patient_url(call.id), f"Внесено: {panel.title}"
@@ -170,7 +173,7 @@ class RegistryActions:
         rows = [_observation(test, fields.get(f"value-{test.code}", "")) for test in panel.tests]
         observations = [row for row in rows if row is not None]
         if not observations:
-            raise RequestRejected(Reason.INVALID_FIELD, "Впишите хотя бы одно значение")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, "Впишите хотя бы одно значение")
         document = {
             "documentId": str(uuid.uuid4()),
             "policyNumber": policy["policyNumber"],
@@ -191,7 +194,7 @@ class RegistryActions:
         record = self._system.shelves["slots"].records.get(slot_id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("scheduleId") != schedule["scheduleId"] or body.get("status") != "FREE":
-            raise RequestRejected(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
+            raise RequestRejected(RejectionReason.SLOT_TAKEN, "Это время уже занято: выберите другое")
         return body
 
     def _fields(self, collection: str, record_id: str) -> Body:
@@ -237,7 +240,7 @@ def _observation(test: Test, text: str) -> Body | None:
         value = Decimal("NaN")
     if not value.is_finite() or abs(value) > 10**6:
         raise RequestRejected(
-            Reason.INVALID_FIELD, f"{test.name}: нужно число, например 5,4", f"value-{test.code}"
+            RejectionReason.INVALID_FIELD, f"{test.name}: нужно число, например 5,4", f"value-{test.code}"
         )
     low, high = Decimal(test.low), Decimal(test.high)
     return {
@@ -263,5 +266,5 @@ def _parse_local_time(text: str) -> str | None:
         return datetime.fromisoformat(text).replace(tzinfo=MOSCOW).isoformat()
     except ValueError:
         raise RequestRejected(
-            Reason.INVALID_FIELD, "Когда взят материал: нужны дата и время", "taken"
+            RejectionReason.INVALID_FIELD, "Когда взят материал: нужны дата и время", "taken"
         ) from None

@@ -7,10 +7,10 @@ from pathlib import Path
 
 from aiohttp import web
 
-from medmost_stand.auth.accounts import STAFF, Account, find_staff_account
+from medmost_stand.auth.accounts import STAFF, SimulatorAccount, find_staff_account
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens, moved, read_form
+from medmost_stand.server.screens import Form, PageRenderer, read_form, see_other
 from medmost_stand.server.sessions import own_path
 
 PAGES = Path(__file__).with_name("templates")
@@ -21,7 +21,7 @@ HOMES = {"clerk": REGISTRY, "integrator": INTEGRATION}
 class StaffAuth:
     """Staff authentication. Each account can access only the pages of its role."""
 
-    def __init__(self, screens: Screens) -> None:
+    def __init__(self, screens: PageRenderer) -> None:
         self._screens = screens
 
     def session(self, request: web.Request) -> str:
@@ -50,13 +50,15 @@ class StaffAuth:
             return self._render_login(call, next_path, 401, "Неверный логин или пароль")
         home = HOMES[account.role]
         target = own_path(next_path, home)
-        return self._screens.sessions.begin(moved(target if target.startswith(home) else home), account.login)
+        return self._screens.sessions.start(
+            see_other(target if target.startswith(home) else home), account.login
+        )
 
     async def logout(self, _: Call, __: Form) -> web.Response:
         """End the session."""
-        return self._screens.sessions.end(moved(LOGIN))
+        return self._screens.sessions.end(see_other(LOGIN))
 
-    def person(self, call: Call) -> Account:
+    def person(self, call: Call) -> SimulatorAccount:
         """Return the current user's account. The session must already have been validated."""
         account = find_staff_account(call.client)
         if account is None:
@@ -66,6 +68,6 @@ class StaffAuth:
     def _render_login(
         self, call: Call, next_path: str, status: int = 200, problem: str | None = None
     ) -> web.Response:
-        return self._screens.shown(
+        return self._screens.render(
             call, "login.html", status, accounts=STAFF, wanted=next_path, problem=problem
         )

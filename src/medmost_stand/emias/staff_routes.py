@@ -7,24 +7,24 @@ from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.registry_actions import RegistryActions, patient_url
 from medmost_stand.emias.staff_auth import INTEGRATION, LOGIN, REGISTRY, StaffAuth
 from medmost_stand.server.api import Route
-from medmost_stand.server.screens import FIELDS, FORM, HTML, PAGE, Screens, style_route
+from medmost_stand.server.screens import FIELDS, FORM, HTML, PAGE, PageRenderer, style_route
 
 _LOGIN_RESPONSES = {303: "Вошли", 401: "Неверный логин или пароль", 403: "Чужая форма"}
 
 
-def login_routes(staff_auth: StaffAuth, screens: Screens) -> list[Route]:
+def login_routes(staff_auth: StaffAuth, screens: PageRenderer) -> list[Route]:
     """Return the routes for login, logout and the style sheet."""
     return [
         style_route(),
         Route("GET", LOGIN, staff_auth.login_page, "Вход", "open", answers=PAGE, response_type=HTML),
         Route("POST", LOGIN, staff_auth.login, "Вход", "open", "", (), FIELDS, _LOGIN_RESPONSES, FORM, HTML),
-        screens.act_route("/staff/logout", staff_auth.logout, lambda _: LOGIN, "Выход"),
+        screens.action_route("/staff/logout", staff_auth.logout, lambda _: LOGIN, "Выход"),
     ]
 
 
-def registry_routes(registry: Registry, actions: RegistryActions, screens: Screens) -> list[Route]:
+def registry_routes(registry: Registry, actions: RegistryActions, screens: PageRenderer) -> list[Route]:
     """Return the routes of the registry clerk's pages."""
-    page, action = screens.page_route, screens.act_route
+    page, action = screens.page_route, screens.action_route
     patient_path, visit_path = f"{REGISTRY}/policies/{{id}}", f"{REGISTRY}/visits/{{id}}"
     booking_path = f"{patient_path}/booking/{{schedule}}"
     return [
@@ -60,7 +60,7 @@ def registry_routes(registry: Registry, actions: RegistryActions, screens: Scree
     ]
 
 
-def integration_routes(points: IntegrationPage, screens: Screens) -> list[Route]:
+def integration_routes(points: IntegrationPage, screens: PageRenderer) -> list[Route]:
     """Return the routes of the integration administrator's page."""
     point_path = f"{INTEGRATION}/points/{{id}}"
     return [
@@ -68,7 +68,11 @@ def integration_routes(points: IntegrationPage, screens: Screens) -> list[Route]
         screens.form_route(f"{INTEGRATION}/points", points.register, "Новая точка интеграции"),
         screens.form_route(f"{point_path}/secret", points.secret, "Новый секрет"),
         screens.form_route(f"{point_path}/keys", points.key, "Новый ключ API"),
-        screens.act_route(f"{point_path}/keys/drop", points.drop_key, lambda _: INTEGRATION, "Отзыв ключа"),
-        screens.act_route(f"{point_path}/webhooks", points.hook, lambda _: INTEGRATION, "Уведомления"),
-        screens.act_route(f"{point_path}/webhooks/drop", points.drop_hook, lambda _: INTEGRATION, "Отписка"),
+        screens.action_route(
+            f"{point_path}/keys/drop", points.drop_key, lambda _: INTEGRATION, "Отзыв ключа"
+        ),
+        screens.action_route(f"{point_path}/webhooks", points.hook, lambda _: INTEGRATION, "Уведомления"),
+        screens.action_route(
+            f"{point_path}/webhooks/drop", points.drop_hook, lambda _: INTEGRATION, "Отписка"
+        ),
     ]

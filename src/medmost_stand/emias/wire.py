@@ -10,39 +10,39 @@ from aiohttp import web
 
 from medmost_stand.clock import moment
 from medmost_stand.data.record import Record, joined
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body, Dialect
 from medmost_stand.emias.forms import FORMS, VISIT
 
 # EMIAS does not publish its error codes. The SIM_ prefix marks codes that the simulator defines.
-CODES: dict[Reason, tuple[int, str]] = {
-    Reason.BAD_REQUEST: (400, "SIM_BAD_REQUEST"),
-    Reason.BAD_PAGE: (400, "SIM_BAD_PAGE_TOKEN"),
-    Reason.INVALID_FIELD: (422, "SIM_INVALID_FIELD"),
-    Reason.UNKNOWN_REFERENCE: (422, "SIM_UNKNOWN_REFERENCE"),
-    Reason.DUPLICATE: (409, "SIM_DUPLICATE"),
-    Reason.SLOT_TAKEN: (409, "SIM_SLOT_TAKEN"),
-    Reason.STATUS_BACKWARD: (409, "SIM_STATUS_BACKWARD"),
-    Reason.NOT_FOUND: (404, "SIM_NOT_FOUND"),
-    Reason.GONE: (410, "SIM_GONE"),
-    Reason.VERSION_MISMATCH: (412, "SIM_VERSION_MISMATCH"),
-    Reason.VERSION_REQUIRED: (428, "SIM_VERSION_REQUIRED"),
-    Reason.KEY_REUSED: (422, "SIM_IDEMPOTENCY_KEY_REUSED"),
-    Reason.NOT_ALLOWED: (403, "SIM_ACCESS_DENIED"),
-    Reason.CANCEL_NOT_ALLOWED: (409, "SIM_CANCEL_NOT_ALLOWED"),
-    Reason.NO_SUCH_ADDRESS: (404, "SIM_NO_SUCH_ADDRESS"),
-    Reason.WRONG_METHOD: (405, "SIM_METHOD_NOT_ALLOWED"),
-    Reason.TOO_LARGE: (413, "SIM_TOO_LARGE"),
-    Reason.TOO_MANY_CALLS: (429, "SIM_TOO_MANY_CALLS"),
-    Reason.UNAVAILABLE: (503, "SIM_UNAVAILABLE"),
-    Reason.CREDENTIALS_WRONG: (401, "SIM_CREDENTIALS_WRONG"),
-    Reason.TOKEN_MISSING: (401, "SIM_TOKEN_MISSING"),
-    Reason.TOKEN_INVALID: (401, "SIM_TOKEN_INVALID"),
-    Reason.TOKEN_EXPIRED: (401, "SIM_TOKEN_EXPIRED"),
-    Reason.TOKEN_FOREIGN: (403, "SIM_TOKEN_FOREIGN"),
-    Reason.API_KEY_MISSING: (401, "SIM_API_KEY_MISSING"),
-    Reason.API_KEY_UNKNOWN: (401, "SIM_API_KEY_UNKNOWN"),
-    Reason.API_KEY_FOREIGN: (403, "SIM_API_KEY_FOREIGN"),
+CODES: dict[RejectionReason, tuple[int, str]] = {
+    RejectionReason.BAD_REQUEST: (400, "SIM_BAD_REQUEST"),
+    RejectionReason.BAD_PAGE: (400, "SIM_BAD_PAGE_TOKEN"),
+    RejectionReason.INVALID_FIELD: (422, "SIM_INVALID_FIELD"),
+    RejectionReason.UNKNOWN_REFERENCE: (422, "SIM_UNKNOWN_REFERENCE"),
+    RejectionReason.DUPLICATE: (409, "SIM_DUPLICATE"),
+    RejectionReason.SLOT_TAKEN: (409, "SIM_SLOT_TAKEN"),
+    RejectionReason.STATUS_BACKWARD: (409, "SIM_STATUS_BACKWARD"),
+    RejectionReason.NOT_FOUND: (404, "SIM_NOT_FOUND"),
+    RejectionReason.GONE: (410, "SIM_GONE"),
+    RejectionReason.VERSION_MISMATCH: (412, "SIM_VERSION_MISMATCH"),
+    RejectionReason.VERSION_REQUIRED: (428, "SIM_VERSION_REQUIRED"),
+    RejectionReason.KEY_REUSED: (422, "SIM_IDEMPOTENCY_KEY_REUSED"),
+    RejectionReason.NOT_ALLOWED: (403, "SIM_ACCESS_DENIED"),
+    RejectionReason.CANCEL_NOT_ALLOWED: (409, "SIM_CANCEL_NOT_ALLOWED"),
+    RejectionReason.NO_SUCH_ADDRESS: (404, "SIM_NO_SUCH_ADDRESS"),
+    RejectionReason.WRONG_METHOD: (405, "SIM_METHOD_NOT_ALLOWED"),
+    RejectionReason.TOO_LARGE: (413, "SIM_TOO_LARGE"),
+    RejectionReason.TOO_MANY_CALLS: (429, "SIM_TOO_MANY_CALLS"),
+    RejectionReason.UNAVAILABLE: (503, "SIM_UNAVAILABLE"),
+    RejectionReason.CREDENTIALS_WRONG: (401, "SIM_CREDENTIALS_WRONG"),
+    RejectionReason.TOKEN_MISSING: (401, "SIM_TOKEN_MISSING"),
+    RejectionReason.TOKEN_INVALID: (401, "SIM_TOKEN_INVALID"),
+    RejectionReason.TOKEN_EXPIRED: (401, "SIM_TOKEN_EXPIRED"),
+    RejectionReason.TOKEN_FOREIGN: (403, "SIM_TOKEN_FOREIGN"),
+    RejectionReason.API_KEY_MISSING: (401, "SIM_API_KEY_MISSING"),
+    RejectionReason.API_KEY_UNKNOWN: (401, "SIM_API_KEY_UNKNOWN"),
+    RejectionReason.API_KEY_FOREIGN: (403, "SIM_API_KEY_FOREIGN"),
 }
 
 
@@ -73,10 +73,10 @@ class EmiasDialect(Dialect):
     def exported(self, record: Record) -> bytes:
         return self.listed(record)
 
-    def refusal_status(self, rejection: RequestRejected) -> int:
+    def rejection_status(self, rejection: RequestRejected) -> int:
         return status_of(rejection)
 
-    def refusal_body(self, rejection: RequestRejected) -> Body:
+    def rejection_body(self, rejection: RequestRejected) -> Body:
         return {"error": error_object(rejection)}
 
     def new_id(self) -> str:
@@ -122,7 +122,7 @@ def parse_since(text: str) -> int:
             raise ValueError("zone")
     except ValueError:
         raise RequestRejected(
-            Reason.INVALID_FIELD,
+            RejectionReason.INVALID_FIELD,
             "updatedSince: нужно время с часовым поясом (знак + кодируется как %2B)",
             "updatedSince",
         ) from None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.faults.distortions import OPERATIONS, Distortion, Reply
@@ -43,8 +43,8 @@ class BulkPartial(Distortion):
             return
         dialect = self.system.dialect
         status: int = self.rule.arguments["code"]
-        error = dialect.refusal_body(
-            RequestRejected(Reason.UNAVAILABLE, "Операция не выполнена, повторите", status=status)
+        error = dialect.rejection_body(
+            RequestRejected(RejectionReason.UNAVAILABLE, "Операция не выполнена, повторите", status=status)
         )
         for index in self._skipped:
             rows.insert(index, {"status": status, "error": error.get("error", error)})

@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 WHERE = ("method", "path", "collection")
 HOW_OFTEN = ("share", "count", "seed")
 
 
 @dataclass(frozen=True, slots=True)
-class Parameter:
+class EffectParameter:
     """A parameter of an effect. If `default` is None, it has no value unless one is given."""
 
     expected: str
@@ -67,7 +67,7 @@ class Rule:
         return {"effect": self.effect, **about, **values, "fired": self.fired}
 
 
-def parse_rule(row: dict[str, Any], effect: str, parameters: Mapping[str, Parameter]) -> Rule:
+def parse_rule(row: dict[str, Any], effect: str, parameters: Mapping[str, EffectParameter]) -> Rule:
     """Parse a rule of a known effect, or raise `RequestRejected` with the allowed values."""
     allowed = ("effect", *WHERE, *HOW_OFTEN, *parameters)
     if unknown := set(row) - set(allowed):
@@ -99,7 +99,7 @@ def _check_number(row: dict[str, Any], effect: str, name: str, value: Any, *, in
         )
 
 
-def _argument(row: dict[str, Any], effect: str, name: str, parameter: Parameter) -> Any:
+def _argument(row: dict[str, Any], effect: str, name: str, parameter: EffectParameter) -> Any:
     value = row.get(name)
     if value is None and not parameter.required:
         return parameter.default
@@ -110,4 +110,4 @@ def _argument(row: dict[str, Any], effect: str, name: str, parameter: Parameter)
 
 def invalid_rule(text: str, field_name: str = "rules") -> RequestRejected:
     """Return the error for an invalid rule."""
-    return RequestRejected(Reason.BAD_REQUEST, text, field_name, status=400)
+    return RequestRejected(RejectionReason.BAD_REQUEST, text, field_name, status=400)

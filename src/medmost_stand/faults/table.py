@@ -10,33 +10,35 @@ from aiohttp import web
 
 from medmost_stand.faults import bulk, fields, lists, responses, versions
 from medmost_stand.faults.distortions import Distortion
-from medmost_stand.faults.rules import Parameter, Rule, invalid_rule, parse_rule
+from medmost_stand.faults.rules import EffectParameter, Rule, invalid_rule, parse_rule
 
 ResponseEffect = Callable[[Rule, web.Request, responses.ResponseFactory], Awaitable[web.StreamResponse]]
 
 
-def _number(minimum: float, maximum: float, default: Any, *, integer: bool = True) -> Parameter:
+def _number(minimum: float, maximum: float, default: Any, *, integer: bool = True) -> EffectParameter:
     def is_valid(value: Any) -> bool:
         kinds = int if integer else int | float
         return not isinstance(value, bool) and isinstance(value, kinds) and minimum <= value <= maximum
 
-    return Parameter(f"{'целое ' if integer else ''}число от {minimum:g} до {maximum:g}", is_valid, default)
+    return EffectParameter(
+        f"{'целое ' if integer else ''}число от {minimum:g} до {maximum:g}", is_valid, default
+    )
 
 
-def _path(default: str | None = None) -> Parameter:
+def _path(default: str | None = None) -> EffectParameter:
     def is_valid(value: Any) -> bool:
         return isinstance(value, str) and all(value.split("."))
 
     expected = "имя поля, во вложенном через точку"
-    return Parameter(expected, is_valid, default, required=default is None)
+    return EffectParameter(expected, is_valid, default, required=default is None)
 
 
-def _word(default: str) -> Parameter:
-    return Parameter("слово", lambda value: isinstance(value, str) and bool(value), default)
+def _text_parameter(default: str) -> EffectParameter:
+    return EffectParameter("слово", lambda value: isinstance(value, str) and bool(value), default)
 
 
-def _value(default: Any) -> Parameter:
-    return Parameter("значение", lambda _: True, default)
+def _value(default: Any) -> EffectParameter:
+    return EffectParameter("значение", lambda _: True, default)
 
 
 _RECORDS = {"records": _number(0, 1, 1.0, integer=False)}
@@ -46,7 +48,7 @@ _RECORDS = {"records": _number(0, 1, 1.0, integer=False)}
 class Effect:
     """An effect. It has a `handler`, a `distortion`, or neither if it is implemented elsewhere."""
 
-    parameters: dict[str, Parameter] = field(default_factory=dict)
+    parameters: dict[str, EffectParameter] = field(default_factory=dict)
     handler: ResponseEffect | None = None
     distortion: type[Distortion] | None = None
     skips_request: bool = False
@@ -71,7 +73,7 @@ EFFECTS: dict[str, Effect] = {
     "webhook-shuffle": Effect(),
     "webhook-forged": Effect(),
     "webhook-lost": Effect(),
-    "document-refused": Effect({"code": _word("VALIDATION_ERROR")}),
+    "document-refused": Effect({"code": _text_parameter("VALIDATION_ERROR")}),
     "document-silent": Effect(),
     "document-late": Effect({"ms": _number(0, 86_400_000, 60_000)}),
     "document-twice": Effect(),
@@ -79,14 +81,14 @@ EFFECTS: dict[str, Effect] = {
     "document-forgotten": Effect(),
     "document-lost": Effect(),
     "document-file-twice": Effect(),
-    "document-elsewhere": Effect({"address": _word("127.0.0.2")}),
+    "document-elsewhere": Effect({"address": _text_parameter("127.0.0.2")}),
     "page-shift": Effect({"rows": _number(-1000, 1000, 1)}, distortion=lists.PageShift),
     "wrong-total": Effect({"rows": _number(-(10**9), 10**9, 7)}, distortion=lists.WrongTotal),
     "empty-list": Effect(distortion=lists.EmptyList),
     "etag-stale": Effect(distortion=versions.EtagStale),
     "versions-back": Effect({"by": _number(1, 10**9, 1)}, distortion=versions.VersionsBack),
     "other-person": Effect(
-        {"keep_id": Parameter("true или false", lambda value: isinstance(value, bool), default=False)},
+        {"keep_id": EffectParameter("true или false", lambda value: isinstance(value, bool), default=False)},
         distortion=versions.OtherPerson,
     ),
     "bulk-partial": Effect(

@@ -11,7 +11,7 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.data.effects import Actor
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange, version_of
 from medmost_stand.gosuslugi.wire import error_object, status_of
@@ -41,11 +41,11 @@ class GosuslugiBatch:
             isinstance(operation, dict) for operation in operations
         ):
             raise RequestRejected(
-                Reason.BAD_REQUEST, "Поле «operations»: нужен список операций", "operations"
+                RejectionReason.BAD_REQUEST, "Поле «operations»: нужен список операций", "operations"
             )
         if len(operations) > MAX_BATCH_SIZE:
             text = f"В пакете не больше {MAX_BATCH_SIZE} операций"
-            raise RequestRejected(Reason.BAD_REQUEST, text, "operations")
+            raise RequestRejected(RejectionReason.BAD_REQUEST, text, "operations")
         results = [self._run_operation(call, operation) for operation in operations]
         await self._system.storage.committed()
         return json_response(b'{"results":[' + b",".join(results) + b"]}")
@@ -68,13 +68,15 @@ class GosuslugiBatch:
         if method == "DELETE":
             return 200, serialize(self._system.delete(call.collection, record_id, expected, actor))
         if not isinstance(body, dict):
-            raise RequestRejected(Reason.BAD_REQUEST, "Поле «record»: нужен объект", "record")
+            raise RequestRejected(RejectionReason.BAD_REQUEST, "Поле «record»: нужен объект", "record")
         if method == "POST":
             return 201, self._exchange.create_idempotent(call.collection, body, actor).body
         if method != "PUT":
-            raise RequestRejected(Reason.BAD_REQUEST, "Поле «method»: GET, POST, PUT или DELETE", "method")
+            raise RequestRejected(
+                RejectionReason.BAD_REQUEST, "Поле «method»: GET, POST, PUT или DELETE", "method"
+            )
         if expected is None:
             raise RequestRejected(
-                Reason.VERSION_REQUIRED, "Поле «редакция»: нужна редакция записи", "редакция"
+                RejectionReason.VERSION_REQUIRED, "Поле «редакция»: нужна редакция записи", "редакция"
             )
         return 200, serialize(self._system.replace(call.collection, record_id, body, expected, actor))

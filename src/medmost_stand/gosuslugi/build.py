@@ -6,10 +6,10 @@ import uuid
 
 from aiohttp import web
 
-from medmost_stand.activity.task import Living
-from medmost_stand.activity.user_writes import PersonDesk
-from medmost_stand.activity.users import Life
-from medmost_stand.auth.accounts import Account, basic
+from medmost_stand.activity.task import ActivityScheduler
+from medmost_stand.activity.user_writes import UserWriter
+from medmost_stand.activity.users import UserActivity
+from medmost_stand.auth.accounts import SimulatorAccount, basic
 from medmost_stand.auth.credentials import MNEMONIC, OGRN, Credentials, ecdsa_pair
 from medmost_stand.auth.registration import Secret
 from medmost_stand.data.effects import Actor
@@ -24,9 +24,9 @@ from medmost_stand.gosuslugi.esia.routes import esia_routes
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange
 from medmost_stand.gosuslugi.fer.cabinet import HubCabinet
+from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods
 from medmost_stand.gosuslugi.fer.service import FerService
-from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
 from medmost_stand.gosuslugi.ferzl import InsuranceRegister
 from medmost_stand.gosuslugi.orders.access import is_department_order
 from medmost_stand.gosuslugi.orders.build import build_orders
@@ -45,9 +45,9 @@ from medmost_stand.gosuslugi.vaccine_certificates import VaccineCertificates
 from medmost_stand.gosuslugi.wire import error_response
 from medmost_stand.server.admin import Admin
 from medmost_stand.server.admin_routes import admin_routes
-from medmost_stand.server.base import Core, End, EndState, Ways
+from medmost_stand.server.base import ServerHooks, SystemCore, SystemServer, SystemState
 from medmost_stand.server.limits import CallLimit
-from medmost_stand.server.screens import Screens
+from medmost_stand.server.screens import PageRenderer
 from medmost_stand.server.sessions import Sessions
 from medmost_stand.webhooks.endpoints import SubscriptionCalls
 from medmost_stand.worlds import Population
@@ -56,7 +56,7 @@ FOREIGN = "OTHER_SYSTEM"  # A registered system without access to the exchange A
 
 
 def build_gosuslugi(
-    core: Core,
+    core: SystemCore,
     population: Population,
     credentials: Credentials,
     *,
@@ -66,7 +66,7 @@ def build_gosuslugi(
     legacy_rsa: bool = False,
     hub: bool = False,
     document_rules: OfficialRules | None = None,
-) -> End:
+) -> SystemServer:
     """Build the Gosuslugi server on a core that is already open and populated.
 
     `limit` is the number of requests allowed per minute. `empty` omits the preconfigured clients. With
@@ -74,8 +74,8 @@ def build_gosuslugi(
     documents against `document_rules`, if they are provided.
     """
     orders = Orders(core.system, core.clock)
-    desk = PersonDesk(core.system, orders, population.seed, core.played)
-    state = EndState(
+    desk = UserWriter(core.system, orders, population.seed, core.played)
+    state = SystemState(
         core.system,
         core.clock,
         core.faults,
@@ -83,7 +83,7 @@ def build_gosuslugi(
         core.subscriptions,
         core.webhooks,
         population,
-        Living(Life("gosuslugi", population.seed, desk)),
+        ActivityScheduler(UserActivity("gosuslugi", population.seed, desk)),
         MNEMONIC,
         FOREIGN,
         played=core.played,
@@ -97,14 +97,14 @@ def build_gosuslugi(
     sessions = Sessions(
         "citizen", LOGIN, secret, core.clock, lambda: f"{state.population.people}/{state.population.seed}"
     )
-    screens, authority = Screens(PAGES, sessions), CertificateAuthority(core.storage)
+    screens, authority = PageRenderer(PAGES, sessions), CertificateAuthority(core.storage)
     portal_auth = PortalAuth(state, screens, PortalLogin(esia.parts, esia.token, core.tokens, CALLBACK))
     subscriptions = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "content")
     register = DocumentRegister(core.storage, core.clock, core.faults, document_rules)
     requests = RequestCalls(core.system, exchange, orders)
-    troubles = HubFaultInjector()
+    hub_faults = HubFaultInjector()
     if hub:
-        cabinet: Cabinet = HubCabinet(state, desk, register, screens, console_url, troubles)
+        cabinet: Cabinet = HubCabinet(state, desk, register, screens, console_url, hub_faults)
     else:
         cabinet = Cabinet(state, desk, register, screens, console_url)
     routes = [
@@ -116,7 +116,7 @@ def build_gosuslugi(
         *order_routes(order_api),
         *cabinet_routes(cabinet, portal_auth, screens),
         *FerService(HubMethods(core.system) if hub else Methods(core.system, desk)).routes(),
-        *(troubles.routes() if hub else []),
+        *(hub_faults.routes() if hub else []),
         *register.routes(),
         *MessageExchange(orders, core.storage, core.clock, Actor(MNEMONIC)).routes(),
         *InsuranceRegister(core.system, credentials.gosuslugi_api_key).routes(),
@@ -126,20 +126,20 @@ def build_gosuslugi(
         *admin_routes(Admin(state, desk)),
     ]
     rate_limit = CallLimit(limit, core.clock)
-    policies = Ways(
+    policies = ServerHooks(
         error_response,
         esia.ext_app.gate,
         portal_auth.session,
         lambda request: _authenticate_representative(request, state),
         rate_limit,
     )
-    server = End(state, routes, policies)
+    server = SystemServer(state, routes, policies)
     server.app.cleanup_ctx.append(order_api.run_background)
-    server.app.cleanup_ctx.append(register.keep_checking)
+    server.app.cleanup_ctx.append(register.registration_context)
     return server
 
 
-def _hide_drafts(core: Core) -> None:
+def _hide_drafts(core: SystemCore) -> None:
     """Suppress webhooks for drafts and other departments' orders, which the department cannot access."""
     notify = core.webhooks.on_change
     core.system.listeners.remove(notify)
@@ -151,14 +151,14 @@ def _hide_drafts(core: Core) -> None:
     core.system.listeners.append(notify_if_visible)
 
 
-def _authenticate_representative(request: web.Request, state: EndState) -> str:
+def _authenticate_representative(request: web.Request, state: SystemState) -> str:
     """Authenticate the test citizen who registers an organization. ESIA requires a verified account."""
 
-    def find(login: str) -> Account | None:
+    def find(login: str) -> SimulatorAccount | None:
         citizen = state.population.by_login(login)
         if citizen is None:
             return None
-        return Account(
+        return SimulatorAccount(
             login, citizen["password"], citizen["last_name"], "partner" if citizen["trusted"] else "citizen"
         )
 

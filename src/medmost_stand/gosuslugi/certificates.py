@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.storage import Storage
 
 OGRN_OID = x509.ObjectIdentifier("1.2.643.100.1")  # приказ ФСБ от 27.12.2011 № 795
@@ -184,7 +184,7 @@ def _check_ogrn(subject: x509.Name, ogrn: str, field: str) -> None:
 
 
 def _invalid_field(field: str, text: str) -> RequestRejected:
-    return RequestRejected(Reason.INVALID_FIELD, f"Поле «{field}»: {text}", field)
+    return RequestRejected(RejectionReason.INVALID_FIELD, f"Поле «{field}»: {text}", field)
 
 
 async def _openssl(directory: Path, command: str, *arguments: str) -> bool:

@@ -11,14 +11,14 @@ from typing import Any
 
 from aiohttp import web
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.gosuslugi.certificates import CertificateAuthority, validate_certificate
 from medmost_stand.gosuslugi.developer_api import registration_of
 from medmost_stand.gosuslugi.partners import Partners
 from medmost_stand.server.api import Route
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens
+from medmost_stand.server.screens import Form, PageRenderer
 
 HOME = "/developer"
 FormAction = Callable[[Call, Form], Awaitable[dict[str, Any]]]
@@ -31,7 +31,7 @@ class DeveloperPage:
     """
 
     def __init__(
-        self, state: EndState, partners: Partners, authority: CertificateAuthority, screens: Screens
+        self, state: SystemState, partners: Partners, authority: CertificateAuthority, screens: PageRenderer
     ) -> None:
         self._state = state
         self._partners = partners
@@ -101,14 +101,14 @@ class DeveloperPage:
         citizen = self._state.population.by_login(call.client)
         if citizen is None or not citizen["trusted"]:
             text = "Организацию представляет только подтверждённая учётная запись"
-            raise RequestRejected(Reason.NOT_ALLOWED, text, status=403)
+            raise RequestRejected(RejectionReason.NOT_ALLOWED, text, status=403)
         return citizen
 
     def _render(self, call: Call, status: int = 200, **values: Any) -> web.Response:
         defaults = {"told": None, "certificate": None, "api_key": None}
         values = {"values": {}, "problem": None} | values | {"made": defaults | values.get("made", {})}
         citizen, registered = self._representative(call), registration_of(self._partners, call.client)
-        return self._screens.shown(
+        return self._screens.render(
             call, "developer.html", status, citizen=citizen, registered=registered, **values
         )
 

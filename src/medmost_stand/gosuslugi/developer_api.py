@@ -80,7 +80,7 @@ class DeveloperApi:
         """Register or update the organization."""
         organization = self._partners.put_organization(call.client, await call.json())
         await self._storage.committed()
-        return _json(organization.shown())
+        return _json(organization.to_json())
 
     async def issue(self, call: Call) -> web.Response:
         """Issue a certificate for the organization's signing request and return `{"certificate": PEM}`."""
@@ -119,7 +119,7 @@ def registration_of(partners: Partners, owner: str) -> Body:
     """Return an account's organization and systems, with the credentials that each system is missing."""
     organization, systems = partners.organization(owner), partners.systems(owner)
     return {
-        "organization": None if organization is None else organization.shown(),
+        "organization": None if organization is None else organization.to_json(),
         "systems": [system.to_json() | {"missing": missing_credentials(system)} for system in systems],
     }
 

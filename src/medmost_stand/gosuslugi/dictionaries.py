@@ -13,7 +13,7 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.forms import VISIT
@@ -60,7 +60,9 @@ class Dictionaries:
         # One known client sends 0 to mean "not specified".
         page, size = query.get("pageNum") or 1, query.get("pageSize") or 1000
         if not _is_integer(page) or not _is_integer(size) or page < 1 or size < 1:
-            raise RequestRejected(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа от 1", "pageNum")
+            raise RequestRejected(
+                RejectionReason.BAD_REQUEST, "pageNum и pageSize: нужны числа от 1", "pageNum"
+            )
         all_items = self._items(call.request.match_info["code"])
         if all_items is None:
             return json_response(orjson.dumps(_NOT_FOUND))
@@ -106,7 +108,9 @@ def _filter_tree(items: list[Body], query: Body) -> list[Body]:
     if mode is None and parent is None:
         return items
     if mode is not None and mode not in _FILTERS:
-        raise RequestRejected(Reason.BAD_REQUEST, f"treeFiltering: {' или '.join(_FILTERS)}", "treeFiltering")
+        raise RequestRejected(
+            RejectionReason.BAD_REQUEST, f"treeFiltering: {' или '.join(_FILTERS)}", "treeFiltering"
+        )
     values = {item["value"] for item in items}
     nodes = [
         item | {"parentValue": item["parentValue"] if item["parentValue"] in values else None}

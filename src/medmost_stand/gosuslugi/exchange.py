@@ -13,7 +13,7 @@ from aiohttp import web
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
 from medmost_stand.data.records import found_by_key
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.wire import format_timestamp, parse_since
@@ -35,7 +35,9 @@ def version_of(header: str | None) -> int | None:
     text = header.strip().strip('"')
     if not text.isascii() or not text.isdigit():
         raise RequestRejected(
-            Reason.BAD_REQUEST, 'If-Match: нужна редакция записи в кавычках, например "17"', "If-Match"
+            RejectionReason.BAD_REQUEST,
+            'If-Match: нужна редакция записи в кавычках, например "17"',
+            "If-Match",
         )
     return int(text)
 
@@ -54,7 +56,9 @@ def parse_integer(text: str | None, default: int, minimum: int, maximum: int, na
     if text is None:
         return default
     if not text.isascii() or not text.isdigit() or not minimum <= int(text) <= maximum:
-        raise RequestRejected(Reason.BAD_REQUEST, f"{name}: нужно число от {minimum} до {maximum}", name)
+        raise RequestRejected(
+            RejectionReason.BAD_REQUEST, f"{name}: нужно число от {minimum} до {maximum}", name
+        )
     return int(text)
 
 
@@ -128,7 +132,7 @@ class GosuslugiExchange:
         headers = {"Location": f"{path}/{record.id}", "ETag": f'"{record.version}"'}
         response = StoredResponse(201, headers, self._system.dialect.listed(record))
         if actor.key:
-            idempotency.remember(actor.client, actor.key, request_hash, response)
+            idempotency.store(actor.client, actor.key, request_hash, response)
         return response
 
     async def replace(self, call: Call) -> web.Response:
@@ -136,7 +140,9 @@ class GosuslugiExchange:
         body = await call.json()
         expected = version_of(call.request.headers.get("If-Match"))
         if expected is None:
-            raise RequestRejected(Reason.VERSION_REQUIRED, "Нужен заголовок If-Match с редакцией записи")
+            raise RequestRejected(
+                RejectionReason.VERSION_REQUIRED, "Нужен заголовок If-Match с редакцией записи"
+            )
         record = self._system.replace(call.collection, call.id, body, expected, actor_of(call))
         await self._system.storage.committed()
         return self.record_response(record)

@@ -21,7 +21,7 @@ from aiohttp import web
 from lxml import etree
 from markupsafe import escape
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.system import System
 from medmost_stand.server.api import Route, json_response
 from medmost_stand.server.call import Call
@@ -40,7 +40,7 @@ class InsuranceRegister:
         self._overrides: dict[str, dict[str, str]] = {}
         self._deferred_count = 0
         self._pending: dict[str, tuple[str, int]] = {}  # token -> (policy number, remaining polls)
-        self.asked: list[str] = []
+        self.queried: list[str] = []
 
     def routes(self) -> list[Route]:
         responses = {200: "Ответ", 400: "soap:Fault", 401: "Токен не принят"}
@@ -54,11 +54,11 @@ class InsuranceRegister:
                 answers=responses,
                 response_type="text/xml",
             ),
-            Route("GET", "/stand/ferzl", self.shown, "О ком спрашивали ФЕРЗЛ", "loopback"),
+            Route("GET", "/stand/ferzl", self.status, "О ком спрашивали ФЕРЗЛ", "loopback"),
             Route(
                 "PUT",
                 "/stand/ferzl",
-                self.tell,
+                self.configure,
                 "Что знает ФЕРЗЛ",
                 "loopback",
                 body={"type": "object"},
@@ -67,7 +67,7 @@ class InsuranceRegister:
         ]
 
     # ------------------------------------------------------------ simulator controls
-    async def tell(self, call: Call) -> web.Response:
+    async def configure(self, call: Call) -> web.Response:
         """Replace the overrides. Values that are not overridden come from the portal's records."""
         body = await call.json()
         policies, later = body.get("policies", {}), body.get("later", 0)
@@ -79,13 +79,13 @@ class InsuranceRegister:
             text = (
                 f"Нужны policies (у каждого номера {', '.join(sorted(_OVERRIDE_KEYS))}) и later от 0 до 100"
             )
-            raise RequestRejected(Reason.BAD_REQUEST, text, "policies", status=400)
+            raise RequestRejected(RejectionReason.BAD_REQUEST, text, "policies", status=400)
         self._overrides, self._deferred_count = policies, later
-        return await self.shown(call)
+        return await self.status(call)
 
-    async def shown(self, _: Call) -> web.Response:
+    async def status(self, _: Call) -> web.Response:
         """Return the queried policy numbers in order, and the current overrides."""
-        state = {"asked": self.asked, "policies": self._overrides, "later": self._deferred_count}
+        state = {"asked": self.queried, "policies": self._overrides, "later": self._deferred_count}
         return json_response(orjson.dumps(state))
 
     # ------------------------------------------------------------ SOAP service
@@ -108,7 +108,7 @@ class InsuranceRegister:
         if not number:
             return _soap_response(query, request_id, _error("400", "Не указано, о ком запрос"))
         status = "<c:processingStatus>готов</c:processingStatus>" if token else ""
-        self.asked += [] if token else [number]
+        self.queried += [] if token else [number]
         if polls_left:
             next_token = str(uuid.uuid4())
             self._pending[next_token] = number, polls_left - 1

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from medmost_stand.data import formats
-from medmost_stand.data.schema import Field, Form, VisitWords
+from medmost_stand.data.schema import Form, VisitFields, WireField
 
 _SNILS = formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")
 _PHONE = formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")
@@ -13,20 +13,20 @@ _STATUSES = ("Записан", "Прибыл", "Завершён", "Не яви�
 _POLICIES = Form(
     "policies",
     (
-        Field("Номер полиса", formats.POLICY, required=True),
-        Field("Вид полиса", formats.TEXT, required=True),
-        Field("Фамилия", formats.TEXT, required=True),
-        Field("Имя", formats.TEXT, required=True),
-        Field("Отчество", formats.TEXT),
-        Field("Дата рождения", formats.RU_DATE, required=True),
-        Field("Пол", formats.codes("Мужской", "Женский"), required=True),
-        Field("СНИЛС", _SNILS),
-        Field("Телефон", _PHONE),
-        Field("Электронная почта", formats.EMAIL),
-        Field("Дата выдачи", formats.RU_DATE),
-        Field("Действует до", formats.RU_DATE),
-        Field("Поликлиника прикрепления", formats.OID),
-        Field("Статус", formats.codes("Действует", "Погашен"), required=True),
+        WireField("Номер полиса", formats.POLICY, required=True),
+        WireField("Вид полиса", formats.TEXT, required=True),
+        WireField("Фамилия", formats.TEXT, required=True),
+        WireField("Имя", formats.TEXT, required=True),
+        WireField("Отчество", formats.TEXT),
+        WireField("Дата рождения", formats.RU_DATE, required=True),
+        WireField("Пол", formats.codes("Мужской", "Женский"), required=True),
+        WireField("СНИЛС", _SNILS),
+        WireField("Телефон", _PHONE),
+        WireField("Электронная почта", formats.EMAIL),
+        WireField("Дата выдачи", formats.RU_DATE),
+        WireField("Действует до", formats.RU_DATE),
+        WireField("Поликлиника прикрепления", formats.OID),
+        WireField("Статус", formats.codes("Действует", "Погашен"), required=True),
     ),
     key=("Номер полиса",),
     unique=True,
@@ -34,16 +34,16 @@ _POLICIES = Form(
 _ORGANIZATIONS = Form(
     "organizations",
     (
-        Field("OID", formats.OID, required=True),
-        Field("Полное наименование", formats.TEXT, required=True),
-        Field("Краткое наименование", formats.TEXT),
-        Field("Головная организация", formats.OID),
-        Field("ИНН", formats.INN),
-        Field("ОГРН", formats.OGRN),
-        Field("КПП", formats.KPP),
-        Field("Широта", formats.COMMA_NUMBER),
-        Field("Долгота", formats.COMMA_NUMBER),
-        Field("Действует", _YES_NO),
+        WireField("OID", formats.OID, required=True),
+        WireField("Полное наименование", formats.TEXT, required=True),
+        WireField("Краткое наименование", formats.TEXT),
+        WireField("Головная организация", formats.OID),
+        WireField("ИНН", formats.INN),
+        WireField("ОГРН", formats.OGRN),
+        WireField("КПП", formats.KPP),
+        WireField("Широта", formats.COMMA_NUMBER),
+        WireField("Долгота", formats.COMMA_NUMBER),
+        WireField("Действует", _YES_NO),
     ),
     key=("OID",),
     unique=True,
@@ -51,18 +51,18 @@ _ORGANIZATIONS = Form(
 _SCHEDULES = Form(
     "schedules",
     (
-        Field("Расписание", formats.IDENTIFIER, required=True),
-        Field("СНИЛС врача", _SNILS, required=True),
-        Field("Фамилия врача", formats.TEXT, required=True),
-        Field("Имя врача", formats.TEXT, required=True),
-        Field("Отчество врача", formats.TEXT),
-        Field("Код специальности", formats.IDENTIFIER),
-        Field("Специальность", formats.TEXT),
-        Field("OID организации", formats.OID, required=True, refers="organizations"),
-        Field("Кабинет", formats.IDENTIFIER),
-        Field("Период с", formats.RU_DATE),
-        Field("Период по", formats.RU_DATE),
-        Field("Самозапись", _YES_NO),
+        WireField("Расписание", formats.IDENTIFIER, required=True),
+        WireField("СНИЛС врача", _SNILS, required=True),
+        WireField("Фамилия врача", formats.TEXT, required=True),
+        WireField("Имя врача", formats.TEXT, required=True),
+        WireField("Отчество врача", formats.TEXT),
+        WireField("Код специальности", formats.IDENTIFIER),
+        WireField("Специальность", formats.TEXT),
+        WireField("OID организации", formats.OID, required=True, refers="organizations"),
+        WireField("Кабинет", formats.IDENTIFIER),
+        WireField("Период с", formats.RU_DATE),
+        WireField("Период по", formats.RU_DATE),
+        WireField("Самозапись", _YES_NO),
     ),
     key=("Расписание",),
     unique=True,
@@ -70,10 +70,10 @@ _SCHEDULES = Form(
 _SLOTS = Form(
     "slots",
     (
-        Field("Расписание", formats.IDENTIFIER, required=True, refers="schedules"),
-        Field("Начало", formats.RU_TIME, required=True),
-        Field("Окончание", formats.RU_TIME),
-        Field("Состояние", formats.codes("Свободно", "Занято", "Закрыто"), required=True),
+        WireField("Расписание", formats.IDENTIFIER, required=True, refers="schedules"),
+        WireField("Начало", formats.RU_TIME, required=True),
+        WireField("Окончание", formats.RU_TIME),
+        WireField("Состояние", formats.codes("Свободно", "Занято", "Закрыто"), required=True),
     ),
     key=("Расписание", "Начало"),
     unique=True,
@@ -81,14 +81,14 @@ _SLOTS = Form(
 _VISITS = Form(
     "visits",
     (
-        Field("Номер полиса", formats.POLICY, required=True, refers="policies"),
-        Field("OID организации", formats.OID, required=True, refers="organizations"),
-        Field("СНИЛС врача", _SNILS, required=True),
-        Field("Начало приёма", formats.RU_TIME, required=True),
-        Field("Окончание приёма", formats.RU_TIME),
-        Field("Расписание", formats.IDENTIFIER),
-        Field("Статус записи", formats.codes(*_STATUSES), required=True),
-        Field("Кем записан", formats.codes("Пациент", "Регистратура", "Врач")),
+        WireField("Номер полиса", formats.POLICY, required=True, refers="policies"),
+        WireField("OID организации", formats.OID, required=True, refers="organizations"),
+        WireField("СНИЛС врача", _SNILS, required=True),
+        WireField("Начало приёма", formats.RU_TIME, required=True),
+        WireField("Окончание приёма", formats.RU_TIME),
+        WireField("Расписание", formats.IDENTIFIER),
+        WireField("Статус записи", formats.codes(*_STATUSES), required=True),
+        WireField("Кем записан", formats.codes("Пациент", "Регистратура", "Врач")),
     ),
     key=("Номер полиса", "OID организации", "СНИЛС врача", "Начало приёма"),
     unique=False,
@@ -96,15 +96,15 @@ _VISITS = Form(
 _RESULTS = Form(
     "results",
     (
-        Field("Номер документа", formats.IDENTIFIER, required=True),
-        Field("Номер полиса", formats.POLICY, required=True, refers="policies"),
-        Field("Категория", formats.codes("Лабораторное", "Диагностическое"), required=True),
-        Field("Наименование", formats.TEXT, required=True),
-        Field("Статус", formats.codes("Готов", "Предварительный", "Отменён"), required=True),
-        Field("Дата взятия", formats.RU_DATE_OR_TIME),
-        Field("Дата выдачи", formats.RU_DATE_OR_TIME),
-        Field("OID организации", formats.OID, refers="organizations"),
-        Field("Показатели", formats.ITEMS),
+        WireField("Номер документа", formats.IDENTIFIER, required=True),
+        WireField("Номер полиса", formats.POLICY, required=True, refers="policies"),
+        WireField("Категория", formats.codes("Лабораторное", "Диагностическое"), required=True),
+        WireField("Наименование", formats.TEXT, required=True),
+        WireField("Статус", formats.codes("Готов", "Предварительный", "Отменён"), required=True),
+        WireField("Дата взятия", formats.RU_DATE_OR_TIME),
+        WireField("Дата выдачи", formats.RU_DATE_OR_TIME),
+        WireField("OID организации", formats.OID, refers="organizations"),
+        WireField("Показатели", formats.ITEMS),
     ),
     key=("Номер документа",),
     unique=True,
@@ -112,17 +112,17 @@ _RESULTS = Form(
 _VACCINATIONS = Form(
     "vaccinations",
     (
-        Field("Номер полиса", formats.POLICY, required=True, refers="policies"),
-        Field("Инфекция", formats.TEXT, required=True),
-        Field("Дата вакцинации", formats.RU_DATE, required=True),
-        Field("Доза", formats.IDENTIFIER, required=True),
-        Field("OID организации", formats.OID, refers="organizations"),
+        WireField("Номер полиса", formats.POLICY, required=True, refers="policies"),
+        WireField("Инфекция", formats.TEXT, required=True),
+        WireField("Дата вакцинации", formats.RU_DATE, required=True),
+        WireField("Доза", formats.IDENTIFIER, required=True),
+        WireField("OID организации", formats.OID, refers="organizations"),
     ),
     key=("Номер полиса", "Инфекция", "Дата вакцинации", "Доза"),
     unique=False,
 )
 _REQUESTS = Form(
-    "requests", (Field("order.id", formats.IDENTIFIER, required=True),), key=("order.id",), unique=True
+    "requests", (WireField("order.id", formats.IDENTIFIER, required=True),), key=("order.id",), unique=True
 )
 
 FORMS = {
@@ -139,7 +139,7 @@ FORMS = {
     )
 }
 
-VISIT = VisitWords(
+VISIT = VisitFields(
     status="Статус записи",
     booked="Записан",
     live=frozenset({"Записан", "Прибыл"}),

@@ -18,7 +18,7 @@ from urllib.parse import quote
 import orjson
 from aiohttp import web
 
-from medmost_stand.clock import MOSCOW, Clock
+from medmost_stand.clock import MOSCOW, OffsetClock
 from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.orders.access import OrderAccess
 from medmost_stand.gosuslugi.orders.settings import OrderSettings, order_error
@@ -57,7 +57,7 @@ class Letter:
 
 
 @dataclass(frozen=True, slots=True)
-class Task:
+class SearchTask:
     """A search that a system has started."""
 
     client: str
@@ -70,9 +70,11 @@ class Task:
 class Geps:
     """Handlers through which a system reads its organization's mail. Fetching a message marks it as read."""
 
-    def __init__(self, access: OrderAccess, settings: OrderSettings, storage: Storage, clock: Clock) -> None:
+    def __init__(
+        self, access: OrderAccess, settings: OrderSettings, storage: Storage, clock: OffsetClock
+    ) -> None:
         self._access, self._settings, self._storage, self._clock = access, settings, storage, clock
-        self._tasks: dict[str, Task] = {}
+        self._tasks: dict[str, SearchTask] = {}
         self._request_counts: Counter[tuple[str, str, date]] = Counter()
         rows = storage.read("SELECT name FROM meta WHERE name GLOB ?", (_READ_PREFIX + "*",))
         self._read = {str(name).removeprefix(_READ_PREFIX) for (name,) in rows}
@@ -99,7 +101,7 @@ class Geps:
         self._tasks = {
             existing_id: task for existing_id, task in self._tasks.items() if now - task.at < TASK_LIFETIME
         }
-        self._tasks[name] = Task(client, first, last, status, now)
+        self._tasks[name] = SearchTask(client, first, last, status, now)
         return _json({"searchTaskUuid": name})
 
     async def search_results(self, call: Call) -> web.Response:
@@ -185,13 +187,13 @@ class Geps:
             raise order_error("limitation_exception", f"Не больше {limit} таких запросов в сутки")
         self._request_counts[operation, client, today] += 1
 
-    def _state_of(self, task: Task) -> Literal["SEARCH", "PROCESSING", "COMPLETED"]:
+    def _state_of(self, task: SearchTask) -> Literal["SEARCH", "PROCESSING", "COMPLETED"]:
         waited = (self._clock.now() - task.at).total_seconds()
         if waited < self._settings.delay:
             return "SEARCH"
         return "PROCESSING" if waited < 2 * self._settings.delay else "COMPLETED"
 
-    def _letters_of(self, task: Task) -> Iterator[Letter]:
+    def _letters_of(self, task: SearchTask) -> Iterator[Letter]:
         for day in sorted({task.first.astimezone(MOSCOW).date(), task.last.astimezone(MOSCOW).date()}):
             for letter in letters(task.client, day):
                 read_status = "READ" if letter.name in self._read else "UNREAD"

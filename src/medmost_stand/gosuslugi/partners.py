@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 import orjson
 
 from medmost_stand.auth.registration import Organization, Secret, digest, named, organization_of
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.storage import Storage
 
@@ -67,7 +67,7 @@ class InformationSystem:
             "certificate": self.certificate or None,
             "redirect_uris": list(self.redirects),
             "scopes": list(self.scopes),
-            "api_keys": [key.shown() for key in self.keys],
+            "api_keys": [key.to_json() for key in self.keys],
         }
 
 
@@ -155,11 +155,13 @@ class Partners:
         other = self._organizations.get(updated.ogrn)
         if other is not None and other.owner != owner:
             raise RequestRejected(
-                Reason.DUPLICATE, "Организация с этим ОГРН зарегистрирована другим пользователем", "ogrn"
+                RejectionReason.DUPLICATE,
+                "Организация с этим ОГРН зарегистрирована другим пользователем",
+                "ogrn",
             )
         if current is not None and current.ogrn != updated.ogrn and self.systems(owner):
             text = "ОГРН не меняется, пока у организации есть информационные системы"
-            raise RequestRejected(Reason.DUPLICATE, text, "ogrn")
+            raise RequestRejected(RejectionReason.DUPLICATE, text, "ogrn")
         if current is not None:
             del self._organizations[current.ogrn]
         self._organizations[updated.ogrn] = updated
@@ -171,11 +173,13 @@ class Partners:
         organization = self.require_organization(owner)
         if not _MNEMONIC.fullmatch(mnemonic):
             text = "Мнемоника системы: от 3 до 64 заглавных латинских букв, цифр и знаков _"
-            raise RequestRejected(Reason.INVALID_FIELD, text, "mnemonic")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, text, "mnemonic")
         existing = self._systems.get(mnemonic)
         if existing is not None and (existing.ogrn != organization.ogrn or mnemonic in self._builtin):
             raise RequestRejected(
-                Reason.DUPLICATE, "Система с такой мнемоникой уже есть у другой организации", "mnemonic"
+                RejectionReason.DUPLICATE,
+                "Система с такой мнемоникой уже есть у другой организации",
+                "mnemonic",
             )
         base = existing or InformationSystem(mnemonic, mnemonic, organization.ogrn, "")
         system = replace(
@@ -200,7 +204,9 @@ class Partners:
         system = self.require_system(owner, mnemonic)
         if len(system.keys) >= MAX_KEYS:
             raise RequestRejected(
-                Reason.DUPLICATE, f"У системы уже {MAX_KEYS} ключей: отзовите один из них", "api_keys"
+                RejectionReason.DUPLICATE,
+                f"У системы уже {MAX_KEYS} ключей: отзовите один из них",
+                "api_keys",
             )
         plain = str(uuid.uuid4())
         key = Secret.of(uuid.uuid4().hex[:8], plain)
@@ -212,7 +218,7 @@ class Partners:
         system = self.require_system(owner, mnemonic)
         remaining = tuple(key for key in system.keys if key.id != key_id)
         if len(remaining) == len(system.keys):
-            raise RequestRejected(Reason.NOT_FOUND, "Такого ключа нет", status=404)
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такого ключа нет", status=404)
         self._put(replace(system, keys=remaining))
         return self._systems[mnemonic]
 
@@ -223,7 +229,10 @@ class Partners:
         )
         if system is None:
             raise RequestRejected(
-                Reason.NOT_FOUND, "У вашей организации нет системы с такой мнемоникой", "mnemonic", status=404
+                RejectionReason.NOT_FOUND,
+                "У вашей организации нет системы с такой мнемоникой",
+                "mnemonic",
+                status=404,
             )
         return system
 
@@ -232,7 +241,7 @@ class Partners:
         organization = self.organization(owner)
         if organization is None:
             raise RequestRejected(
-                Reason.NOT_FOUND, "Сначала зарегистрируйте организацию", "organization", status=404
+                RejectionReason.NOT_FOUND, "Сначала зарегистрируйте организацию", "organization", status=404
             )
         return organization
 
@@ -262,7 +271,7 @@ def _parse_redirect_uris(value: object) -> tuple[str, ...]:
         parts = urlsplit(uri)
         if parts.scheme not in ("http", "https") or not parts.netloc or parts.fragment:
             text = "Поле «redirect_uris»: нужны адреса http:// или https:// без #"
-            raise RequestRejected(Reason.INVALID_FIELD, text, "redirect_uris")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, text, "redirect_uris")
     return uris
 
 
@@ -275,6 +284,6 @@ def _parse_string_list(value: object, field: str = "scopes") -> tuple[str, ...]:
         or not all(isinstance(item, str) and 0 < len(item) < 500 for item in items)
     ):
         raise RequestRejected(
-            Reason.INVALID_FIELD, f"Поле «{field}»: нужен список строк, не больше 50", field
+            RejectionReason.INVALID_FIELD, f"Поле «{field}»: нужен список строк, не больше 50", field
         )
     return tuple(dict.fromkeys(items))

@@ -9,7 +9,7 @@ from __future__ import annotations
 from aiohttp import web
 
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.exchange import GosuslugiExchange, actor_of, version_of
 from medmost_stand.gosuslugi.orders.access import is_department_order
@@ -76,5 +76,7 @@ def check_department_order(record: Record) -> None:
     if is_department_order(record):
         return
     if record.fields()["order"].get("stateOrgCode", DEPARTMENT) == DEPARTMENT:
-        raise RequestRejected(Reason.NOT_FOUND, "Такого заявления нет")
-    raise RequestRejected(Reason.NOT_ALLOWED, "У пользователя нет прав для работы с текущим заявлением")
+        raise RequestRejected(RejectionReason.NOT_FOUND, "Такого заявления нет")
+    raise RequestRejected(
+        RejectionReason.NOT_ALLOWED, "У пользователя нет прав для работы с текущим заявлением"
+    )

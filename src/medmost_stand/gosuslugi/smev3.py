@@ -19,9 +19,9 @@ from aiohttp import web
 from lxml import etree
 from markupsafe import escape
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.effects import Actor
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.orders.rules import Orders
 from medmost_stand.server.api import Route, json_response
@@ -39,7 +39,7 @@ _FAULT_KEYS: Final = {"fault", "refuse", "lose", "count"}
 class MessageExchange:
     """The СМЭВ 3 endpoint. Changes to orders are attributed to `actor`."""
 
-    def __init__(self, orders: Orders, storage: Storage, clock: Clock, actor: Actor) -> None:
+    def __init__(self, orders: Orders, storage: Storage, clock: OffsetClock, actor: Actor) -> None:
         self._orders, self._storage, self._clock, self._actor = orders, storage, clock, actor
         self._faults: dict[str, Any] = {}
         self._messages: list[str] = []  # IDs of accepted messages, in order
@@ -57,11 +57,11 @@ class MessageExchange:
                 answers=responses,
                 response_type="text/xml",
             ),
-            Route("GET", "/stand/smev3", self.shown, "Какие события приняты", "loopback"),
+            Route("GET", "/stand/smev3", self.status, "Какие события приняты", "loopback"),
             Route(
                 "PUT",
                 "/stand/smev3",
-                self.tell,
+                self.configure,
                 "Что пойдёт не так",
                 "loopback",
                 body={"type": "object"},
@@ -69,17 +69,17 @@ class MessageExchange:
             ),
         ]
 
-    async def tell(self, call: Call) -> web.Response:
+    async def configure(self, call: Call) -> web.Response:
         """Set the faults to inject into the next events."""
         body = await call.json()
         count = body.get("count", 1)
         if body.keys() - _FAULT_KEYS or not isinstance(count, int) or count < 1:
             text = f"Можно: {', '.join(sorted(_FAULT_KEYS))}; count — целое число от 1"
-            raise RequestRejected(Reason.BAD_REQUEST, text, status=400)
+            raise RequestRejected(RejectionReason.BAD_REQUEST, text, status=400)
         self._faults = body | {"count": count}
-        return await self.shown(call)
+        return await self.status(call)
 
-    async def shown(self, _: Call) -> web.Response:
+    async def status(self, _: Call) -> web.Response:
         """Return the IDs of the accepted messages and the number of queued responses."""
         return json_response(orjson.dumps({"messages": self._messages, "answers": len(self._queue)}))
 

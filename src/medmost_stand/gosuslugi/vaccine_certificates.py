@@ -15,12 +15,12 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.server.api import Parameter, Route, json_response
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import HTML, MISSING, PAGE, Screens
+from medmost_stand.server.screens import HTML, MISSING, PAGE, PageRenderer
 
 INFECTION = "Коронавирусная инфекция COVID-19"
 VALIDITY = timedelta(days=365)
@@ -73,7 +73,7 @@ def certificate_of(vaccination: Body) -> Certificate | None:
 class VaccineCertificates:
     """The three generations of the verification API, and the page that the QR code links to."""
 
-    def __init__(self, system: System, screens: Screens) -> None:
+    def __init__(self, system: System, screens: PageRenderer) -> None:
         self._system, self._screens = system, screens
 
     def routes(self) -> list[Route]:
@@ -168,7 +168,7 @@ class VaccineCertificates:
     async def page(self, call: Call) -> web.Response:
         """Render the page that opens when the QR code is scanned."""
         certificate = self._find("unrz", call)
-        return self._screens.shown(
+        return self._screens.render(
             call, "certificate.html", certificate=certificate, good=self._status_code(certificate) == "1"
         )
 
@@ -187,7 +187,7 @@ class VaccineCertificates:
                     {"Номер полиса": vaccination["Номер полиса"]}
                 )
                 return Certificate(vaccination, policies[0].fields() if policies else {})
-        raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такого сертификата нет")
+        raise RequestRejected(RejectionReason.NO_SUCH_ADDRESS, "Такого сертификата нет")
 
 
 def _json(body: Body) -> web.Response:

@@ -11,38 +11,38 @@ from aiohttp import web
 
 from medmost_stand.clock import MOSCOW, moment
 from medmost_stand.data.record import Record, joined
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body, Dialect
 from medmost_stand.gosuslugi.forms import FORMS, VISIT
 
-CODES: dict[Reason, tuple[int, str]] = {
-    Reason.BAD_REQUEST: (400, "bad_request"),
-    Reason.BAD_PAGE: (400, "bad_request"),
-    Reason.INVALID_FIELD: (400, "invalid_field"),
-    Reason.UNKNOWN_REFERENCE: (400, "unknown_reference"),
-    Reason.DUPLICATE: (409, "duplicate"),
-    Reason.SLOT_TAKEN: (409, "slot_taken"),
-    Reason.STATUS_BACKWARD: (409, "status_backward"),
-    Reason.NOT_FOUND: (204, "not_found"),
-    Reason.GONE: (409, "deleted"),
-    Reason.VERSION_MISMATCH: (409, "version_mismatch"),
-    Reason.VERSION_REQUIRED: (428, "version_required"),
-    Reason.KEY_REUSED: (400, "request_id_reused"),
-    Reason.NOT_ALLOWED: (403, "order_access"),
-    Reason.CANCEL_NOT_ALLOWED: (409, "cancel_not_allowed"),
-    Reason.NO_SUCH_ADDRESS: (404, "not_found"),
-    Reason.WRONG_METHOD: (405, "method_not_allowed"),
-    Reason.TOO_LARGE: (413, "bad_request"),
-    Reason.TOO_MANY_CALLS: (429, "limitation_exception"),
-    Reason.UNAVAILABLE: (503, "internal_error"),
-    Reason.CREDENTIALS_WRONG: (401, "ESIA-008010"),
-    Reason.TOKEN_MISSING: (401, "ESIA-005011"),
-    Reason.TOKEN_INVALID: (401, "ESIA-005011"),
-    Reason.TOKEN_EXPIRED: (401, "ESIA-005013"),
-    Reason.TOKEN_FOREIGN: (403, "access_denied_system"),
-    Reason.API_KEY_MISSING: (401, "ESIA-008010"),
-    Reason.API_KEY_UNKNOWN: (401, "ESIA-008010"),
-    Reason.API_KEY_FOREIGN: (403, "access_denied_system"),
+CODES: dict[RejectionReason, tuple[int, str]] = {
+    RejectionReason.BAD_REQUEST: (400, "bad_request"),
+    RejectionReason.BAD_PAGE: (400, "bad_request"),
+    RejectionReason.INVALID_FIELD: (400, "invalid_field"),
+    RejectionReason.UNKNOWN_REFERENCE: (400, "unknown_reference"),
+    RejectionReason.DUPLICATE: (409, "duplicate"),
+    RejectionReason.SLOT_TAKEN: (409, "slot_taken"),
+    RejectionReason.STATUS_BACKWARD: (409, "status_backward"),
+    RejectionReason.NOT_FOUND: (204, "not_found"),
+    RejectionReason.GONE: (409, "deleted"),
+    RejectionReason.VERSION_MISMATCH: (409, "version_mismatch"),
+    RejectionReason.VERSION_REQUIRED: (428, "version_required"),
+    RejectionReason.KEY_REUSED: (400, "request_id_reused"),
+    RejectionReason.NOT_ALLOWED: (403, "order_access"),
+    RejectionReason.CANCEL_NOT_ALLOWED: (409, "cancel_not_allowed"),
+    RejectionReason.NO_SUCH_ADDRESS: (404, "not_found"),
+    RejectionReason.WRONG_METHOD: (405, "method_not_allowed"),
+    RejectionReason.TOO_LARGE: (413, "bad_request"),
+    RejectionReason.TOO_MANY_CALLS: (429, "limitation_exception"),
+    RejectionReason.UNAVAILABLE: (503, "internal_error"),
+    RejectionReason.CREDENTIALS_WRONG: (401, "ESIA-008010"),
+    RejectionReason.TOKEN_MISSING: (401, "ESIA-005011"),
+    RejectionReason.TOKEN_INVALID: (401, "ESIA-005011"),
+    RejectionReason.TOKEN_EXPIRED: (401, "ESIA-005013"),
+    RejectionReason.TOKEN_FOREIGN: (403, "access_denied_system"),
+    RejectionReason.API_KEY_MISSING: (401, "ESIA-008010"),
+    RejectionReason.API_KEY_UNKNOWN: (401, "ESIA-008010"),
+    RejectionReason.API_KEY_FOREIGN: (403, "access_denied_system"),
 }
 
 
@@ -92,10 +92,10 @@ class GosuslugiDialect(Dialect):
             return joined(self.listed(record)[:-1], record.body)
         return self.listed(record)
 
-    def refusal_status(self, rejection: RequestRejected) -> int:
+    def rejection_status(self, rejection: RequestRejected) -> int:
         return status_of(rejection)
 
-    def refusal_body(self, rejection: RequestRejected) -> Body:
+    def rejection_body(self, rejection: RequestRejected) -> Body:
         return error_object(rejection)
 
     def new_id(self) -> str:
@@ -131,7 +131,9 @@ def parse_since(text: str) -> int:
             continue
         return int(timestamp.timestamp()) * 1_000_000
     raise RequestRejected(
-        Reason.BAD_REQUEST, "changedAfter: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ:СС", "changedAfter"
+        RejectionReason.BAD_REQUEST,
+        "changedAfter: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ:СС",
+        "changedAfter",
     )
 
 

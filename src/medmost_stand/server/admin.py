@@ -10,12 +10,12 @@ import asyncio
 import orjson
 from aiohttp import web
 
-from medmost_stand.activity.user_writes import PersonDesk
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.activity.user_writes import UserWriter
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.faults import parse_rules
 from medmost_stand.gosuslugi.esia.persons import age
 from medmost_stand.server.api import json_response
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
 from medmost_stand.world import build_world
 from medmost_stand.worlds import populate
@@ -30,7 +30,7 @@ def ndjson(lines: list[bytes]) -> web.Response:
 class Admin:
     """The admin API handlers of one system."""
 
-    def __init__(self, state: EndState, desk: PersonDesk) -> None:
+    def __init__(self, state: SystemState, desk: UserWriter) -> None:
         self._state = state
         self._desk = desk
         self.collections = state.system.dialect.collections
@@ -66,7 +66,7 @@ class Admin:
     async def get_life(self, _: Call) -> web.Response:
         """Return the rate of background activity and the numbers of completed and failed actions."""
         living = self._state.living
-        status = {"rate": living.rate, "acts": living.acts, "failed": living.failed}
+        status = {"rate": living.rate, "acts": living.action_count, "failed": living.failed}
         return json_response(orjson.dumps(status))
 
     async def set_life(self, call: Call) -> web.Response:
@@ -191,4 +191,4 @@ class Admin:
 
 
 def _bad_request(text: str, field: str) -> RequestRejected:
-    return RequestRejected(Reason.BAD_REQUEST, text, field, status=400)
+    return RequestRejected(RejectionReason.BAD_REQUEST, text, field, status=400)

@@ -13,7 +13,7 @@ from typing import Any, Literal
 
 from aiohttp import web
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.faults import Faults, SelectedFaults
 from medmost_stand.server.call import MAX_BODY_BYTES, Call
 from medmost_stand.server.limits import CallLimit
@@ -60,7 +60,7 @@ class Route:
 class RequestGuards:
     """The authentication, fault injection, rate limiting and error handling around a system's handlers."""
 
-    refused: Callable[[RequestRejected], web.Response]
+    on_rejection: Callable[[RequestRejected], web.Response]
     gate: Callable[[web.Request], str]
     session: Callable[[web.Request], str] | None
     account: Callable[[web.Request], str] | None
@@ -100,12 +100,12 @@ def mount(routes: Sequence[Route], guards: RequestGuards) -> web.Application:
             _, methods = await resource.resolve(request)
             allowed |= methods
         if not allowed:
-            return guards.refused(
-                RequestRejected(Reason.NO_SUCH_ADDRESS, "Такого адреса нет, см. /openapi.json")
+            return guards.on_rejection(
+                RequestRejected(RejectionReason.NO_SUCH_ADDRESS, "Такого адреса нет, см. /openapi.json")
             )
         names = ", ".join(sorted(allowed))
-        return guards.refused(
-            RequestRejected(Reason.WRONG_METHOD, f"Здесь можно: {names}", headers={"Allow": names})
+        return guards.on_rejection(
+            RequestRejected(RejectionReason.WRONG_METHOD, f"Здесь можно: {names}", headers={"Allow": names})
         )
 
     app.router.add_route("*", _CATCH_ALL_PATH, handle_unmatched)
@@ -136,7 +136,7 @@ def _wrap_handler(
             call = Call(request, client, route.collection)
             return await route.handler(call if draw is None else draw.distort_request(call))
         except RequestRejected as rejection:
-            return guards.refused(rejection)
+            return guards.on_rejection(rejection)
 
     return serve
 
@@ -146,7 +146,9 @@ def _authenticate(route: Route, guards: RequestGuards, request: web.Request) -> 
         return ""
     if route.security == "loopback":
         if request.remote not in ("127.0.0.1", "::1"):
-            raise RequestRejected(Reason.NOT_ALLOWED, "Служебные адреса стенда доступны только с этой машины")
+            raise RequestRejected(
+                RejectionReason.NOT_ALLOWED, "Служебные адреса стенда доступны только с этой машины"
+            )
         return ""
     if route.security == "session" and guards.session is not None:
         return guards.session(request)

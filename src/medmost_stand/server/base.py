@@ -11,11 +11,11 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.activity.reserved_patients import Played
-from medmost_stand.activity.task import Living
-from medmost_stand.added import Added
+from medmost_stand.activity.reserved_patients import ReservedPatients
+from medmost_stand.activity.task import ActivityScheduler
+from medmost_stand.added import AddedCollection
 from medmost_stand.auth.tokens import HmacSigner, Tokens
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.data.schema import Dialect
 from medmost_stand.data.storage import Storage
@@ -25,29 +25,29 @@ from medmost_stand.server.api import RequestGuards, Route, json_response, mount
 from medmost_stand.server.call import Call
 from medmost_stand.server.limits import CallLimit
 from medmost_stand.server.openapi import openapi
-from medmost_stand.webhooks.delivery import Webhooks
+from medmost_stand.webhooks.delivery import WebhookOutbox
 from medmost_stand.webhooks.subscriptions import Subscriptions
 from medmost_stand.worlds import Population
 
 
 @dataclass(slots=True)
-class EndState:
+class SystemState:
     """The runtime state of one simulated system."""
 
     system: System
-    clock: Clock
+    clock: OffsetClock
     faults: Faults
     tokens: Tokens
     subscriptions: Subscriptions
-    webhooks: Webhooks
+    webhooks: WebhookOutbox
     population: Population
-    living: Living
+    living: ActivityScheduler
     client: str  # medmost's client ID in this system
     foreign_client: str
     calls: Counter[tuple[str, str, int]] = field(default_factory=Counter)
-    added: tuple[Added, ...] = ()  # collections defined in files, needed to regenerate the world
+    added: tuple[AddedCollection, ...] = ()  # collections defined in files, needed to regenerate the world
     address: str = ""  # the base URL, set when the server starts listening
-    played: Played = field(default_factory=Played)
+    played: ReservedPatients = field(default_factory=ReservedPatients)
     # Numbers of the policies that the portal displays as connected to EMIAS (`PUT /stand/connected`).
     connected: frozenset[str] = frozenset()
 
@@ -64,56 +64,56 @@ class EndState:
 
 
 @dataclass(frozen=True, slots=True)
-class Core:
+class SystemCore:
     """The components of a system that do not depend on its HTTP server."""
 
     storage: Storage
-    clock: Clock
+    clock: OffsetClock
     system: System
     faults: Faults
     tokens: Tokens
     subscriptions: Subscriptions
-    webhooks: Webhooks
-    played: Played
+    webhooks: WebhookOutbox
+    played: ReservedPatients
 
 
 def build_core(
-    dialect: Dialect, path: Path, played: Played, *, durable: bool, secret: bytes, token_life: int
-) -> Core:
+    dialect: Dialect, path: Path, played: ReservedPatients, *, durable: bool, secret: bytes, token_life: int
+) -> SystemCore:
     """Open the database of a system and create its components.
 
     Webhook messages are added to the outbox in the same transaction as the change that causes them.
     """
-    clock = Clock()
+    clock = OffsetClock()
     storage = Storage(path, durable=durable)
     system = System(dialect, storage, clock)
     faults = Faults(system)
     tokens = Tokens(f"http://{dialect.name}.stand/", HmacSigner(secret), token_life, clock)
     faults.revoke_tokens = tokens.revoke_all
     subscriptions = Subscriptions(storage, dialect.collections)
-    webhooks = Webhooks(dialect, storage, clock, subscriptions, faults)
+    webhooks = WebhookOutbox(dialect, storage, clock, subscriptions, faults)
     system.listeners.append(webhooks.on_change)
-    return Core(storage, clock, system, faults, tokens, subscriptions, webhooks, played)
+    return SystemCore(storage, clock, system, faults, tokens, subscriptions, webhooks, played)
 
 
 @dataclass(frozen=True, slots=True)
-class Ways:
+class ServerHooks:
     """The error format, authentication callbacks and rate limit of a system."""
 
-    refused: Callable[[RequestRejected], web.Response]
+    on_rejection: Callable[[RequestRejected], web.Response]
     gate: Callable[[web.Request], str]
     session: Callable[[web.Request], str] | None = None
     account: Callable[[web.Request], str] | None = None
     limit: CallLimit | None = None
 
 
-class End:
+class SystemServer:
     """The HTTP server of one system.
 
     Call `prepare()` and then `start()`. `stop()` commits all pending writes to the database.
     """
 
-    def __init__(self, state: EndState, routes: Sequence[Route], ways: Ways) -> None:
+    def __init__(self, state: SystemState, routes: Sequence[Route], ways: ServerHooks) -> None:
         self.state = state
         name = state.system.dialect.name
         all_routes: list[Route] = []
@@ -127,7 +127,7 @@ class End:
             Route("GET", "/openapi.json", describe, "Описание вызовов", "open"),
         ]
         guards = RequestGuards(
-            ways.refused, ways.gate, ways.session, ways.account, state.faults, ways.limit, state.calls
+            ways.on_rejection, ways.gate, ways.session, ways.account, state.faults, ways.limit, state.calls
         )
         self.app = mount(all_routes, guards)
         self._runner = web.AppRunner(self.app, access_log=None, shutdown_timeout=2)

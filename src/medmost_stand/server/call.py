@@ -9,7 +9,7 @@ import orjson
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 
 MAX_BODY_BYTES = 32 * 1024 * 1024
@@ -37,11 +37,15 @@ class Call:
             raw = await self.request.read()
             body = orjson.loads(raw)
         except web.HTTPRequestEntityTooLarge:
-            raise RequestRejected(Reason.TOO_LARGE, f"Тело запроса больше {MAX_BODY_BYTES} байт") from None
+            raise RequestRejected(
+                RejectionReason.TOO_LARGE, f"Тело запроса больше {MAX_BODY_BYTES} байт"
+            ) from None
         except orjson.JSONDecodeError:
-            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса не разбирается как JSON") from None
+            raise RequestRejected(
+                RejectionReason.BAD_REQUEST, "Тело запроса не разбирается как JSON"
+            ) from None
         if not isinstance(body, dict):
-            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса должно быть объектом JSON")
+            raise RequestRejected(RejectionReason.BAD_REQUEST, "Тело запроса должно быть объектом JSON")
         return body if self.take is None else self.take(self, body)
 
     async def form(self) -> Mapping[str, object]:
@@ -49,4 +53,6 @@ class Call:
         try:
             return await self.request.post()
         except (ValueError, LookupError, HttpProcessingError, web.HTTPException):
-            raise RequestRejected(Reason.BAD_REQUEST, "Тело запроса не разбирается как форма") from None
+            raise RequestRejected(
+                RejectionReason.BAD_REQUEST, "Тело запроса не разбирается как форма"
+            ) from None

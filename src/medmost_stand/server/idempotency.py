@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 import orjson
 
-from medmost_stand.clock import Clock
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.clock import OffsetClock
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.storage import Storage
 
 RETENTION_SECONDS = 24 * 3600
@@ -35,7 +35,7 @@ class Idempotency:
     Only accepted writes are stored, so a rejected write can be retried with the same key.
     """
 
-    def __init__(self, storage: Storage, clock: Clock) -> None:
+    def __init__(self, storage: Storage, clock: OffsetClock) -> None:
         self._storage = storage
         self._clock = clock
         self._responses: dict[tuple[str, str], tuple[str, float, StoredResponse]] = {}
@@ -56,11 +56,11 @@ class Idempotency:
             return None
         if entry[0] != request_digest:
             raise RequestRejected(
-                Reason.KEY_REUSED, "Этот ключ идемпотентности уже использован для другого запроса"
+                RejectionReason.KEY_REUSED, "Этот ключ идемпотентности уже использован для другого запроса"
             )
         return entry[2]
 
-    def remember(self, client: str, key: str, request_digest: str, response: StoredResponse) -> None:
+    def store(self, client: str, key: str, request_digest: str, response: StoredResponse) -> None:
         """Store a response in the same transaction as the write that produced it."""
         stored_at = self._clock.seconds()
         self._responses[client, key] = (request_digest, stored_at, response)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 
-from medmost_stand.clock import Clock
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.clock import OffsetClock
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 
 class CallLimit:
     """A rate limiter that counts the requests of all clients in the current minute."""
 
-    def __init__(self, calls_a_minute: int, clock: Clock) -> None:
+    def __init__(self, calls_a_minute: int, clock: OffsetClock) -> None:
         self.calls_a_minute = calls_a_minute
         self._clock = clock
         self._minute = 0
@@ -33,5 +33,7 @@ class CallLimit:
             text = (
                 f"Превышен предел {self.calls_a_minute} запросов в минуту, повторите через {retry_seconds} с"
             )
-            raise RequestRejected(Reason.TOO_MANY_CALLS, text, headers={"Retry-After": str(retry_seconds)})
+            raise RequestRejected(
+                RejectionReason.TOO_MANY_CALLS, text, headers={"Retry-After": str(retry_seconds)}
+            )
         self._count += 1

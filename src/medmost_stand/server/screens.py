@@ -14,7 +14,7 @@ from urllib.parse import quote, urlsplit
 from aiohttp import web
 from jinja2 import ChoiceLoader, Environment, FileSystemLoader, StrictUndefined, select_autoescape
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.server.api import Handler, Route
 from medmost_stand.server.call import Call
 from medmost_stand.server.sessions import Sessions
@@ -35,7 +35,7 @@ FIELDS = {"type": "object", "additionalProperties": {"type": "string"}}
 Form = dict[str, str]
 
 
-class Screens:
+class PageRenderer:
     """The page renderer and form handler of one system."""
 
     def __init__(self, template_directory: Path, sessions: Sessions) -> None:
@@ -49,7 +49,7 @@ class Screens:
             lstrip_blocks=True,
         )
 
-    def shown(self, call: Call, page: str, status: int = 200, **values: object) -> web.Response:
+    def render(self, call: Call, page: str, status: int = 200, **values: object) -> web.Response:
         """Render a page. If `values` contains `problem`, it is displayed as an error above the content."""
         flash = self.sessions.pop_flash(call.request)
         values = {"problem": None, "citizen": None, "person": None} | values
@@ -90,7 +90,7 @@ class Screens:
         wrapped = self.reading(handler)
         return Route("POST", path, wrapped, summary, "session", "", (), FIELDS, responses, FORM, HTML)
 
-    def act_route(
+    def action_route(
         self,
         path: str,
         action: Callable[[Call, Form], Awaitable[web.Response]],
@@ -126,9 +126,9 @@ class Screens:
             try:
                 url = back(call)
             except RequestRejected:  # the originating page no longer exists either
-                return self.shown(call, "refused.html", problem.status or 400, problem=problem.text)
+                return self.render(call, "refused.html", problem.status or 400, problem=problem.text)
             self.sessions.flash(call.request, problem.text, is_error=True)
-            return moved(url)
+            return see_other(url)
 
         return handle
 
@@ -139,26 +139,26 @@ class Screens:
             try:
                 return await read(call)
             except RequestRejected as rejection:
-                return self.shown(call, "refused.html", rejection.status or 400, problem=rejection.text)
+                return self.render(call, "refused.html", rejection.status or 400, problem=rejection.text)
 
         return handle
 
     def done(self, call: Call, url: str, text: str) -> web.Response:
         """Redirect to a page and display a confirmation message there."""
         self.sessions.flash(call.request, text)
-        return moved(url)
+        return see_other(url)
 
 
 async def read_form(call: Call) -> Form:
     """Return the text fields of a submitted form, or reject it if it came from another origin."""
     origin = call.request.headers.get("Origin")
     if origin not in (None, "null") and urlsplit(origin).netloc != call.request.host:
-        raise RequestRejected(Reason.NOT_ALLOWED, "Форма отправлена с чужой страницы")
+        raise RequestRejected(RejectionReason.NOT_ALLOWED, "Форма отправлена с чужой страницы")
     fields = await call.request.post()
     return {name: value.strip() for name, value in fields.items() if isinstance(value, str)}
 
 
-def moved(url: str) -> web.Response:
+def see_other(url: str) -> web.Response:
     """Return a 303 redirect to a local page.
 
     The URL is percent-encoded because it may contain a record ID supplied by the user.

@@ -11,8 +11,8 @@ from urllib.parse import quote, urlsplit
 
 from aiohttp import web
 
-from medmost_stand.clock import Clock
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.clock import OffsetClock
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 SESSION_SECONDS = 8 * 3600
 """The lifetime of a session, which is one working day."""
@@ -30,7 +30,7 @@ class Sessions:
     """
 
     def __init__(
-        self, cookie: str, login_path: str, secret: bytes, clock: Clock, world: Callable[[], str] = str
+        self, cookie: str, login_path: str, secret: bytes, clock: OffsetClock, world: Callable[[], str] = str
     ) -> None:
         self.cookie = cookie
         self._login_path = login_path
@@ -39,7 +39,7 @@ class Sessions:
         self._world = world
         self._flash_messages: dict[str, tuple[str, bool]] = {}
 
-    def begin(self, response: web.Response, login: str) -> web.Response:
+    def start(self, response: web.Response, login: str) -> web.Response:
         """Log a user in by setting the session cookie on `response`."""
         encoded_login = base64.urlsafe_b64encode(login.encode()).rstrip(b"=").decode()
         body = f"{encoded_login}~{int(self._clock.seconds()) + SESSION_SECONDS}~{secrets.token_hex(8)}"
@@ -77,7 +77,7 @@ class Sessions:
         """Raise `RequestRejected` (NOT_ALLOWED) if `token` is not the CSRF token of the session."""
         if not hmac.compare_digest(token.encode(), self.csrf_token(request).encode()):
             text = "Форма устарела или открыта не здесь: вернитесь на страницу и попробуйте ещё раз"
-            raise RequestRejected(Reason.NOT_ALLOWED, text)
+            raise RequestRejected(RejectionReason.NOT_ALLOWED, text)
 
     def flash(self, request: web.Request, text: str, *, is_error: bool = False) -> None:
         """Store a flash message for the next page of the session."""

@@ -68,7 +68,7 @@ def main() -> int:
     args = parser.parse_args()
     try:
         if args.command == "record":
-            app = Recorder(args.upstream, args.to, Mask(_key(args.key), frozenset(args.keep))).app()
+            app = Recorder(args.upstream, args.to, Mask(_key(args.key), frozenset(args.put_external))).app()
         else:
             app = Replay(tape.read(args.file)).app()
     except (OSError, tape.TapeError) as error:

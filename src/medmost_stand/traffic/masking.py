@@ -21,7 +21,7 @@ HIDDEN = "***"
 _SECRETS = re.compile(
     r"(access|refresh|id)_?to?ke?n|secret|signature|password|assertion|api_?key", re.IGNORECASE
 )
-_KEPT_NAMES = frozenset(
+_UNMASKED_NAMES = frozenset(
     """id orderId version updatedAt deletedAt originId serverTime nextPageToken pageToken pageSize
     updatedSince origin currentStatusHistoryId originRowId sex source flag unit collections method event scope
     page size total changedAfter редакция изменено удалено внешнийИд время Статус Состояние Пол Категория
@@ -29,7 +29,7 @@ _KEPT_NAMES = frozenset(
 ) | {"Вид полиса", "Статус записи", "Кем записан", "Вид приёма"}
 _CODES = re.compile(r"(status|type|code|kind|state|interpretation|reason)(Id)?$", re.IGNORECASE)
 _CODE = re.compile(r"[A-Za-z0-9_.-]{1,31}")
-_KEPT_SHAPES = re.compile(
+_UNMASKED_PATTERNS = re.compile(
     r"""\d{1,5}([.,]\d+)?                           # a small number
     | \d+(\.\d+){3,}                                # an OID
     | [0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}     # an opaque id
@@ -47,11 +47,11 @@ _NUMBERS_FROM = 10**8
 
 
 class Mask:
-    """Masks values with the secret `key`. `kept` lists additional fields that are left unchanged."""
+    """Masks values with the secret `key`. `unmasked` lists additional fields that are left unchanged."""
 
-    def __init__(self, key: bytes, kept: frozenset[str] = frozenset()) -> None:
+    def __init__(self, key: bytes, unmasked: frozenset[str] = frozenset()) -> None:
         self._key = key
-        self._kept = _KEPT_NAMES | kept
+        self._unmasked = _UNMASKED_NAMES | unmasked
 
     def document(self, value: Any, name: str = "") -> Any:
         """Return a JSON value with all personal data replaced. `name` is the field that contains it."""
@@ -63,7 +63,7 @@ class Mask:
             return [self.document(inner, name) for inner in value]
         if isinstance(value, str):
             return self.text(value, name)
-        if name in self._kept:
+        if name in self._unmasked:
             return value
         if isinstance(value, int) and not isinstance(value, bool) and abs(value) >= _NUMBERS_FROM:
             return int(self._digits(str(value)))
@@ -73,7 +73,7 @@ class Mask:
         """Mask a string. Secrets are replaced with `***`."""
         if _SECRETS.search(name) and value:
             return HIDDEN
-        if name in self._kept or not value.strip() or _KEPT_SHAPES.fullmatch(value):
+        if name in self._unmasked or not value.strip() or _UNMASKED_PATTERNS.fullmatch(value):
             return value
         if _CODES.search(name) and _CODE.fullmatch(value) and not value.isdigit():
             return value

@@ -43,7 +43,7 @@ class Replay:
             self._recorded[_key(item.method, item.path, item.query)].append(
                 _Recorded(item, _all_leaves(item.query, item.body))
             )
-        self.answered = 0
+        self.served = 0
         self.missed: list[str] = []
 
     def app(self) -> web.Application:
@@ -54,7 +54,7 @@ class Replay:
         return app
 
     async def _report(self, _: web.Request) -> web.Response:
-        payload = {"answered": self.answered, "missed": self.missed}
+        payload = {"answered": self.served, "missed": self.missed}
         return web.Response(body=orjson.dumps(payload), content_type="application/json")
 
     async def _serve(self, request: web.Request) -> web.Response:
@@ -67,13 +67,13 @@ class Replay:
             and request.method == "GET"
             and (record := self._find_record(path)) is not None
         ):
-            self.answered += 1
+            self.served += 1
             return web.Response(body=orjson.dumps(record), content_type="application/json")
         if key not in self._recorded:
             self.missed.append(f"{request.method} {path}")
             payload = {"code": "not_recorded", "message": f"В записи нет ответа на {request.method} {path}"}
             return web.Response(status=501, body=orjson.dumps(payload), content_type="application/json")
-        self.answered += 1
+        self.served += 1
         match = self._best_match(self._recorded[key], _all_leaves(query, body))
         match.used += 1
         return _response(match.exchange, body)
@@ -88,7 +88,8 @@ class Replay:
             for item in recorded
         )
         return next(
-            (item for answer in responses for item in _objects(answer) if str(item.get("id")) == ref), None
+            (item for response in responses for item in _objects(response) if str(item.get("id")) == ref),
+            None,
         )
 
     @staticmethod
@@ -142,24 +143,24 @@ def _response(exchange: Exchange, body: Any) -> web.Response:
         return web.Response(status=exchange.status, headers=headers)
     if isinstance(exchange.answer, dict) and "$bytes" in exchange.answer:
         return web.Response(status=exchange.status, headers=headers, body=b" " * exchange.answer["$bytes"])
-    answer = _echoed(copy.deepcopy(exchange.answer), dict(_leaves(exchange.body)), dict(_leaves(body)))
+    response = _echoed(copy.deepcopy(exchange.answer), dict(_leaves(exchange.body)), dict(_leaves(body)))
     for name in TOKENS:
-        if isinstance(answer, dict) and isinstance(answer.get(name), dict):
-            answer[name] = token(answer[name].get("$token"))
+        if isinstance(response, dict) and isinstance(response.get(name), dict):
+            response[name] = token(response[name].get("$token"))
     return web.Response(
-        status=exchange.status, headers=headers, body=orjson.dumps(answer), content_type="application/json"
+        status=exchange.status, headers=headers, body=orjson.dumps(response), content_type="application/json"
     )
 
 
-def _echoed(answer: Any, recorded: dict[str, Any], current: dict[str, Any]) -> Any:
+def _echoed(response: Any, recorded: dict[str, Any], current: dict[str, Any]) -> Any:
     """Replace the values that the response echoed from the recorded request with the current ones."""
-    if not isinstance(answer, dict):
-        return answer
+    if not isinstance(response, dict):
+        return response
     for path, old in recorded.items():
         new, name = current.get(path, old), path.removeprefix("/")
-        if new != old and "/" not in name and answer.get(name) == old:
-            answer[name] = new
-    return answer
+        if new != old and "/" not in name and response.get(name) == old:
+            response[name] = new
+    return response
 
 
 def token(life: int | None) -> str:

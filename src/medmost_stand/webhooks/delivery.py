@@ -19,7 +19,7 @@ from dataclasses import dataclass
 import aiohttp
 import orjson
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.record import Record
 from medmost_stand.data.schema import Dialect
 from medmost_stand.data.storage import Storage
@@ -34,7 +34,7 @@ _SHUFFLE_SECONDS = 0.5
 
 
 @dataclass(slots=True)
-class Message:
+class WebhookMessage:
     """A message to one subscriber.
 
     A `persistent` message is stored in the outbox and retried until it receives a 2xx response.
@@ -55,18 +55,23 @@ def signature(secret: bytes, message_id: str, timestamp: int, body: bytes) -> st
     return "v1," + base64.b64encode(hmac.new(secret, signed, hashlib.sha256).digest()).decode()
 
 
-class Webhooks:
+class WebhookOutbox:
     """The webhook outbox of one system and the tasks that deliver its messages."""
 
     def __init__(
-        self, dialect: Dialect, storage: Storage, clock: Clock, subscriptions: Subscriptions, faults: Faults
+        self,
+        dialect: Dialect,
+        storage: Storage,
+        clock: OffsetClock,
+        subscriptions: Subscriptions,
+        faults: Faults,
     ) -> None:
         self._dialect = dialect
         self._storage = storage
         self._clock = clock
         self._subscriptions = subscriptions
         self._faults = faults
-        self._queue: asyncio.Queue[Message] = asyncio.Queue()
+        self._queue: asyncio.Queue[WebhookMessage] = asyncio.Queue()
         # subscription ID -> (end of the pause in event loop time, length of the pause)
         self._paused: dict[str, tuple[float, float]] = {}
         self._senders: list[asyncio.Task[None]] = []
@@ -80,7 +85,7 @@ class Webhooks:
             return
         body = self._body(record)
         for subscription in subscribers:
-            message = Message("msg_" + secrets.token_hex(16), subscription.id, record.collection, body)
+            message = WebhookMessage("msg_" + secrets.token_hex(16), subscription.id, record.collection, body)
             row = (message.id, message.subscription, message.collection, message.body)
             self._storage.write("INSERT INTO outbox VALUES (?, ?, ?, ?)", row)
             self._enqueue(message)
@@ -103,7 +108,7 @@ class Webhooks:
             return orjson.dumps(payload)[:-1] + b',"record":' + serialized + b"}"
         return orjson.dumps(payload)
 
-    def _enqueue(self, message: Message) -> None:
+    def _enqueue(self, message: WebhookMessage) -> None:
         """Apply the matching webhook faults to a message and queue the resulting messages."""
         shuffled, lost, outgoing = False, False, [message]
         for rule in self._faults.draw_hooks(message.collection) if self._faults.rules else ():
@@ -131,7 +136,7 @@ class Webhooks:
             connector=aiohttp.TCPConnector(limit=MAX_CONCURRENT_REQUESTS),
         )
         for row in self._storage.read("SELECT id, subscription, collection, body FROM outbox ORDER BY rowid"):
-            self._queue.put_nowait(Message(row[0], row[1], row[2], bytes(row[3])))
+            self._queue.put_nowait(WebhookMessage(row[0], row[1], row[2], bytes(row[3])))
         self._senders = [asyncio.create_task(self._sender()) for _ in range(MAX_CONCURRENT_REQUESTS)]
 
     async def stop(self) -> None:
@@ -165,7 +170,7 @@ class Webhooks:
                 continue
             await self._deliver(subscription, message)
 
-    async def _deliver(self, subscription: Subscription, message: Message) -> None:
+    async def _deliver(self, subscription: Subscription, message: WebhookMessage) -> None:
         status = await self._post(subscription, message)
         if status is None:
             self._pause(subscription.id)
@@ -180,7 +185,7 @@ class Webhooks:
             message.attempts += 1
             self._enqueue_after(min(_MAX_RETRY_SECONDS, 0.25 * 2**message.attempts), message)
 
-    async def _post(self, subscription: Subscription, message: Message) -> int | None:
+    async def _post(self, subscription: Subscription, message: WebhookMessage) -> int | None:
         """Send a message and return the response status, or None if no response is received."""
         if self._session is None:
             return None
@@ -208,24 +213,26 @@ class Webhooks:
             pause = min(_MAX_PAUSE_SECONDS, pause * 2)
             self._paused[subscription_id] = (now + pause, pause)
 
-    def _enqueue_after(self, seconds: float, message: Message) -> None:
+    def _enqueue_after(self, seconds: float, message: WebhookMessage) -> None:
         asyncio.get_running_loop().call_later(seconds, self._queue.put_nowait, message)
 
-    def _remove_from_outbox(self, message: Message) -> None:
+    def _remove_from_outbox(self, message: WebhookMessage) -> None:
         if message.persistent:
             self._storage.write("DELETE FROM outbox WHERE id = ?", (message.id,))
 
 
-def _copy(message: Message) -> Message:
-    return Message(message.id, message.subscription, message.collection, message.body, persistent=False)
+def _copy(message: WebhookMessage) -> WebhookMessage:
+    return WebhookMessage(
+        message.id, message.subscription, message.collection, message.body, persistent=False
+    )
 
 
-def _forged(message: Message) -> Message:
+def _forged(message: WebhookMessage) -> WebhookMessage:
     payload = orjson.loads(message.body)
     payload["version"] += 1000
     if "record" in payload:
         payload["record"] = dict.fromkeys(payload["record"]) | {"id": payload["id"]}
     body = orjson.dumps(payload)
-    return Message(
+    return WebhookMessage(
         "msg_" + secrets.token_hex(16), message.subscription, message.collection, body, False, True
     )

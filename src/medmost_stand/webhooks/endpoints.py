@@ -8,7 +8,7 @@ from typing import Any
 import orjson
 from aiohttp import web
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.storage import Storage
 from medmost_stand.server.api import Route, json_response
 from medmost_stand.server.call import Call
@@ -31,7 +31,9 @@ def subscription_body(collections: Sequence[str]) -> dict[str, Any]:
 class SubscriptionCalls:
     """The subscription handlers. `list_name` is the JSON key of the items in a list response."""
 
-    def __init__(self, subscriptions: Subscriptions, storage: Storage, clock: Clock, list_name: str) -> None:
+    def __init__(
+        self, subscriptions: Subscriptions, storage: Storage, clock: OffsetClock, list_name: str
+    ) -> None:
         self._subscriptions = subscriptions
         self._storage = storage
         self._clock = clock
@@ -59,15 +61,15 @@ class SubscriptionCalls:
         body = await call.json()
         subscription, new = self._subscriptions.put(call.client, body, self._clock.seconds())
         await self._storage.committed()
-        return json_response(orjson.dumps(subscription.shown()), 201 if new else 200)
+        return json_response(orjson.dumps(subscription.to_json()), 201 if new else 200)
 
     async def list_own(self, call: Call) -> web.Response:
         """Return the caller's subscriptions."""
-        rows = [subscription.shown() for subscription in self._subscriptions.of(call.client)]
+        rows = [subscription.to_json() for subscription in self._subscriptions.of(call.client)]
         return json_response(orjson.dumps({self._list_name: rows}))
 
     async def remove(self, call: Call) -> web.Response:
         """Delete a subscription and return it, marked as inactive."""
         subscription = self._subscriptions.remove(call.client, call.id)
         await self._storage.committed()
-        return json_response(orjson.dumps(subscription.shown() | {"active": False}))
+        return json_response(orjson.dumps(subscription.to_json() | {"active": False}))

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import orjson
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.storage import Storage
 
@@ -26,7 +26,7 @@ class Subscription:
     collections: tuple[str, ...]
     created: float
 
-    def shown(self) -> Body:
+    def to_json(self) -> Body:
         """Return the API representation, which omits the secret."""
         return {"id": self.id, "url": self.url, "collections": list(self.collections), "active": True}
 
@@ -99,7 +99,7 @@ class Subscriptions:
         """
         subscription = self._by_id.get(subscription_id)
         if subscription is None or subscription.client != client:
-            raise RequestRejected(Reason.NOT_FOUND, "Такой подписки нет")
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такой подписки нет")
         del self._by_id[subscription_id]
         self._storage.write("DELETE FROM subscription WHERE id = ?", (subscription_id,))
         self._storage.write("DELETE FROM outbox WHERE subscription = ?", (subscription_id,))
@@ -110,13 +110,15 @@ def _parse_request(body: Body, known: tuple[str, ...]) -> tuple[str, str, tuple[
     url, secret = body.get("url"), body.get("secret")
     collections = body.get("collections", list(known))
     if not isinstance(url, str) or urlsplit(url).scheme not in ("http", "https") or not urlsplit(url).netloc:
-        raise RequestRejected(Reason.INVALID_FIELD, "Поле «url»: нужен адрес http:// или https://", "url")
+        raise RequestRejected(
+            RejectionReason.INVALID_FIELD, "Поле «url»: нужен адрес http:// или https://", "url"
+        )
     try:
         secret_bytes(secret if isinstance(secret, str) else "")
     except ValueError:
         text = "Поле «secret»: нужна строка whsec_ и base64 от 16–64 байт"
-        raise RequestRejected(Reason.INVALID_FIELD, text, "secret") from None
+        raise RequestRejected(RejectionReason.INVALID_FIELD, text, "secret") from None
     if not isinstance(collections, list) or not collections or not set(map(str, collections)) <= set(known):
         text = f"Поле «collections»: список из {', '.join(known)}"
-        raise RequestRejected(Reason.INVALID_FIELD, text, "collections")
+        raise RequestRejected(RejectionReason.INVALID_FIELD, text, "collections")
     return url, str(secret), tuple(collections)

@@ -6,6 +6,6 @@ that change the data while the simulator runs.
 """
 
 from medmost_stand.world.build import build_world, part_world, stream_world
-from medmost_stand.world.model import MOSCOW, Citizen, Part, Seed, World
+from medmost_stand.world.model import MOSCOW, Citizen, Seed, World, WorldPart
 
-__all__ = ["MOSCOW", "Citizen", "Part", "Seed", "World", "build_world", "part_world", "stream_world"]
+__all__ = ["MOSCOW", "Citizen", "Seed", "World", "WorldPart", "build_world", "part_world", "stream_world"]

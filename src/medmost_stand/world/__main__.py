@@ -23,8 +23,8 @@ from pathlib import Path
 import orjson
 
 from medmost_stand.added import CollectionErrors, load_collections
-from medmost_stand.world.build import MAX_PEOPLE, MIN_PEOPLE, Added, part_world, parts_of
-from medmost_stand.world.model import MOSCOW, Part, World
+from medmost_stand.world.build import MAX_PEOPLE, MIN_PEOPLE, CustomCollection, part_world, parts_of
+from medmost_stand.world.model import MOSCOW, World, WorldPart
 
 MAX_JOBS = 16
 
@@ -65,12 +65,12 @@ class WorldSpec:
     today: date
     collections: Path | None
 
-    def added(self) -> tuple[Added, ...]:
+    def added(self) -> tuple[CustomCollection, ...]:
         """Load the additional collections, or raise `CollectionErrors` if their files are invalid."""
         return () if self.collections is None else tuple(load_collections(self.collections))
 
 
-def _render_part(spec: WorldSpec, count: int, part: Part) -> tuple[bytes, int, int]:
+def _render_part(spec: WorldSpec, count: int, part: WorldPart) -> tuple[bytes, int, int]:
     """Generate one part. Return its NDJSON, its number of records and this process's peak memory in MB."""
     buffer, objects = BytesIO(), 0
     for line in lines(part_world(count, spec.people, part, spec.today, spec.added())):

@@ -9,9 +9,9 @@ from typing import Any, Protocol
 
 from medmost_stand.world import clinics, orders, wire
 from medmost_stand.world.differences import bookings, clinical, identities, policies, schedules
-from medmost_stand.world.differences.entities import Maker, handful, share
-from medmost_stand.world.differences.roles import Cast, assign_roles
-from medmost_stand.world.fast_random import Dice
+from medmost_stand.world.differences.entities import EntityBuilder, case_count, share
+from medmost_stand.world.differences.roles import Roles, assign_roles
+from medmost_stand.world.fast_random import FastRandom
 from medmost_stand.world.identifiers import opaque_ids
 from medmost_stand.world.model import (
     PART_SIZE,
@@ -19,11 +19,11 @@ from medmost_stand.world.model import (
     Body,
     Citizen,
     Entity,
-    Part,
     Record,
     Seed,
     System,
     World,
+    WorldPart,
 )
 from medmost_stand.world.people import population
 from medmost_stand.world.visits import VisitScheduler
@@ -34,7 +34,7 @@ MAX_SINGLE_PART_PEOPLE, MAX_PEOPLE = 10_000, 1_000_000
 """The largest population that is generated as one part, and the largest supported population."""
 
 
-class MakerFactory:
+class EntityBuilderFactory:
     """A factory of makers.
 
     Each collection has its own random generator, so collections do not affect each other.
@@ -43,26 +43,26 @@ class MakerFactory:
     def __init__(self, seed: int, today: date) -> None:
         self.seed, self.today = seed, today
 
-    def make(self, name: str) -> Maker:
+    def make(self, name: str) -> EntityBuilder:
         """Return a new maker that is seeded for this name."""
-        return Maker(Dice(f"{self.seed}/{name}"), self.today)
+        return EntityBuilder(FastRandom(f"{self.seed}/{name}"), self.today)
 
 
-class Added(Protocol):
+class CustomCollection(Protocol):
     """A collection that a file defines in addition to the eight built-in ones. See `medmost_stand.added`."""
 
     @property
     def collection(self) -> str: ...
 
     def entities(
-        self, make: Maker, parts: Cast, desks: list[clinics.Desk], people: int, today: date
+        self, make: EntityBuilder, parts: Roles, desks: list[clinics.DoctorSchedule], people: int, today: date
     ) -> list[Entity]: ...
 
     def speaker(self, system: System) -> Callable[[Record], Body]: ...
 
 
 def build_world(
-    people: int, seed: int, today: date, added: Sequence[Added] = (), *, ambiguous: bool = False
+    people: int, seed: int, today: date, added: Sequence[CustomCollection] = (), *, ambiguous: bool = False
 ) -> World:
     """Generate both systems' records for `people` citizens, as of the start of `today` in Moscow.
 
@@ -82,7 +82,7 @@ def build_world(
 
 
 def stream_world(
-    people: int, seed: int, today: date, added: Sequence[Added] = (), *, ambiguous: bool = False
+    people: int, seed: int, today: date, added: Sequence[CustomCollection] = (), *, ambiguous: bool = False
 ) -> Iterator[World]:
     """Generate the same world as `build_world` one part at a time, so that memory use stays bounded.
 
@@ -99,7 +99,7 @@ def stream_world(
     )
 
 
-def parts_of(people: int, seed: int) -> list[tuple[int, Part]]:
+def parts_of(people: int, seed: int) -> list[tuple[int, WorldPart]]:
     """Return the population size and the descriptor of each part of a world.
 
     Raises:
@@ -111,16 +111,23 @@ def parts_of(people: int, seed: int) -> list[tuple[int, Part]]:
         raise ValueError(f"a world has at most {MAX_PEOPLE} people, not {people}")
     total = 1 if people <= MAX_SINGLE_PART_PEOPLE else -(-people // PART_SIZE)
     return [
-        (people // total + (number < people % total), Part(seed, number, total)) for number in range(total)
+        (people // total + (number < people % total), WorldPart(seed, number, total))
+        for number in range(total)
     ]
 
 
 def part_world(
-    count: int, people: int, part: Part, today: date, added: Sequence[Added] = (), *, ambiguous: bool = False
+    count: int,
+    people: int,
+    part: WorldPart,
+    today: date,
+    added: Sequence[CustomCollection] = (),
+    *,
+    ambiguous: bool = False,
 ) -> World:
     """Generate one part with `count` of the world's `people`, independently of all other parts."""
     citizens = population(count, part, today)
-    entities = _twins(citizens, part, today, added, ambiguous=ambiguous)
+    entities = _build_entities(citizens, part, today, added, ambiguous=ambiguous)
     world = World(citizens, {}, {}, {system: {} for system in SYSTEMS})
     serializers = {name: by_system.__getitem__ for name, by_system in SERIALIZERS.items()} | {
         extra.collection: extra.speaker for extra in added
@@ -140,11 +147,16 @@ def part_world(
     return world
 
 
-def _twins(
-    citizens: list[Citizen], part: Part, today: date, added: Sequence[Added], *, ambiguous: bool
+def _build_entities(
+    citizens: list[Citizen],
+    part: WorldPart,
+    today: date,
+    added: Sequence[CustomCollection],
+    *,
+    ambiguous: bool,
 ) -> dict[str, list[Entity]]:
     count, seed = len(citizens), part.salt
-    makers = MakerFactory(seed, today)
+    makers = EntityBuilderFactory(seed, today)
     roles = assign_roles(makers.make("cast").rng, citizens)
     planted_traps = identities.plant(
         makers.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous
@@ -166,7 +178,7 @@ def _twins(
     extra = share(schedule_count, 0.11)
     new_desks = clinics.desks(maker.rng, part, extra, branches, today, clinics.EXTRA_SCHEDULE_OFFSET)
     planted_desks = clinics.desks(
-        maker.rng, part, 2 * handful(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
+        maker.rng, part, 2 * case_count(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
     )
     entities["schedules"] = schedules.schedules(maker, desks, new_desks, planted_desks, count)
     maker = makers.make("slots")
@@ -176,7 +188,7 @@ def _twins(
     new_slots = [free.pop() for _ in range(share(len(grid), 0.03))]
     # Visits must occupy their slots before the slot differences are generated.
     visit_maker = makers.make("visits")
-    booking_generator = bookings.Bookings(
+    booking_generator = bookings.VisitGenerator(
         visit_maker, VisitScheduler(visit_maker.rng, desks, free, today), roles, count
     )
     entities["visits"] = booking_generator.entities()
@@ -196,7 +208,7 @@ def _twins(
 
 
 def _clinical_records(
-    makers: MakerFactory, roles: Cast, desks: list[clinics.Desk], count: int
+    makers: EntityBuilderFactory, roles: Roles, desks: list[clinics.DoctorSchedule], count: int
 ) -> dict[str, list[Entity]]:
     """Generate one result and 1.2 vaccinations per person."""
     maker = makers.make("results")
@@ -210,7 +222,7 @@ def _clinical_records(
     }
 
 
-def _choose_patients(rng: Random, roles: Cast, count: int) -> list[Citizen]:
+def _choose_patients(rng: Random, roles: Roles, count: int) -> list[Citizen]:
     """Choose the owners of `count` records.
 
     Most are patients, but there is at least one newcomer and one unlinked person.
@@ -251,7 +263,7 @@ def _seeds(
     system: System,
     collection: str,
     id_salt: tuple[int, int],
-    part: Part,
+    part: WorldPart,
     serialize: Callable[[Record], Body],
 ) -> tuple[list[Seed], dict[str, Any]]:
     planted: dict[str, Any] = {mark: [] for mark in LISTED_MARKS}
@@ -295,7 +307,7 @@ def _count(planted: dict[str, Any], entity: Entity, system: System, *, here: boo
         planted["unlinked"] += here
 
 
-def _system_only_fields(system: System, collection: str, part: Part) -> Callable[[int], Body]:
+def _system_only_fields(system: System, collection: str, part: WorldPart) -> Callable[[int], Body]:
     """Return a generator of fields that exist only in this system. medmost's writes must preserve them."""
     first = part.global_index(0, 100 * PART_SIZE)
     if system == "gosuslugi":

@@ -6,7 +6,7 @@ from datetime import date, datetime, time, timedelta
 from random import Random
 
 from medmost_stand.world import laboratory
-from medmost_stand.world.clinics import Desk
+from medmost_stand.world.clinics import DoctorSchedule
 from medmost_stand.world.model import MOSCOW, Record
 
 CALENDAR = (
@@ -58,7 +58,12 @@ def random_past_time(rng: Random, today: date, min_days: int, max_days: int) -> 
 
 
 def result(
-    rng: Random, document_id: str, policy_number: str, desk: Desk, taken_at: datetime, issued_at: datetime
+    rng: Random,
+    document_id: str,
+    policy_number: str,
+    desk: DoctorSchedule,
+    taken_at: datetime,
+    issued_at: datetime,
 ) -> Record:
     """Generate a laboratory or diagnostic result issued by the doctor of `desk`."""
     status = "preliminary" if rng.random() < 0.05 else "cancelled" if rng.random() < 0.02 else "final"
@@ -82,7 +87,7 @@ ADULT_AGE_DAYS = 18 * 365
 
 
 def vaccination(
-    rng: Random, policy_number: str, birth_date: date, desk: Desk, last_day: date, days: int = 3000
+    rng: Random, policy_number: str, birth_date: date, desk: DoctorSchedule, last_day: date, days: int = 3000
 ) -> Record:
     """Generate an age-appropriate vaccination from the national schedule, up to `days` before `last_day`."""
     age = max(1, (last_day - birth_date).days)

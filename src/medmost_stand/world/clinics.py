@@ -12,7 +12,7 @@ from mimesis.enums import Gender
 from mimesis.locales import Locale
 
 from medmost_stand.world import identifiers, places
-from medmost_stand.world.model import MOSCOW, Part, Record
+from medmost_stand.world.model import MOSCOW, Record, WorldPart
 
 HORIZON_DAYS = 14
 """Slots are available for two weeks, starting tomorrow."""
@@ -22,7 +22,7 @@ EXTRA_SCHEDULE_OFFSET = 100_000
 
 
 @dataclass(slots=True)
-class Desk:
+class DoctorSchedule:
     """A doctor's schedule record and the duration of one appointment in minutes."""
 
     schedule: Record
@@ -43,7 +43,7 @@ class Desk:
         return {name: self.schedule.get(name) for name in names}
 
 
-def organizations(rng: Random, count: int, part: Part) -> list[Record]:
+def organizations(rng: Random, count: int, part: WorldPart) -> list[Record]:
     """Generate at least `count` organizations. Each parent is followed by its three or four branches."""
     heads = max(2, round(count / 4.5))
     numbers = identifiers.distinct(rng, heads, *part.slice(10_000, 99_000))
@@ -60,7 +60,7 @@ def organizations(rng: Random, count: int, part: Part) -> list[Record]:
     return records
 
 
-def extra_organization(rng: Random, ordinal: int, part: Part) -> Record:
+def extra_organization(rng: Random, ordinal: int, part: WorldPart) -> Record:
     """Generate a parent organization in a separate number range, for use as a planted record."""
     return _head(rng, 900 + ordinal, 200_000 + part.global_index(ordinal, 100))
 
@@ -111,7 +111,9 @@ def _contact_details(rng: Random) -> Record:
     }
 
 
-def desks(rng: Random, part: Part, count: int, clinics: list[Record], today: date, first: int) -> list[Desk]:
+def desks(
+    rng: Random, part: WorldPart, count: int, clinics: list[Record], today: date, first: int
+) -> list[DoctorSchedule]:
     """Generate `count` schedules numbered from `first`, one per doctor.
 
     The schedules are distributed round-robin over `clinics`.
@@ -137,11 +139,11 @@ def desks(rng: Random, part: Part, count: int, clinics: list[Record], today: dat
             "to_date": today + timedelta(days=rng.randrange(60, 200)),
             "self_booking": rng.random() < 0.9,
         }
-        generated.append(Desk(schedule, minutes))
+        generated.append(DoctorSchedule(schedule, minutes))
     return generated
 
 
-def slots(rng: Random, desk: Desk, today: date) -> Iterator[Record]:
+def slots(rng: Random, desk: DoctorSchedule, today: date) -> Iterator[Record]:
     """Generate a schedule's slots on four working days in the next two weeks. A few of them are closed."""
     days = [today + timedelta(days=ahead) for ahead in range(1, HORIZON_DAYS + 1)]
     working = sorted(rng.sample([day for day in days if day.weekday() < 5], 4))

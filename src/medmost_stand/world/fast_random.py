@@ -8,15 +8,15 @@ from typing import Protocol, TypeVar
 T_co = TypeVar("T_co", covariant=True)
 
 
-class Choices(Protocol[T_co]):
-    """A sequence that `Dice.choice` can choose from."""
+class Indexable(Protocol[T_co]):
+    """A sequence that `FastRandom.choice` can choose from."""
 
     def __len__(self) -> int: ...
 
     def __getitem__(self, index: int, /) -> T_co: ...
 
 
-class Dice(Random):
+class FastRandom(Random):
     """A generator that produces the same values as `Random` with the same seed.
 
     Arguments must be integers, and ranges must not be empty.
@@ -38,5 +38,5 @@ class Dice(Random):
     def randint(self, a: int, b: int) -> int:
         return a + self.below(b - a + 1)
 
-    def choice(self, seq: Choices[T_co]) -> T_co:
+    def choice(self, seq: Indexable[T_co]) -> T_co:
         return seq[self.below(len(seq))]

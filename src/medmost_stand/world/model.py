@@ -29,7 +29,7 @@ PART_SIZE = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class WorldPart:
     """One part of a large world, with its own seed and its own identifier ranges.
 
     A small world has a single part, which uses the full range of every identifier.
@@ -81,7 +81,7 @@ class Seed:
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
+class EsiaCredentials:
     """The credentials of an ESIA account."""
 
     oid: int
@@ -113,7 +113,7 @@ class Citizen:
     planted: list[str] = field(default_factory=list)
     parent_oid: int | None = None
     """For a child, the OID of the parent's account."""
-    second_account: Account | None = None
+    second_account: EsiaCredentials | None = None
     """A newer account of the same person, with a different OID and the same documents."""
 
 

@@ -11,8 +11,8 @@ from mimesis.enums import Gender
 from mimesis.locales import Locale
 
 from medmost_stand.world import identifiers
-from medmost_stand.world.fast_random import Dice
-from medmost_stand.world.model import Citizen, Part, Record
+from medmost_stand.world.fast_random import FastRandom
+from medmost_stand.world.model import Citizen, Record, WorldPart
 
 INSURERS = (
     ("77011", "АО «Страховая компания «Капитал столицы»"),
@@ -28,9 +28,9 @@ TRUSTED_SHARE = 0.72
 """The fraction of people whose ESIA account is verified."""
 
 
-def population(people: int, part: Part, today: date) -> list[Citizen]:
+def population(people: int, part: WorldPart, today: date) -> list[Citizen]:
     """Generate citizens with ESIA accounts. Policy numbers and SNILS are unique across all parts."""
-    rng = Dice(f"{part.salt}/people")
+    rng = FastRandom(f"{part.salt}/people")
     names = Names(Locale.RU, seed=part.salt)
     accounts = identifiers.distinct(rng, people, *part.slice(100_000_000, 199_999_999))
     trusted = round(people * TRUSTED_SHARE)
@@ -45,7 +45,7 @@ def population(people: int, part: Part, today: date) -> list[Citizen]:
     return citizens
 
 
-def unregistered_person(part: Part, ordinal: int, today: date, taken: set[str]) -> Citizen:
+def unregistered_person(part: WorldPart, ordinal: int, today: date, taken: set[str]) -> Citizen:
     """Generate a person outside the population, with no account, such as the holder of an invalid policy."""
     names = Names(Locale.RU, seed=part.salt + 1 + ordinal)
     rng = Random(f"{part.salt}/stranger/{ordinal}")
@@ -55,7 +55,7 @@ def unregistered_person(part: Part, ordinal: int, today: date, taken: set[str]) 
 
 
 def _citizen(
-    rng: Random, names: Names, today: date, index: int, account: int, taken: set[str], part: Part
+    rng: Random, names: Names, today: date, index: int, account: int, taken: set[str], part: WorldPart
 ) -> Citizen:
     sex: Literal["M", "F"] = "M" if rng.random() < 0.46 else "F"
     gender = Gender.MALE if sex == "M" else Gender.FEMALE
@@ -80,7 +80,7 @@ def _citizen(
 
 
 def _policy_number(
-    rng: Random, birth_date: date, sex: Literal["M", "F"], taken: set[str], part: Part, *, old: bool
+    rng: Random, birth_date: date, sex: Literal["M", "F"], taken: set[str], part: WorldPart, *, old: bool
 ) -> str:
     while True:
         if old:
@@ -103,7 +103,7 @@ def _birth_date(rng: Random, today: date) -> date:
     return date(today.year, 1, 1) - timedelta(days=int(years * 365.25))
 
 
-def renumber(rng: Random, citizen: Citizen, taken: set[str], part: Part) -> None:
+def renumber(rng: Random, citizen: Citizen, taken: set[str], part: WorldPart) -> None:
     """Assign a new policy number that matches the citizen's current birth date and sex."""
     citizen.policy_number = _policy_number(rng, citizen.birth_date, citizen.sex, taken, part, old=False)
 
@@ -135,5 +135,5 @@ def policy(rng: Random, citizen: Citizen, clinic_oid: str, today: date) -> Recor
 
 def registration(rng: Random, clinic_oid: str, today: date) -> Record:
     """Generate a policy that was issued today to a new person."""
-    owner = unregistered_person(Part(rng.randrange(2**31)), rng.randrange(900_000), today, set())
+    owner = unregistered_person(WorldPart(rng.randrange(2**31)), rng.randrange(900_000), today, set())
     return {**policy(rng, owner, clinic_oid, today), "valid_from": today}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import date, datetime, time, timedelta
 from random import Random
 
-from medmost_stand.world.clinics import Desk
+from medmost_stand.world.clinics import DoctorSchedule
 from medmost_stand.world.model import MOSCOW, Citizen, Record
 
 COMMENTS = ("Жалобы на кашель", "Повторный приём", "Нужна справка для работы", "Контроль давления")
@@ -17,7 +17,7 @@ RECENT_DAYS = 10
 class VisitScheduler:
     """An allocator of visit times. It uses each time of a schedule at most once, and only free slots."""
 
-    def __init__(self, rng: Random, desks: list[Desk], free: list[Record], today: date) -> None:
+    def __init__(self, rng: Random, desks: list[DoctorSchedule], free: list[Record], today: date) -> None:
         self.rng = rng
         self.today = today
         self._desks = desks
@@ -74,7 +74,7 @@ class VisitScheduler:
         return self._visit(citizen, desk, starts_at, starts_at + timedelta(minutes=desk.minutes), status)
 
     def _visit(
-        self, citizen: Citizen, desk: Desk, starts_at: datetime, ends_at: datetime, status: str
+        self, citizen: Citizen, desk: DoctorSchedule, starts_at: datetime, ends_at: datetime, status: str
     ) -> Record:
         schedule = desk.schedule
         self._taken.add((schedule["schedule_id"], starts_at))

@@ -47,7 +47,7 @@ from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
 from medmost.systems.http.client import SystemResponse
 from medmost.systems.signing.certificates import read_certificate, read_key
 from medmost.systems.soap.envelope import IncomingCall, Templates, build_envelope, read_message
-from medmost_stand.official import answers
+from medmost_stand.official import sample_responses
 from support.fakes.fer_hub import ANNA, CLINIC, V2, booking_env
 from support.memory.app import memory_env
 from unit.features.journal.test_journal_file import check, export_journal, sign
@@ -333,7 +333,7 @@ async def test_malformed_consent_lists_are_parsed_or_rejected(tmp_path: Path) ->
 
 async def test_malformed_dictionaries_are_parsed_or_rejected(tmp_path: Path) -> None:
     """A file is either parsed completely or rejected."""
-    posts = answers("1.2.643.5.1.13.13.11.1002")
+    posts = sample_responses("1.2.643.5.1.13.13.11.1002")
     table = "CODE,NAME\n1,Стационарно\n2,Амбулаторно\n".encode()
     samples = {"one.json": json.dumps(posts).encode(), "1.2.643.5.1.13.13.99.2.322_3.1.csv": table}
     for name, sample in samples.items():

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from typing import Any
 
-from medmost_stand.activity.reserved_patients import Played
+from medmost_stand.activity.reserved_patients import ReservedPatients
 from medmost_stand.clock import MOSCOW
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
@@ -22,7 +22,7 @@ from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.catalog import Catalog, appointment_id, short_name
-from medmost_stand.emias.portal.errors import PortalError, from_refusal
+from medmost_stand.emias.portal.errors import PortalError, from_rejection
 from medmost_stand.emias.portal.referrals import Referral, referrals_of
 from medmost_stand.emias.portal.serializers import Serializer, may_shift
 from medmost_stand.emias.portal.specialities import (
@@ -48,14 +48,14 @@ class Reservation:
     params: Params
 
 
-class Booking:
+class BookingService:
     """The booking operations.
 
     Each method takes the request parameters and returns the value of `result` or `payload`, or raises
     `PortalError`.
     """
 
-    def __init__(self, system: System, played: Played) -> None:
+    def __init__(self, system: System, played: ReservedPatients) -> None:
         self._system = system
         self._played = played
         self._reserved: dict[int, Reservation] = {}
@@ -292,7 +292,7 @@ class Booking:
         try:
             record: Record = write()
         except RequestRejected as rejection:
-            raise from_refusal(rejection) from None
+            raise from_rejection(rejection) from None
         return record
 
     def _visits(self, policy: Body) -> list[Record]:

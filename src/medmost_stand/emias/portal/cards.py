@@ -15,7 +15,7 @@ from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.errors import PortalError
-from medmost_stand.emias.portal.sessions import Sessions
+from medmost_stand.emias.portal.sessions import PortalSessions
 from medmost_stand.server.api import json_response
 from medmost_stand.server.call import Call
 
@@ -26,7 +26,7 @@ ERROR = errors.RECORD_ERROR
 class Cards:
     """Lookup of health records ("cards"). A card is represented by its policy and identified by `ehrId`."""
 
-    def __init__(self, system: System, sessions: Sessions) -> None:
+    def __init__(self, system: System, sessions: PortalSessions) -> None:
         self._system, self._sessions = system, sessions
 
     def of(self, call: Call) -> list[tuple[Mapping[str, Any], Body]]:

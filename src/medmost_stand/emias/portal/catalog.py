@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from medmost_stand.data.record import Record
-from medmost_stand.data.records import Shelf
+from medmost_stand.data.records import RecordCollection
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 
@@ -47,7 +47,7 @@ class Catalog:
 
     def __init__(self, system: System) -> None:
         self.system = system
-        self._tables: dict[str, tuple[tuple[Shelf, int, int], dict[int, Record]]] = {}
+        self._tables: dict[str, tuple[tuple[RecordCollection, int, int], dict[int, Record]]] = {}
 
     def resource(self, resource_id: int) -> Body | None:
         """Return the schedule with this `availableResourceId`, or None."""
@@ -87,7 +87,7 @@ class Catalog:
     def _find(self, collection: str, portal_id: int, get_portal_id: Callable[[Record], int]) -> Body | None:
         shelf = self.system.shelves[collection]
         newest = shelf.page(len(shelf) - 1, 1)
-        # Compare the `Shelf` object too, because resetting the simulator replaces it.
+        # Compare the `RecordCollection` object too, because resetting the simulator replaces it.
         state = (shelf, len(shelf), newest[0].stamp if newest else 0)
         cached = self._tables.get(collection)
         if cached is None or cached[0] != state:

@@ -53,7 +53,7 @@ class PortalError(Exception):
         self.status = status
 
 
-def from_refusal(rejection: RequestRejected) -> PortalError:
+def from_rejection(rejection: RequestRejected) -> PortalError:
     """Convert an EMIAS validation error to a portal error."""
     return PortalError(CODES[rejection.reason][1], rejection.text)
 

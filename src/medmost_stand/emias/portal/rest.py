@@ -13,9 +13,9 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.emias.portal import errors
-from medmost_stand.emias.portal.booking import Booking, Params
+from medmost_stand.emias.portal.booking import BookingService, Params
 from medmost_stand.emias.portal.errors import ERROR, PortalError, error_response
-from medmost_stand.emias.portal.sessions import Sessions
+from medmost_stand.emias.portal.sessions import PortalSessions
 from medmost_stand.emias.portal.specialities import grouped
 from medmost_stand.server.api import Parameter, Route, json_response
 from medmost_stand.server.call import Call
@@ -43,7 +43,7 @@ _BODY = {
 class Orchestrator:
     """The REST handlers, one for each method and version."""
 
-    def __init__(self, booking: Booking, sessions: Sessions) -> None:
+    def __init__(self, booking: BookingService, sessions: PortalSessions) -> None:
         self._booking, self._sessions = booking, sessions
         self._methods: dict[str, Callable[[Params], Any]] = {
             "getSpecialitiesInfo": lambda params: grouped(booking.specialities(params)),

@@ -13,7 +13,7 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.emias.portal import errors
-from medmost_stand.emias.portal.booking import Booking, Params
+from medmost_stand.emias.portal.booking import BookingService, Params
 from medmost_stand.emias.portal.errors import PortalError
 from medmost_stand.server.api import Route, json_response
 from medmost_stand.server.call import Call
@@ -40,7 +40,7 @@ _REQUEST = {
 class JsonRpc:
     """A single handler for all JSON-RPC methods."""
 
-    def __init__(self, booking: Booking) -> None:
+    def __init__(self, booking: BookingService) -> None:
         self._booking = booking
         self.methods: Mapping[str, Callable[[Params], Any]] = {
             "getSpecialitiesInfo": booking.specialities,

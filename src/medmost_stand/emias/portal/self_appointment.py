@@ -9,7 +9,7 @@ from typing import Any
 from aiohttp import web
 
 from medmost_stand.data.schema import Body
-from medmost_stand.emias.portal.booking import Booking, Params
+from medmost_stand.emias.portal.booking import BookingService, Params
 from medmost_stand.emias.portal.cards import ERROR, HEADER, Cards, json_or_error
 from medmost_stand.emias.portal.errors import PortalError
 from medmost_stand.server.api import Parameter, Route
@@ -38,9 +38,9 @@ _RESPONSES = {
 
 
 class SelfAppointment:
-    """The booking handlers of lk.emias.mos.ru, which use the same `Booking` as emias.info."""
+    """The booking handlers of lk.emias.mos.ru, which use the same `BookingService` as emias.info."""
 
-    def __init__(self, booking: Booking, cards: Cards) -> None:
+    def __init__(self, booking: BookingService, cards: Cards) -> None:
         self._booking, self._cards = booking, cards
         self._dialogs: dict[str, tuple[str, str]] = {}  # dialog code -> (ehrId, specialty)
         self._complaints: dict[tuple[str, str], int] = {}  # (ehrId, specialty) -> complaintId

@@ -16,7 +16,7 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.auth.tokens import Tokens
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.emias.portal import errors
 from medmost_stand.emias.portal.errors import PortalError
@@ -40,7 +40,7 @@ _LOGIN_FORM = {"type": "object", "properties": {"login": {"type": "string"}, "pa
 GRANT_ERROR = {"type": "object", "required": ["error"], "properties": {"error": {"const": "invalid_grant"}}}
 
 
-class Sessions:
+class PortalSessions:
     """The portal's authorization codes and tokens.
 
     `citizen()` identifies the owner of an access token. The `on_login` callback receives every citizen who
@@ -51,7 +51,7 @@ class Sessions:
         self,
         tokens: Tokens,
         get_population: Callable[[], Population],
-        clock: Clock,
+        clock: OffsetClock,
         on_login: Callable[[Mapping[str, Any]], None],
     ) -> None:
         self._tokens, self._clock, self._on_login = tokens, clock, on_login

@@ -11,7 +11,7 @@ from aiohttp import web
 from medmost_stand.auth.credentials import OGRN
 from medmost_stand.auth.openssl import has_gost
 from medmost_stand.auth.signature import kind_of
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.gosuslugi.esia.authorize import Parts
 from medmost_stand.gosuslugi.esia.errors import ERRORS
 from medmost_stand.gosuslugi.partners import Algorithm, InformationSystem
@@ -119,4 +119,4 @@ def _parse_system(body: dict[str, Any]) -> dict[str, Any]:
 
 
 def _bad_request(text: str, field: str) -> RequestRejected:
-    return RequestRejected(Reason.BAD_REQUEST, text, field, status=400)
+    return RequestRejected(RejectionReason.BAD_REQUEST, text, field, status=400)

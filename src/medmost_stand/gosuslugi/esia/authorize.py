@@ -21,8 +21,8 @@ from medmost_stand.gosuslugi.esia import permissions
 from medmost_stand.gosuslugi.esia.checks import Checks, Parameters, signed_strings
 from medmost_stand.gosuslugi.esia.employers import employers, legal_entities, oid_of
 from medmost_stand.gosuslugi.esia.errors import EsiaError
-from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Grants, Session
-from medmost_stand.gosuslugi.esia.pages import Pages
+from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Grants, LoginSession
+from medmost_stand.gosuslugi.esia.pages import EsiaPages
 from medmost_stand.gosuslugi.esia.scopes import (
     organization_id_in,
     parse_organization_scopes,
@@ -31,7 +31,7 @@ from medmost_stand.gosuslugi.esia.scopes import (
 )
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
 
 BROWSER_COOKIE, SESSION_COOKIE = "esia_browser", "esia_session"
@@ -49,12 +49,12 @@ MAX_CITIZENS_SCANNED = 5000
 class Parts:
     """The components shared by the ESIA endpoints."""
 
-    state: EndState
+    state: SystemState
     partners: Partners
     checks: Checks
     grants: Grants
     settings: EsiaSettings
-    pages: Pages
+    pages: EsiaPages
 
     def person(self, oid: int) -> dict[str, Any] | None:
         """Return the citizen with this OID, or None."""
@@ -154,7 +154,7 @@ class Authorization:
         )
 
     def proceed(
-        self, request_id: str, auth_request: AuthorizationRequest, session: Session | None
+        self, request_id: str, auth_request: AuthorizationRequest, session: LoginSession | None
     ) -> web.Response:
         """Redirect to the next step: login, consent, or the client with a code or an error."""
         parts = self._parts
@@ -171,7 +171,7 @@ class Authorization:
         parts.grants.remove_request(request_id)
         return redirect_to_client(auth_request, code=parts.grants.code(auth_request, session))
 
-    def auto_login(self, auth_request: AuthorizationRequest) -> Session | None:
+    def auto_login(self, auth_request: AuthorizationRequest) -> LoginSession | None:
         """Log in the `auto_login` user and grant everything that the client requested."""
         person = self._parts.state.population.by_login(self._parts.settings.auto_login or "")
         if person is None:

@@ -12,14 +12,14 @@ from medmost_stand.gosuslugi.esia.checks import Checks
 from medmost_stand.gosuslugi.esia.ext_app import ExtApp
 from medmost_stand.gosuslugi.esia.grants import Grants
 from medmost_stand.gosuslugi.esia.keys import TokenKeys
-from medmost_stand.gosuslugi.esia.login import Login
+from medmost_stand.gosuslugi.esia.login import LoginHandlers
 from medmost_stand.gosuslugi.esia.organization_rest import OrganizationRest
-from medmost_stand.gosuslugi.esia.pages import Pages
+from medmost_stand.gosuslugi.esia.pages import EsiaPages
 from medmost_stand.gosuslugi.esia.rest import PersonRest
 from medmost_stand.gosuslugi.esia.settings import ISSUER, EsiaSettings
 from medmost_stand.gosuslugi.esia.token import TokenEndpoint
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
 
 
@@ -30,7 +30,7 @@ class Esia:
     parts: Parts
     authorization: Authorization
     token: TokenEndpoint
-    login: Login
+    login: LoginHandlers
     rest: PersonRest
     organizations: OrganizationRest
     ext_app: ExtApp
@@ -42,20 +42,20 @@ class Esia:
         return web.Response(body=self.keys.archive(), content_type="application/zip")
 
 
-def build_esia(state: EndState, partners: Partners, settings: EsiaSettings) -> Esia:
+def build_esia(state: SystemState, partners: Partners, settings: EsiaSettings) -> Esia:
     """Build ESIA, and make it the issuer and signer of all tokens in `state`."""
     checks = Checks(partners, settings, state.clock)
     grants = Grants(state.system.storage, state.clock)
-    parts = Parts(state, partners, checks, grants, settings, Pages())
+    parts = Parts(state, partners, checks, grants, settings, EsiaPages())
     keys = TokenKeys(state.system.storage, partners)
     state.tokens.issuer = ISSUER
-    state.tokens.seal = keys
+    state.tokens.signer = keys
     authorization = Authorization(parts)
     return Esia(
         parts=parts,
         authorization=authorization,
         token=TokenEndpoint(parts, state.tokens),
-        login=Login(parts, authorization),
+        login=LoginHandlers(parts, authorization),
         rest=PersonRest(parts, state.tokens),
         organizations=OrganizationRest(parts, state.tokens),
         ext_app=ExtApp(partners, settings, state.tokens),

@@ -14,7 +14,7 @@ from cryptography import x509
 from multidict import MultiMapping
 
 from medmost_stand.auth.signature import certificate_hash, from_base64, kind_of, raw_signed_by, signed_by
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.gosuslugi.esia.errors import EsiaError, missing_parameter
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
@@ -61,7 +61,7 @@ class Parameters:
 class Checks:
     """Validation of OAuth requests against the registry of client systems."""
 
-    def __init__(self, partners: Partners, settings: EsiaSettings, clock: Clock) -> None:
+    def __init__(self, partners: Partners, settings: EsiaSettings, clock: OffsetClock) -> None:
         self._partners = partners
         self._settings = settings
         self._clock = clock

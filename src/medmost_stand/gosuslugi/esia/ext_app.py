@@ -7,7 +7,7 @@ from aiohttp import web
 
 from medmost_stand.auth.signature import from_base64, kind_of, signed_by
 from medmost_stand.auth.tokens import Tokens, bearer
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.gosuslugi.esia.settings import EsiaSettings
 from medmost_stand.gosuslugi.partners import Partners
 from medmost_stand.server.api import json_response
@@ -53,11 +53,11 @@ class ExtApp:
         claims = self._tokens.claims(bearer(request.headers.get("Authorization")))
         system = self._partners.by_mnemonic(claims.client)
         if system is None or not system.allowed or claims.subject is not None or claims.scopes:
-            raise RequestRejected(Reason.TOKEN_FOREIGN, "Доступ запрещен для системы")
+            raise RequestRejected(RejectionReason.TOKEN_FOREIGN, "Доступ запрещен для системы")
         return claims.client
 
 
 def _not_authenticated(reason: str) -> RequestRejected:
     return RequestRejected(
-        Reason.CREDENTIALS_WRONG, f"Не удалось аутентифицировать систему-клиента: {reason}"
+        RejectionReason.CREDENTIALS_WRONG, f"Не удалось аутентифицировать систему-клиента: {reason}"
     )

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import orjson
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.storage import Storage
 from medmost_stand.gosuslugi.esia.permissions import Permission
 
@@ -40,7 +40,7 @@ class AuthorizationRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class Session:
+class LoginSession:
     """A user's login session on the ESIA pages."""
 
     oid: int
@@ -72,12 +72,12 @@ class Grants:
     the simulator's state.
     """
 
-    def __init__(self, storage: Storage, clock: Clock) -> None:
+    def __init__(self, storage: Storage, clock: OffsetClock) -> None:
         self._storage = storage
         self._clock = clock
         self._requests: OrderedDict[str, AuthorizationRequest] = OrderedDict()
         self._codes: OrderedDict[str, Grant] = OrderedDict()
-        self._sessions: OrderedDict[str, Session] = OrderedDict()
+        self._sessions: OrderedDict[str, LoginSession] = OrderedDict()
         self._refresh = self._load(_REFRESH_PREFIX)
         self._consents = self._load(_CONSENT_PREFIX)
 
@@ -100,9 +100,9 @@ class Grants:
 
     def log_in(self, oid: int) -> str:
         """Create a session and return the value of its cookie."""
-        return _put(self._sessions, Session(oid, int(self._clock.seconds())))
+        return _put(self._sessions, LoginSession(oid, int(self._clock.seconds())))
 
-    def session(self, cookie: str) -> Session | None:
+    def session(self, cookie: str) -> LoginSession | None:
         """Return the session for a cookie, or None if it is unknown or expired."""
         session = self._sessions.get(cookie)
         if session is None or session.at + SESSION_SECONDS < self._clock.seconds():
@@ -113,7 +113,7 @@ class Grants:
         """End a session."""
         self._sessions.pop(cookie, None)
 
-    def consent(self, auth_request: AuthorizationRequest, session: Session) -> None:
+    def consent(self, auth_request: AuthorizationRequest, session: LoginSession) -> None:
         """Record the user's consent to a request, in addition to earlier consent for the same client."""
         previous = self.consent_of(auth_request.client, session.oid)
         scopes = dict.fromkeys((*(previous.scopes if previous else ()), *auth_request.scopes))
@@ -162,7 +162,7 @@ class Grants:
             for permission in auth_request.permissions
         )
 
-    def code(self, auth_request: AuthorizationRequest, session: Session) -> str:
+    def code(self, auth_request: AuthorizationRequest, session: LoginSession) -> str:
         """Issue a single-use authorization code for the request."""
         consent = self.consent_of(auth_request.client, session.oid)
         requested = {permission.sysname for permission in auth_request.permissions}
@@ -204,7 +204,7 @@ class Grants:
     def _grant(
         self,
         auth_request: AuthorizationRequest,
-        session: Session,
+        session: LoginSession,
         scopes: tuple[str, ...],
         permissions: tuple[dict[str, Any], ...],
         expires: float,

@@ -20,7 +20,7 @@ from medmost_stand.gosuslugi.esia.authorize import (
     redirect_with_error,
 )
 from medmost_stand.gosuslugi.esia.errors import EsiaError
-from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, Session
+from medmost_stand.gosuslugi.esia.grants import AuthorizationRequest, LoginSession
 from medmost_stand.gosuslugi.esia.pages import style
 from medmost_stand.gosuslugi.esia.permissions import Permission
 from medmost_stand.gosuslugi.esia.persons import is_verified
@@ -32,7 +32,7 @@ _MAX_LISTED_USERS = 8
 _EXPIRED_MESSAGE = ("Запрос на вход устарел", "Вернитесь на сайт, с которого пришли, и войдите заново.")
 
 
-class Login:
+class LoginHandlers:
     """Request handlers of the pages.
 
     A pending authorization request is identified by its random ID and the cookie of the browser that sent
@@ -154,7 +154,7 @@ class Login:
     def _pending_request(self, call: Call, request_id: str) -> AuthorizationRequest | None:
         return self._parts.grants.get_request(request_id, call.request.cookies.get(BROWSER_COOKIE, ""))
 
-    def _session(self, call: Call) -> Session | None:
+    def _session(self, call: Call) -> LoginSession | None:
         return self._parts.grants.session(call.request.cookies.get(SESSION_COOKIE, ""))
 
     def _client_name(self, client: str) -> str:

@@ -9,7 +9,7 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.auth.tokens import Claims, Tokens, bearer
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia import employers
 from medmost_stand.gosuslugi.esia.authorize import Parts
@@ -67,7 +67,7 @@ class OrganizationRest:
         for element in self._elements(organization, name):
             if str(element["id"]) == element_id:
                 return _json(element)
-        raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
+        raise RequestRejected(RejectionReason.NO_SUCH_ADDRESS, "Такой записи нет")
 
     async def groups(self, call: Call) -> web.Response:
         """Return the groups that the token's user belongs to at their employer."""

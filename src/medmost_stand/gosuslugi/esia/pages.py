@@ -16,7 +16,7 @@ from medmost_stand.gosuslugi.esia.errors import EsiaError
 _HTML = Path(__file__).with_name("html")
 
 
-class Pages:
+class EsiaPages:
     """A template renderer with no business logic."""
 
     def __init__(self) -> None:

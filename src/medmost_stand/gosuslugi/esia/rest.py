@@ -10,7 +10,7 @@ import orjson
 from aiohttp import web
 
 from medmost_stand.auth.tokens import Claims, Tokens, bearer
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.esia import documents, employers, persons
 from medmost_stand.gosuslugi.esia.authorize import Parts
@@ -23,9 +23,9 @@ from medmost_stand.worlds import Population
 _EMBED = re.compile(r"\(?([^()]*)\)?")
 _VERSION = re.compile(r"-\d+$")
 _MESSAGES = {
-    Reason.TOKEN_MISSING: "SecurityErrorEnum.invalidToken",
-    Reason.TOKEN_INVALID: "SecurityErrorEnum.invalidToken",
-    Reason.TOKEN_EXPIRED: "SecurityErrorEnum.expiredToken",
+    RejectionReason.TOKEN_MISSING: "SecurityErrorEnum.invalidToken",
+    RejectionReason.TOKEN_INVALID: "SecurityErrorEnum.invalidToken",
+    RejectionReason.TOKEN_EXPIRED: "SecurityErrorEnum.expiredToken",
 }
 _KID_SCOPES = frozenset(
     "kid_fullname kid_birthdate kid_gender kid_snils kid_inn kid_birth_cert_doc kid_medical_doc".split()
@@ -91,7 +91,7 @@ class PersonRest:
         for element in self._elements(claims, citizen, name):
             if str(element["id"]) == element_id:
                 return _json(element)
-        raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такой записи нет")
+        raise RequestRejected(RejectionReason.NO_SUCH_ADDRESS, "Такой записи нет")
 
     async def digital(self, call: Call) -> web.Response:
         """Return a JSON array of digital profile documents of one type. The type is lowercase in the URL."""
@@ -111,7 +111,7 @@ class PersonRest:
         if claims.subject is None:
             raise not_allowed()  # An organization's token does not grant access to personal data.
         if person is None:
-            raise RequestRejected(Reason.TOKEN_INVALID, _MESSAGES[Reason.TOKEN_INVALID])
+            raise RequestRejected(RejectionReason.TOKEN_INVALID, _MESSAGES[RejectionReason.TOKEN_INVALID])
         if str(claims.subject) != oid:
             raise not_allowed()
         return claims, person
@@ -127,7 +127,7 @@ class PersonRest:
     def _elements(self, claims: Claims, citizen: Citizen, name: str) -> list[Body]:
         accepted_scopes = COLLECTION_SCOPES.get(name)
         if accepted_scopes is None:
-            raise RequestRejected(Reason.NO_SUCH_ADDRESS, "Такого раздела нет")
+            raise RequestRejected(RejectionReason.NO_SUCH_ADDRESS, "Такого раздела нет")
         if not accepted_scopes & claims.scopes:
             raise not_allowed()
         builders: dict[str, Callable[[], list[Body]]] = {
@@ -178,7 +178,7 @@ class PersonRest:
 def _embedded(call: Call) -> list[str]:
     match = _EMBED.fullmatch(call.request.query.get("embed", "").strip())
     if match is None:
-        raise RequestRejected(Reason.BAD_REQUEST, "embed: нужен список в скобках", "embed")
+        raise RequestRejected(RejectionReason.BAD_REQUEST, "embed: нужен список в скобках", "embed")
     return [_VERSION.sub("", name.strip()) for name in match[1].split(",") if name.strip()]
 
 
@@ -189,7 +189,9 @@ def embeds_elements(call: Call) -> bool:
 
 def not_allowed() -> RequestRejected:
     """Return the error for data that the token does not grant access to."""
-    return RequestRejected(Reason.NOT_ALLOWED, "SecurityErrorEnum.scopeNotAllowed", code="ESIA-005029")
+    return RequestRejected(
+        RejectionReason.NOT_ALLOWED, "SecurityErrorEnum.scopeNotAllowed", code="ESIA-005029"
+    )
 
 
 def _json(body: Body) -> web.Response:

@@ -215,7 +215,7 @@ class TokenEndpoint:
             "urn:esia:sbj": subject,
             "jti": str(uuid.uuid4()),
         }
-        return self._tokens.sealed(system.mnemonic, claims, "id")
+        return self._tokens.sign_claims(system.mnemonic, claims, "id")
 
 
 def _required_parameters(grant_type: str, version: int) -> list[str]:

@@ -10,19 +10,19 @@ from typing import Any
 from aiohttp import web
 from lxml import etree
 
-from medmost_stand.activity.user_writes import PersonDesk
+from medmost_stand.activity.user_writes import UserWriter
 from medmost_stand.data.effects import Actor
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.rules import PERSON
 from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.fer.client import HubSession, text_of
-from medmost_stand.gosuslugi.fer.troubles import HubFaultInjector
+from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from medmost_stand.gosuslugi.portal.account import HOME, Cabinet
 from medmost_stand.gosuslugi.portal.booking import DAYS, Choice
 from medmost_stand.gosuslugi.remd.registry import DocumentRegister
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens
+from medmost_stand.server.screens import Form, PageRenderer
 from medmost_stand.world.actions.base import CANCEL_REASONS
 
 ADDRESS = "/fer/ErWebService"
@@ -33,15 +33,15 @@ class HubCabinet(Cabinet):
 
     def __init__(
         self,
-        state: EndState,
-        desk: PersonDesk,
+        state: SystemState,
+        desk: UserWriter,
         register: DocumentRegister,
-        screens: Screens,
+        screens: PageRenderer,
         console_url: str,
-        troubles: HubFaultInjector,
+        hub_faults: HubFaultInjector,
     ) -> None:
         super().__init__(state, desk, register, screens, console_url)
-        self._faults = troubles
+        self._faults = hub_faults
         self._clinic_url = console_url.rstrip("/") + ADDRESS
 
     # ------------------------------------------------------------ pages
@@ -49,7 +49,7 @@ class HubCabinet(Cabinet):
         """Show the first booking step: choose a clinic."""
         citizen, problem, choices = self._current_citizen(call), None, list[Choice]()
         try:
-            response = await (await self._start_session(citizen)).ask(
+            response = await (await self._start_session(citizen)).call_method(
                 "GetMOInfoExtended", {"Booking_Type": "APPOINTMENT"}
             )
             choices = [
@@ -58,7 +58,7 @@ class HubCabinet(Cabinet):
             ]
         except RequestRejected as rejection:
             problem = rejection.text
-        return self._screens.shown(
+        return self._screens.render(
             call, "booking.html", citizen=citizen, step="clinic", choices=choices, problem=problem
         )
 
@@ -72,7 +72,7 @@ class HubCabinet(Cabinet):
                 Choice(_doctor_key(doctor), _short_name(doctor), f"дней со свободным временем: {days}")
             )
         values: dict[str, Any] = {"oid": oid, "clinic": self._booking.clinic(oid), "step": "speciality"}
-        return self._screens.shown(
+        return self._screens.render(
             call, "booking.html", citizen=citizen, choices=sorted(by_position.items()), **values
         )
 
@@ -89,7 +89,7 @@ class HubCabinet(Cabinet):
         days: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
         try:
             query = {"Specialist_SNILS": text_of(doctor, "SNILS"), "MO_OID": oid}
-            for slot in (await dialogue.ask("GetScheduleInfo", query)).iter("{*}Slots"):
+            for slot in (await dialogue.call_method("GetScheduleInfo", query)).iter("{*}Slots"):
                 starts = datetime.fromisoformat(text_of(slot, "VisitTime"))
                 value = f"{text_of(slot, 'Slot_Id')} {starts:%d.%m.%Y %H:%M}"
                 days[f"{starts:%d.%m.%Y}, {DAYS[starts.weekday()]}"].append((f"{starts:%H:%M}", value))
@@ -101,7 +101,7 @@ class HubCabinet(Cabinet):
             "speciality": post,
             "comment": comment,
         }
-        return self._screens.shown(
+        return self._screens.render(
             call,
             "booking.html",
             status,
@@ -124,7 +124,7 @@ class HubCabinet(Cabinet):
             dialogue = await self._start_session(citizen)
             post, doctor = await self._doctor(dialogue, oid, call.id)
             request = {"Slot_Id": slot, "MO_OID": oid}
-            response = await self._faults.ask(
+            response = await self._faults.call_method(
                 dialogue, "CreateAppointment", request, str(citizen["policy_number"])
             )
         except RequestRejected as rejection:
@@ -139,7 +139,7 @@ class HubCabinet(Cabinet):
             "Статус записи": "Записан",
             "Кем записан": "Пациент",
         }
-        self._state.system.keep("visits", text_of(response, "Book_Id_Mis"), visit, Actor(PERSON))
+        self._state.system.put_external("visits", text_of(response, "Book_Id_Mis"), visit, Actor(PERSON))
         await self._state.system.storage.committed()
         return self._screens.done(call, f"{HOME}/health", f"Вы записаны: {starts}, {visit['Врач']}")
 
@@ -149,9 +149,9 @@ class HubCabinet(Cabinet):
         reason = fields.get("reason") or CANCEL_REASONS[0]
         request = {"Book_Id_Mis": call.id, "Canceled_Reason": "CANCELED_BY_PATIENT"}
         patient = str(visit.get("Номер полиса", ""))
-        await self._faults.ask(HubSession(self._clinic_url), "CancelAppointment", request, patient)
+        await self._faults.call_method(HubSession(self._clinic_url), "CancelAppointment", request, patient)
         canceled = visit | {"Статус записи": "Отменена", "Причина отмены": reason}
-        self._state.system.put_whole("visits", call.id, canceled, Actor(PERSON))
+        self._state.system.put_unchecked("visits", call.id, canceled, Actor(PERSON))
         await self._state.system.storage.committed()
         return self._screens.done(
             call, f"{HOME}/health", f"Запись отменена: {visit.get('Начало приёма', '')}"
@@ -171,18 +171,20 @@ class HubCabinet(Cabinet):
             "Birth_Date": f"{year}-{month}-{day}",
         }
         dialogue = HubSession(self._clinic_url)
-        await dialogue.ask("GetPatientInfo", {"Patient_Data": patient, "Pass_referral": "0"})
+        await dialogue.call_method("GetPatientInfo", {"Patient_Data": patient, "Pass_referral": "0"})
         return dialogue
 
     async def _free_doctors(self, dialogue: HubSession, oid: str) -> list[tuple[str, etree._Element]]:
         """Return (position name, doctor) for each doctor with free slots."""
         available = []
-        for post in (await dialogue.ask("GetServicePostSpecsInfo", {"MO_Id": oid})).findall(".//{*}Post"):
+        for post in (await dialogue.call_method("GetServicePostSpecsInfo", {"MO_Id": oid})).findall(
+            ".//{*}Post"
+        ):
             query = {
                 "Service_Posts": {"Post": {"Post_Id": text_of(post, "Post_Id")}},
                 "MO_OID_List": {"MO_OID": oid},
             }
-            doctors = (await dialogue.ask("GetMOResourceInfo", query)).iter("{*}Resource")
+            doctors = (await dialogue.call_method("GetMOResourceInfo", query)).iter("{*}Resource")
             free = [resource for resource in doctors if resource.find(".//{*}Available_Date") is not None]
             available += [(text_of(post, "Post_Name"), doctor) for doctor in free]
         return available
@@ -192,7 +194,9 @@ class HubCabinet(Cabinet):
         for post, doctor in await self._free_doctors(dialogue, oid):
             if _doctor_key(doctor) == key:
                 return post, doctor
-        raise RequestRejected(Reason.NOT_FOUND, "У этого врача больше нет свободного времени", status=404)
+        raise RequestRejected(
+            RejectionReason.NOT_FOUND, "У этого врача больше нет свободного времени", status=404
+        )
 
 
 def _doctor_key(doctor: etree._Element) -> str:

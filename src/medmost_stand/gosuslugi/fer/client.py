@@ -9,7 +9,7 @@ from typing import Any
 import aiohttp
 from lxml import etree
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.gosuslugi.fer.envelope import V2, build_request
 
 TIMEOUT_SECONDS = 15.0
@@ -23,7 +23,7 @@ class HubSession:
     def __init__(self, address: str) -> None:
         self._address, self._session = address, str(uuid.uuid4())
 
-    async def ask(
+    async def call_method(
         self,
         method: str,
         fields: Mapping[str, Any],
@@ -45,11 +45,15 @@ class HubSession:
             ):
                 envelope = etree.fromstring(await response.read(), etree.XMLParser(resolve_entities=False))
         except (aiohttp.ClientError, TimeoutError, etree.XMLSyntaxError):
-            raise RequestRejected(Reason.UNAVAILABLE, UNAVAILABLE_MESSAGE) from None
+            raise RequestRejected(RejectionReason.UNAVAILABLE, UNAVAILABLE_MESSAGE) from None
         if text_of(envelope, "Status_Code") not in ("", "SUCCESS"):  # as clients of the live services read it
-            raise RequestRejected(Reason.SLOT_TAKEN, text_of(envelope, "Comment") or UNAVAILABLE_MESSAGE)
+            raise RequestRejected(
+                RejectionReason.SLOT_TAKEN, text_of(envelope, "Comment") or UNAVAILABLE_MESSAGE
+            )
         if envelope.find(".//{*}errorCode") is not None or envelope.find(".//{*}Fault") is not None:
-            raise RequestRejected(Reason.SLOT_TAKEN, text_of(envelope, "errorMessage") or UNAVAILABLE_MESSAGE)
+            raise RequestRejected(
+                RejectionReason.SLOT_TAKEN, text_of(envelope, "errorMessage") or UNAVAILABLE_MESSAGE
+            )
         return envelope
 
 

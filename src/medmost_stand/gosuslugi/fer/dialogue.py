@@ -5,7 +5,7 @@ from __future__ import annotations
 import uuid
 from dataclasses import dataclass
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.schema import Body
 
 SESSION_LIFETIME_SECONDS = 15 * 60  # assumed, because the real session lifetime is not published
@@ -34,11 +34,11 @@ class BookingSession:
 class BookingSessions:
     """Sessions by `Session_ID`. The client chooses the ID, and `GetPatientInfo` starts the session."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: OffsetClock) -> None:
         self._clock = clock
         self._sessions: dict[str, BookingSession] = {}
 
-    def begin(self, session_id: str, policy: Body) -> BookingSession:
+    def start(self, session_id: str, policy: Body) -> BookingSession:
         now = self._clock.seconds()
         if len(self._sessions) >= CLEANUP_THRESHOLD:
             self._sessions = {

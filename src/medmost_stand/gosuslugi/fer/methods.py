@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from datetime import date, datetime
 from typing import Any
 
-from medmost_stand.activity.user_writes import PersonDesk
+from medmost_stand.activity.user_writes import UserWriter
 from medmost_stand.clock import MOSCOW
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
@@ -26,7 +26,7 @@ from medmost_stand.gosuslugi.fer.dialogue import (
     FerError,
 )
 from medmost_stand.gosuslugi.fer.envelope import V1, SoapRequest
-from medmost_stand.gosuslugi.portal.booking import Booking
+from medmost_stand.gosuslugi.portal.booking import BookingQueries
 
 ResponseFields = dict[str, Any]
 SUCCESS = {"Status": {"Status_Code": "SUCCESS"}}
@@ -37,9 +37,9 @@ STATUSES = {"ARRIVED": "Прибыл", "DONE": "Завершён", "NOSHOW": "Н
 class Methods:
     """The booking methods. `table` maps each method name to its handler."""
 
-    def __init__(self, system: System, desk: PersonDesk) -> None:
+    def __init__(self, system: System, desk: UserWriter) -> None:
         self._system, self._desk = system, desk
-        self._booking = Booking(system)
+        self._booking = BookingQueries(system)
         self._dialogues = BookingSessions(system.clock)
         self.table: Mapping[str, Callable[[SoapRequest], ResponseFields]] = {
             "GetPatientInfo": self.patient,
@@ -79,7 +79,7 @@ class Methods:
             if (not birth_date or _iso_date(policy.get("Дата рождения")) == birth_date) and _matches_identity(
                 policy, identity
             ):
-                dialogue = self._dialogues.begin(request.text("Session_ID"), policy)
+                dialogue = self._dialogues.start(request.text("Session_ID"), policy)
                 return {"Session_ID": request.text("Session_ID"), "Patient_Id": dialogue.patient_id}
         raise FerError(NO_DATA, "Пациент с такими данными не найден")
 
@@ -301,7 +301,7 @@ class HubMethods:
         body = record.fields() | {"Статус записи": status}
         if request.text("Comment"):
             body["Причина отмены"] = request.text("Comment")
-        self._system.put_whole("visits", record.id, body, Actor("medmost"))
+        self._system.put_unchecked("visits", record.id, body, Actor("medmost"))
         return {**SUCCESS, "Book_Id_Mis": record.id}
 
     async def committed(self) -> None:

@@ -106,8 +106,8 @@ class FerService:
         )
 
 
-def _error(request: SoapRequest, refused: FerError) -> dict[str, object]:
-    detail = {"errorCode": refused.code, "errorMessage": refused.text}
+def _error(request: SoapRequest, error: FerError) -> dict[str, object]:
+    detail = {"errorCode": error.code, "errorMessage": error.text}
     return {"Session_ID": request.text("Session_ID"), "Error": {"errorDetail": detail}}
 
 

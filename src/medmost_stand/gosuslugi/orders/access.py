@@ -12,9 +12,9 @@ from collections import Counter
 from aiohttp import web
 
 from medmost_stand.auth.tokens import Claims, Tokens, bearer
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.gosuslugi.orders.services import DEPARTMENT, Service, service_of
 from medmost_stand.gosuslugi.orders.settings import OrderSettings, order_error
@@ -31,7 +31,9 @@ _WINDOW_LIMITS = {3600: 120_000, 86_400: 2_880_000}
 class OrderAccess:
     """Access control for the order API. `gate` runs before every request."""
 
-    def __init__(self, partners: Partners, tokens: Tokens, settings: OrderSettings, clock: Clock) -> None:
+    def __init__(
+        self, partners: Partners, tokens: Tokens, settings: OrderSettings, clock: OffsetClock
+    ) -> None:
         self._partners = partners
         self._tokens = tokens
         self._settings = settings
@@ -128,7 +130,7 @@ def can_view(claims: Claims, record: Record) -> bool:
 def check_can_view(claims: Claims, record: Record) -> None:
     """Reject a deleted order with NOT_FOUND, and a token without access to it with `order_access`."""
     if record.deleted:
-        raise RequestRejected(Reason.NOT_FOUND, "Заявление удалено")
+        raise RequestRejected(RejectionReason.NOT_FOUND, "Заявление удалено")
     if not can_view(claims, record):
         raise order_error("order_access")
 

@@ -37,22 +37,22 @@ TITLES: dict[str, str] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class ArchiveValidation:
     """The validation result: `DONE` or a final error code, and the extracted files by name."""
 
     code: str
     files: dict[str, bytes]
 
 
-async def validate_archive(archive: bytes, *, signed: bool, snils: str | None) -> Verdict:
+async def validate_archive(archive: bytes, *, signed: bool, snils: str | None) -> ArchiveValidation:
     """Validate an archive for the applicant with this SNILS. `signed` means that a signature is required."""
     try:
         files = _extract(archive)
     except zipfile.BadZipFile:
-        return Verdict("INVALID_FILES_STRUCTURE", {})
+        return ArchiveValidation("INVALID_FILES_STRUCTURE", {})
     if files is None:
-        return Verdict("LIMITATION_EXCEPTION", {})
-    return Verdict(await _processing_code(files, signed=signed, snils=snils), files)
+        return ArchiveValidation("LIMITATION_EXCEPTION", {})
+    return ArchiveValidation(await _processing_code(files, signed=signed, snils=snils), files)
 
 
 async def _processing_code(files: dict[str, bytes], *, signed: bool, snils: str | None) -> str:

@@ -20,7 +20,7 @@ from medmost_stand.gosuslugi.orders.push import PushCalls
 from medmost_stand.gosuslugi.orders.rules import Orders
 from medmost_stand.gosuslugi.orders.settings import OrderSettings, order_limit
 from medmost_stand.gosuslugi.partners import Partners
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class OrderApi:
             await task
 
 
-def build_orders(state: EndState, partners: Partners, orders: Orders, limit: int) -> OrderApi:
+def build_orders(state: SystemState, partners: Partners, orders: Orders, limit: int) -> OrderApi:
     """Build the order API, and configure `orders` to record the owner of each citizen's order."""
     system, clock, settings = state.system, state.clock, OrderSettings(calls_a_minute=order_limit(limit))
 

@@ -11,10 +11,10 @@ from collections.abc import Callable
 from typing import Any
 
 from medmost_stand.auth.tokens import Claims
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.orders.rules import Orders, order_time
@@ -52,7 +52,7 @@ class OrderFactory:
     """A factory for the portal's draft orders and their attachment lists."""
 
     def __init__(
-        self, system: System, orders: Orders, clock: Clock, population: Callable[[], Population]
+        self, system: System, orders: Orders, clock: OffsetClock, population: Callable[[], Population]
     ) -> None:
         self._system = system
         self._orders = orders
@@ -123,9 +123,9 @@ class OrderFactory:
         order: dict[str, Any] = self._system.get("requests", order_id).fields()["order"]
         order[field] = rows
         order["hasResult"] = field == "orderResponseFiles" or bool(order.get("hasResult"))
-        return self._system.put_whole("requests", order_id, {"order": order}, actor)
+        return self._system.put_unchecked("requests", order_id, {"order": order}, actor)
 
     def _check_policy(self, number: object) -> None:
         if not isinstance(number, str) or not self._system.shelves["policies"].named(number):
             text = "Поле «policyNumber»: такого полиса в системе нет"
-            raise RequestRejected(Reason.UNKNOWN_REFERENCE, text, "policyNumber")
+            raise RequestRejected(RejectionReason.UNKNOWN_REFERENCE, text, "policyNumber")

@@ -14,7 +14,7 @@ from medmost_stand.auth.tokens import Claims
 from medmost_stand.clock import MOSCOW
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.orders.access import OrderAccess, can_view, check_applicant, check_can_view
 from medmost_stand.gosuslugi.orders.creation import OrderFactory, parse_meta
@@ -79,7 +79,7 @@ class OrderCalls:
         try:
             self._orders.cancel(call.id, Actor(call.client))
         except RequestRejected as rejection:
-            if rejection.reason is Reason.CANCEL_NOT_ALLOWED:
+            if rejection.reason is RejectionReason.CANCEL_NOT_ALLOWED:
                 raise RequestRejected(rejection.reason, rejection.text, status=405) from None
             raise
         await self._system.storage.committed()
@@ -95,7 +95,7 @@ class OrderCalls:
             order_id.isascii() and order_id.isdigit() and len(order_id) < 19 for order_id in order_ids
         ):
             raise RequestRejected(
-                Reason.BAD_REQUEST, "orderIds: нужны номера заявлений через запятую", "orderIds"
+                RejectionReason.BAD_REQUEST, "orderIds: нужны номера заявлений через запятую", "orderIds"
             )
         return _page(call, [self._status(claims, order_id) for order_id in order_ids])
 
@@ -139,7 +139,7 @@ class OrderCalls:
                 ids = {str(row["id"]) for row in record.fields()["order"]["statuses"]}
                 if object_id in ids:
                     return record
-        raise RequestRejected(Reason.NOT_FOUND, "Такого заявления нет")
+        raise RequestRejected(RejectionReason.NOT_FOUND, "Такого заявления нет")
 
     def _status(self, claims: Claims, order_id: str) -> _StatusRow:
         record = self._system.shelves["requests"].records.get(order_id)
@@ -178,7 +178,7 @@ def _moscow_time(text: str) -> str:
         return timestamp.astimezone(MOSCOW).replace(tzinfo=None).isoformat(timespec="milliseconds")
     except (ValueError, OverflowError):
         message = "updatedAfter: нужно московское время ГГГГ-ММ-ДДTЧЧ:ММ:СС.ССС"
-        raise RequestRejected(Reason.BAD_REQUEST, message, "updatedAfter") from None
+        raise RequestRejected(RejectionReason.BAD_REQUEST, message, "updatedAfter") from None
 
 
 def _status_of(record: Record) -> dict[str, object]:
@@ -196,7 +196,7 @@ def _page(call: Call, rows: list[_StatusRow]) -> web.Response:
     if not all(number.isascii() and number.isdigit() and len(number) < 10 for number in numbers) or not int(
         numbers[1]
     ):
-        raise RequestRejected(Reason.BAD_REQUEST, "pageNum и pageSize: нужны числа", "pageNum")
+        raise RequestRejected(RejectionReason.BAD_REQUEST, "pageNum и pageSize: нужны числа", "pageNum")
     page, size = int(numbers[0]), int(numbers[1])
     content = rows[page * size : (page + 1) * size]
     return json_response(orjson.dumps({"count": len(content), "totalCount": len(rows), "content": content}))

@@ -14,11 +14,11 @@ from typing import Any
 
 import orjson
 
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.schema import Body
 from medmost_stand.data.storage import Storage
-from medmost_stand.gosuslugi.orders.archive import TITLES, Verdict
+from medmost_stand.gosuslugi.orders.archive import TITLES, ArchiveValidation
 from medmost_stand.gosuslugi.orders.creation import OrderFactory
 from medmost_stand.gosuslugi.orders.files import RESULT, RESULT_NAME, OrderFiles, result_row
 from medmost_stand.gosuslugi.orders.rules import Orders
@@ -59,7 +59,7 @@ class OrderProcessor:
         factory: OrderFactory,
         files: OrderFiles,
         storage: Storage,
-        clock: Clock,
+        clock: OffsetClock,
         settings: OrderSettings,
     ) -> None:
         self._orders = orders
@@ -71,7 +71,9 @@ class OrderProcessor:
         rows = storage.read("SELECT name, value FROM meta WHERE name GLOB ?", (_META + "*",))
         self._progress = {name[len(_META) :]: _Progress(**orjson.loads(value)) for name, value in rows}
 
-    def start(self, order_id: str, verdict: Verdict, service: Service, client: str, *, drafted: bool) -> None:
+    def start(
+        self, order_id: str, verdict: ArchiveValidation, service: Service, client: str, *, drafted: bool
+    ) -> None:
         """Start processing an order. If the delay is 0, processing finishes before this returns.
 
         `drafted` means that the order was first created as a draft.

@@ -9,13 +9,13 @@ from aiohttp import BodyPartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from medmost_stand.auth.tokens import Claims
-from medmost_stand.clock import Clock
+from medmost_stand.clock import OffsetClock
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.orders.access import OrderAccess, check_applicant
-from medmost_stand.gosuslugi.orders.archive import MAX_ARCHIVE_BYTES, Verdict, validate_archive
+from medmost_stand.gosuslugi.orders.archive import MAX_ARCHIVE_BYTES, ArchiveValidation, validate_archive
 from medmost_stand.gosuslugi.orders.creation import OrderFactory, parse_meta
 from medmost_stand.gosuslugi.orders.files import REQUEST, OrderFiles, request_rows
 from medmost_stand.gosuslugi.orders.processing import OrderProcessor
@@ -61,7 +61,7 @@ class PushCalls:
         processor: OrderProcessor,
         files: OrderFiles,
         settings: OrderSettings,
-        clock: Clock,
+        clock: OffsetClock,
     ) -> None:
         self._system = system
         self._access = access
@@ -140,7 +140,7 @@ class PushCalls:
         snils = None if person is None else person["snils"]
         verdict = await validate_archive(archive, signed=service.signed, snils=snils)
         if person is not None and not person["trusted"]:
-            verdict = Verdict("CREATE_ORDER_FORBIDDEN", {})
+            verdict = ArchiveValidation("CREATE_ORDER_FORBIDDEN", {})
         actor = Actor(claims.client)
         if verdict.code == "DONE":
             for name, data in verdict.files.items():

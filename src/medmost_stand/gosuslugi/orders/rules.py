@@ -7,10 +7,10 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
-from medmost_stand.clock import MOSCOW, Clock
+from medmost_stand.clock import MOSCOW, OffsetClock
 from medmost_stand.data.effects import Actor
 from medmost_stand.data.record import Record
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 from medmost_stand.gosuslugi.orders.services import DEPARTMENT, DEPARTMENT_NAME
@@ -51,14 +51,14 @@ def parse_time(value: object) -> datetime:
             raise ValueError("zone")
     except ValueError:
         text = "Поле «at»: нужно московское время ДД.ММ.ГГГГ ЧЧ:ММ или ISO со смещением"
-        raise RequestRejected(Reason.INVALID_FIELD, text, "at") from None
+        raise RequestRejected(RejectionReason.INVALID_FIELD, text, "at") from None
     return timestamp
 
 
 class Orders:
     """Operations on the portal's orders, which are stored in the `requests` collection."""
 
-    def __init__(self, system: System, clock: Clock) -> None:
+    def __init__(self, system: System, clock: OffsetClock) -> None:
         self._system = system
         self._clock = clock
         self.owner_of: Callable[[str], int | None] = lambda _: None  # Maps a policy number to an OID.
@@ -117,13 +117,13 @@ class Orders:
         extra_fields = {"comment": comment, "hasResult": "Y" if order.get("orderResponseFiles") else "N"}
         rows[-1] = _with_recorded_fields(rows[-1]) | extra_fields | {"sender": order["stateStructureName"]}
         _update_current_status(order)
-        return self._system.put_whole("requests", record_id, {"order": order}, actor)
+        return self._system.put_unchecked("requests", record_id, {"order": order}, actor)
 
     def add_status(self, record_id: str, body: Body, expected: int | None, actor: Actor) -> Record:
         """Append a status row on behalf of the department. A repeated `originRowId` has no effect."""
         record = self._system.get("requests", record_id)
         if record.deleted:
-            raise RequestRejected(Reason.GONE, "Заявление удалено")
+            raise RequestRejected(RejectionReason.GONE, "Заявление удалено")
         status_id, title, origin = _parse_status(body)
         order = record.fields()["order"]
         rows: list[Body] = order.setdefault("statuses", [])
@@ -131,28 +131,32 @@ class Orders:
             return record
         if expected is not None and expected != record.version:
             text = f"Заявление изменилось: сейчас редакция {record.version}, в запросе {expected}"
-            raise RequestRejected(Reason.VERSION_MISMATCH, text, headers={"ETag": f'"{record.version}"'})
+            raise RequestRejected(
+                RejectionReason.VERSION_MISMATCH, text, headers={"ETag": f'"{record.version}"'}
+            )
         row = _row(order["id"], _next_row_id(order["id"], rows), status_id, title, parse_time(body.get("at")))
         row |= {"comment": body.get("comment") or "", "sender": body.get("sender") or DEPARTMENT_NAME}
         if origin is not None:
             row["originRowId"] = origin
         rows.append(row)
         _update_current_status(order)
-        return self._system.put_whole("requests", record_id, {"order": order}, actor)
+        return self._system.put_unchecked("requests", record_id, {"order": order}, actor)
 
     def cancel(self, record_id: str, actor: Actor) -> Record:
         """Cancel an order on behalf of the applicant, if its current status allows that."""
         record = self._system.get("requests", record_id)
         order = record.fields()["order"]
         if record.deleted or not order["currentStatusHistory"].get("cancelAllowed"):
-            raise RequestRejected(Reason.CANCEL_NOT_ALLOWED, "Отмена заявления в текущем статусе невозможна")
+            raise RequestRejected(
+                RejectionReason.CANCEL_NOT_ALLOWED, "Отмена заявления в текущем статусе невозможна"
+            )
         status, title = _CANCELED
         rows = order["statuses"]
         rows.append(_row(order["id"], _next_row_id(order["id"], rows), status, title, self._clock.now()))
         _update_current_status(order)
-        return self._system.put_whole("requests", record_id, {"order": order}, actor)
+        return self._system.put_unchecked("requests", record_id, {"order": order}, actor)
 
-    def act_on(self, record_id: str, body: Body, expected: int | None, actor: Actor) -> Record:
+    def apply_action(self, record_id: str, body: Body, expected: int | None, actor: Actor) -> Record:
         """Apply a user's action on the portal to an order.
 
         `body` is a status row, `{"cancel": true}`, or `{"order": …}` with changed details.
@@ -164,17 +168,17 @@ class Orders:
             return self.add_status(record_id, body, expected, actor)
         order = self._system.get("requests", record_id).fields()["order"] | details | {"id": int(record_id)}
         _update_current_status(order)
-        return self._system.put_whole("requests", record_id, {"order": order}, actor)
+        return self._system.put_unchecked("requests", record_id, {"order": order}, actor)
 
     def _check_submission(self, body: Body) -> None:
         number = body.get("policyNumber")
         if not body.get("serviceCode"):
             raise RequestRejected(
-                Reason.INVALID_FIELD, "Не заполнено обязательное поле «serviceCode»", "serviceCode"
+                RejectionReason.INVALID_FIELD, "Не заполнено обязательное поле «serviceCode»", "serviceCode"
             )
         if not isinstance(number, str) or not self._system.shelves["policies"].named(number):
             text = "Поле «policyNumber»: такого полиса в системе нет"
-            raise RequestRejected(Reason.UNKNOWN_REFERENCE, text, "policyNumber")
+            raise RequestRejected(RejectionReason.UNKNOWN_REFERENCE, text, "policyNumber")
 
     def next_id(self) -> int:
         """Return the next unused order ID."""
@@ -187,9 +191,13 @@ class Orders:
 def _parse_status(body: Body) -> tuple[int, str, str | None]:
     status_id, title, origin = body.get("statusId"), body.get("title"), body.get("originRowId")
     if isinstance(status_id, bool) or not isinstance(status_id, int) or not 0 <= status_id < 1000:
-        raise RequestRejected(Reason.INVALID_FIELD, "Поле «statusId»: нужен номер статуса", "statusId")
+        raise RequestRejected(
+            RejectionReason.INVALID_FIELD, "Поле «statusId»: нужен номер статуса", "statusId"
+        )
     if not isinstance(title, str) or not title.strip():
-        raise RequestRejected(Reason.INVALID_FIELD, "Не заполнено обязательное поле «title»", "title")
+        raise RequestRejected(
+            RejectionReason.INVALID_FIELD, "Не заполнено обязательное поле «title»", "title"
+        )
     return status_id, title, None if origin is None else str(origin)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 
 # The HTTP status and message for each code. The specification lists no statuses, so they are assumed.
 CODES: dict[str, tuple[int, str]] = {
@@ -92,10 +92,12 @@ class OrderSettings:
             }
             if name not in valid:
                 raise RequestRejected(
-                    Reason.BAD_REQUEST, f"Есть переключатели: {', '.join(sorted(valid))}", name
+                    RejectionReason.BAD_REQUEST, f"Есть переключатели: {', '.join(sorted(valid))}", name
                 )
             if not valid[name]:
-                raise RequestRejected(Reason.BAD_REQUEST, f"Переключатель «{name}»: неверное значение", name)
+                raise RequestRejected(
+                    RejectionReason.BAD_REQUEST, f"Переключатель «{name}»: неверное значение", name
+                )
         for name, value in body.items():
             setattr(self, name, value)
         if "trouble" in body and "trouble_count" not in body:
@@ -107,5 +109,5 @@ def order_error(code: str, text: str | None = None, field: str | None = None) ->
     status, default_message = CODES[code]
     headers = {"Retry-After": "60"} if status == 429 else None
     return RequestRejected(
-        Reason.NOT_ALLOWED, text or default_message, field, status=status, headers=headers, code=code
+        RejectionReason.NOT_ALLOWED, text or default_message, field, status=status, headers=headers, code=code
     )

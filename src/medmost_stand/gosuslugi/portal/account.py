@@ -1,6 +1,6 @@
 """The citizen's account: a model of the portal's pages, backed by the simulator's own records.
 
-A citizen's changes go through `PersonDesk` and the same validation as every other write. If a change is
+A citizen's changes go through `UserWriter` and the same validation as every other write. If a change is
 rejected, the page shows the rejection's message.
 """
 
@@ -12,16 +12,16 @@ from urllib.parse import urlencode
 
 from aiohttp import web
 
-from medmost_stand.activity.user_writes import PersonDesk
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.activity.user_writes import UserWriter
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
-from medmost_stand.gosuslugi.portal.booking import Booking, doctor_of
+from medmost_stand.gosuslugi.portal.booking import BookingQueries, doctor_of
 from medmost_stand.gosuslugi.portal.health import health_of, orders_of, policies_of
 from medmost_stand.gosuslugi.remd.registry import DocumentRegister
 from medmost_stand.gosuslugi.vaccine_certificates import certificate_of
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens, moved
+from medmost_stand.server.screens import Form, PageRenderer, see_other
 from medmost_stand.world.actions.base import CANCEL_REASONS
 from medmost_stand.world.orders import SERVICES
 
@@ -34,10 +34,10 @@ class Cabinet:
 
     def __init__(
         self,
-        state: EndState,
-        desk: PersonDesk,
+        state: SystemState,
+        desk: UserWriter,
         register: DocumentRegister,
-        screens: Screens,
+        screens: PageRenderer,
         console_url: str,
     ) -> None:
         self._state = state
@@ -45,7 +45,7 @@ class Cabinet:
         self._register = register
         self._screens = screens
         self._console_url = console_url.rstrip("/")
-        self._booking = Booking(state.system)
+        self._booking = BookingQueries(state.system)
 
     # ------------------------------------------------------------ pages
     async def policies(self, call: Call) -> web.Response:
@@ -55,7 +55,7 @@ class Cabinet:
         link = f"{self._console_url}/link?" + urlencode({"return": self._state.address + HOME})
         connected = citizen["policy_number"] in self._state.connected
         values: dict[str, Any] = {"policies": records, "link": link, "connected": connected}
-        return self._screens.shown(call, "policies.html", citizen=citizen, **values)
+        return self._screens.render(call, "policies.html", citizen=citizen, **values)
 
     async def health(self, call: Call) -> web.Response:
         """Show «Моё здоровье»: visits, test results, vaccinations, registered documents and orders."""
@@ -65,13 +65,13 @@ class Cabinet:
         values: dict[str, Any] = {"health": health, "orders": orders, "reasons": CANCEL_REASONS}
         values["certificate_of"] = certificate_of
         values["documents"] = self._register.shown_to(citizen["policy_number"])
-        return self._screens.shown(call, "health.html", citizen=citizen, **values)
+        return self._screens.render(call, "health.html", citizen=citizen, **values)
 
     async def orders(self, call: Call) -> web.Response:
         """Show the orders with their history, and the form for a new order."""
         citizen = self._current_citizen(call)
         orders = orders_of(self._state.system, citizen["policy_number"])
-        return self._screens.shown(call, "orders.html", citizen=citizen, orders=orders, services=SERVICES)
+        return self._screens.render(call, "orders.html", citizen=citizen, orders=orders, services=SERVICES)
 
     async def clinics(self, call: Call) -> web.Response:
         """Show the first booking step: choose a clinic."""
@@ -79,13 +79,13 @@ class Cabinet:
         records = self._state.system.shelves["policies"].equal({"Номер полиса": citizen["policy_number"]})
         attached = records[0].fields().get("Поликлиника прикрепления", "") if records else ""
         choices = self._booking.clinics(attached)
-        return self._screens.shown(call, "booking.html", citizen=citizen, step="clinic", choices=choices)
+        return self._screens.render(call, "booking.html", citizen=citizen, step="clinic", choices=choices)
 
     async def doctors(self, call: Call) -> web.Response:
         """Show the second booking step: choose a doctor."""
         citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
         values: dict[str, Any] = {"oid": oid, "clinic": self._booking.clinic(oid), "step": "speciality"}
-        return self._screens.shown(
+        return self._screens.render(
             call, "booking.html", citizen=citizen, choices=self._booking.doctors(oid), **values
         )
 
@@ -98,7 +98,7 @@ class Cabinet:
     ) -> web.Response:
         citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
         schedule = self._booking.schedule(oid, call.id)
-        return self._screens.shown(
+        return self._screens.render(
             call,
             "booking.html",
             status,
@@ -157,7 +157,7 @@ class Cabinet:
         citizen, services = self._current_citizen(call), dict(SERVICES)
         code = fields.get("service", "")
         if code not in services:
-            raise RequestRejected(Reason.INVALID_FIELD, "Выберите услугу из списка")
+            raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите услугу из списка")
         order = {"serviceCode": code, "serviceName": services[code], "policyNumber": citizen["policy_number"]}
         if fields.get("comment"):
             order["comment"] = fields["comment"][:500]
@@ -168,13 +168,13 @@ class Cabinet:
         """Withdraw one of the citizen's orders if its status allows that."""
         own_orders = orders_of(self._state.system, self._current_citizen(call)["policy_number"])
         if call.id not in {str(order["id"]) for order in own_orders}:
-            raise RequestRejected(Reason.NOT_FOUND, "Такого заявления у вас нет")
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такого заявления у вас нет")
         await self._write("PUT", "requests", call.id, {"cancel": True})
         return self._screens.done(call, f"{HOME}/orders", "Заявление отозвано")
 
     async def front(self, _: Call) -> web.Response:
         """Redirect from the portal's root URL to the account."""
-        return moved(HOME)
+        return see_other(HOME)
 
     # ------------------------------------------------------------ helpers
     async def _write(self, method: str, collection: str, record_id: str | None, body: Body) -> None:
@@ -186,12 +186,12 @@ class Cabinet:
         record = self._state.system.shelves[collection].records.get(call.id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("Номер полиса") != self._current_citizen(call)["policy_number"]:
-            raise RequestRejected(Reason.NOT_FOUND, "Такой записи у вас нет")
+            raise RequestRejected(RejectionReason.NOT_FOUND, "Такой записи у вас нет")
         return body
 
     def _current_citizen(self, call: Call) -> dict[str, Any]:
         citizen = self._state.population.by_login(call.client)
         if citizen is None:
-            raise RequestRejected(Reason.NOT_ALLOWED, "Учётная запись не найдена")
+            raise RequestRejected(RejectionReason.NOT_ALLOWED, "Учётная запись не найдена")
         self._state.played.add(citizen["policy_number"])
         return citizen

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from medmost_stand.clock import MOSCOW
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
 
@@ -24,7 +24,7 @@ class Choice:
     own: bool = False
 
 
-class Booking:
+class BookingQueries:
     """Read-only queries for the booking pages. Bookings are written separately, under the portal's rules."""
 
     def __init__(self, system: System) -> None:
@@ -73,7 +73,9 @@ class Booking:
             body = record.fields()
             if body.get("Самозапись", "Да") == "Да":
                 return body
-        raise RequestRejected(Reason.NOT_FOUND, "К этому врачу через портал не записывают", status=404)
+        raise RequestRejected(
+            RejectionReason.NOT_FOUND, "К этому врачу через портал не записывают", status=404
+        )
 
     def days(self, number: str) -> list[tuple[str, list[tuple[str, str]]]]:
         """Return a schedule's free slots by day label, each as `(HH:MM, the slot's start value)`."""
@@ -90,7 +92,7 @@ class Booking:
         """
         slot = next((slot for _, slot in self.free(schedule["Расписание"]) if slot["Начало"] == starts), None)
         if slot is None:
-            raise RequestRejected(Reason.SLOT_TAKEN, "Это время уже занято: выберите другое")
+            raise RequestRejected(RejectionReason.SLOT_TAKEN, "Это время уже занято: выберите другое")
         body = {
             "Номер полиса": policy_number,
             "OID организации": schedule["OID организации"],

@@ -16,7 +16,7 @@ _ORDER_DATE = "%Y-%m-%dT%H:%M:%S.%f%z"
 
 
 @dataclass(frozen=True, slots=True)
-class Health:
+class MedicalRecords:
     """A citizen's medical records.
 
     Upcoming visits are in chronological order, and the other lists are newest first. A missing field has an
@@ -43,7 +43,7 @@ def policies_of(system: System, policy_number: str) -> list[tuple[str, Body]]:
     return list(policies)
 
 
-def health_of(system: System, policy_number: str) -> Health:
+def health_of(system: System, policy_number: str) -> MedicalRecords:
     """Return the visits, results and vaccinations for a policy number."""
     visits = _patient_records(system, "visits", policy_number, "Начало приёма")
     clinics_by_oid = {
@@ -58,7 +58,7 @@ def health_of(system: System, policy_number: str) -> Health:
         for visit in visits
         if visit.get("Статус записи") == "Записан" and _parse_time(visit.get("Начало приёма")) >= now
     ]
-    return Health(
+    return MedicalRecords(
         coming=upcoming[::-1],
         past=[visit for visit in visits if visit not in upcoming],
         results=_patient_records(system, "results", policy_number, "Дата выдачи"),

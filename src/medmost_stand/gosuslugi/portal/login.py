@@ -11,9 +11,9 @@ from aiohttp import web
 from medmost_stand.gosuslugi.esia.errors import EsiaError
 from medmost_stand.gosuslugi.esia.portal import MNEMONIC, PortalLogin
 from medmost_stand.gosuslugi.portal.account import HOME
-from medmost_stand.server.base import EndState
+from medmost_stand.server.base import SystemState
 from medmost_stand.server.call import Call
-from medmost_stand.server.screens import Form, Screens, moved
+from medmost_stand.server.screens import Form, PageRenderer, see_other
 from medmost_stand.server.sessions import own_path
 
 LOGIN, CALLBACK, LOGGED_OUT = "/cabinet/login", "/cabinet/esia", "/cabinet/bye"
@@ -24,7 +24,7 @@ _LOGIN_TIMEOUT_SECONDS = 15 * 60  # The time allowed on the ESIA pages.
 class PortalAuth:
     """Login and logout handlers. A cookie stores the requested path until ESIA redirects back."""
 
-    def __init__(self, state: EndState, screens: Screens, portal: PortalLogin) -> None:
+    def __init__(self, state: SystemState, screens: PageRenderer, portal: PortalLogin) -> None:
         self._state = state
         self._screens = screens
         self._portal = portal
@@ -39,7 +39,7 @@ class PortalAuth:
     async def login(self, call: Call) -> web.Response:
         """Redirect to ESIA with a random `state` that is stored only in this browser."""
         state = str(uuid.uuid4())
-        response = moved(await self._portal.start(state))
+        response = see_other(await self._portal.start(state))
         cookie = f"{state}~{quote(own_path(call.request.query.get('next', HOME), HOME), safe='')}"
         response.set_cookie(
             _STATE_COOKIE, cookie, httponly=True, samesite="Lax", max_age=_LOGIN_TIMEOUT_SECONDS, path="/"
@@ -59,18 +59,18 @@ class PortalAuth:
         citizen = self._state.population.by_oid(oid)
         if citizen is None:
             return self._render_failure(call, "Учётная запись не найдена")
-        response = moved(own_path(unquote(next_path), HOME))
+        response = see_other(own_path(unquote(next_path), HOME))
         response.del_cookie(_STATE_COOKIE, path="/")
-        return self._screens.sessions.begin(response, citizen["login"])
+        return self._screens.sessions.start(response, citizen["login"])
 
     async def logout(self, _: Call, __: Form) -> web.Response:
         """End the session on the portal and in ESIA."""
         query = {"client_id": MNEMONIC, "redirect_url": self._state.address + LOGGED_OUT}
-        return self._screens.sessions.end(moved("/idp/ext/Logout?" + urlencode(query)))
+        return self._screens.sessions.end(see_other("/idp/ext/Logout?" + urlencode(query)))
 
     async def logged_out(self, call: Call) -> web.Response:
         """Render the page that follows a logout."""
-        return self._screens.shown(call, "outside.html", title="Вы вышли")
+        return self._screens.render(call, "outside.html", title="Вы вышли")
 
     def _render_failure(self, call: Call, problem: str) -> web.Response:
-        return self._screens.shown(call, "outside.html", title="Вход не выполнен", problem=problem)
+        return self._screens.render(call, "outside.html", title="Вход не выполнен", problem=problem)

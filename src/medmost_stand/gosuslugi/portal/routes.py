@@ -5,13 +5,13 @@ from __future__ import annotations
 from medmost_stand.gosuslugi.portal.account import HOME, Cabinet
 from medmost_stand.gosuslugi.portal.login import CALLBACK, LOGGED_OUT, LOGIN, PortalAuth
 from medmost_stand.server.api import Route
-from medmost_stand.server.screens import HTML, PAGE, Screens, style_route
+from medmost_stand.server.screens import HTML, PAGE, PageRenderer, style_route
 
 
-def cabinet_routes(cabinet: Cabinet, auth: PortalAuth, screens: Screens) -> list[Route]:
+def cabinet_routes(cabinet: Cabinet, auth: PortalAuth, screens: PageRenderer) -> list[Route]:
     """Return the routes. Account pages require a session cookie and redirect to login without one."""
     health, orders = f"{HOME}/health", f"{HOME}/orders"
-    page, action = screens.page_route, screens.act_route
+    page, action = screens.page_route, screens.action_route
     return [
         Route("GET", "/", cabinet.front, "Переход в личный кабинет", "open", answers={303: "Переход"}),
         style_route(),

@@ -7,7 +7,7 @@ from functools import cache
 
 from asn1crypto import cms
 
-from medmost_stand.official import answers
+from medmost_stand.official import sample_responses
 
 
 def is_shown(edition: str) -> bool:
@@ -40,7 +40,7 @@ def check_dates(edition: str, created: str, signature: bytes) -> tuple[str, str]
 
 @cache
 def _editions() -> dict[str, dict[str, str]]:
-    dictionary = answers("1.2.643.5.1.13.13.11.1520")
+    dictionary = sample_responses("1.2.643.5.1.13.13.11.1520")
     assert dictionary is not None
     rows = [{cell["column"]: cell["value"] for cell in row} for row in dictionary["data"]["list"]]
     return {row["ID"]: row for row in rows}

@@ -19,7 +19,7 @@ from aiohttp import web
 from lxml import etree
 from markupsafe import escape
 
-from medmost_stand.clock import MOSCOW, Clock
+from medmost_stand.clock import MOSCOW, OffsetClock
 from medmost_stand.data.storage import Storage
 from medmost_stand.faults import Faults, Rule
 from medmost_stand.gosuslugi.remd.editions import check_dates, is_shown
@@ -108,7 +108,7 @@ class DocumentRegister:
     """
 
     def __init__(
-        self, storage: Storage, clock: Clock, faults: Faults, rules: OfficialRules | None = None
+        self, storage: Storage, clock: OffsetClock, faults: Faults, rules: OfficialRules | None = None
     ) -> None:
         self._storage, self._clock, self._faults, self._rules = storage, clock, faults, rules
         self._tasks: set[asyncio.Task[None]] = set()
@@ -128,7 +128,7 @@ class DocumentRegister:
             )
         ]
 
-    async def keep_checking(self, _: web.Application) -> AsyncIterator[None]:
+    async def registration_context(self, _: web.Application) -> AsyncIterator[None]:
         """Cancel pending registrations when the application shuts down (a `cleanup_ctx` handler)."""
         yield
         for task in self._tasks:

@@ -19,7 +19,7 @@ NEW_COMMENTS = ("Прошу позвонить накануне", "Нужна с
 CANCEL_REASONS = ("Изменились планы", "Выздоровление", "Отменено пациентом", "Запись к другому врачу")
 
 
-class Desk(Protocol):
+class UserInterface(Protocol):
     """The interface through which a simulated user accesses a system, subject to that system's rules."""
 
     def sample(self, collection: str) -> tuple[str, Body] | None:
@@ -45,10 +45,10 @@ class UserAction:
 
 
 @dataclass(slots=True)
-class Scene:
+class ActionContext:
     """The context of an action: the system, a seeded random generator, the time and the action counter."""
 
-    desk: Desk
+    desk: UserInterface
     rng: Random
     now: datetime
     count: int = 0

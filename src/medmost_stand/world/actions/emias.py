@@ -11,14 +11,14 @@ from __future__ import annotations
 from datetime import date, datetime, time, timedelta
 
 from medmost_stand.world import care, orders, people, wire
-from medmost_stand.world.actions.base import CANCEL_REASONS, RECENT_DAYS, Scene, UserAction
-from medmost_stand.world.clinics import HORIZON_DAYS, Desk
+from medmost_stand.world.actions.base import CANCEL_REASONS, RECENT_DAYS, ActionContext, UserAction
+from medmost_stand.world.clinics import HORIZON_DAYS, DoctorSchedule
 from medmost_stand.world.formatting import iso_time
 from medmost_stand.world.identifiers import opaque_id
 from medmost_stand.world.model import MOSCOW, Body
 
 
-def book(scene: Scene) -> UserAction | None:
+def book(scene: ActionContext) -> UserAction | None:
     """Book a free slot for a patient, as the front desk or a doctor."""
     slot, patient = scene.sample("slots", status="FREE"), _patient(scene)
     if slot is None or patient is None or _parse_time(slot[1]["startTime"]) <= scene.now:
@@ -42,7 +42,7 @@ def book(scene: Scene) -> UserAction | None:
     return UserAction("POST", "visits", None, visit)
 
 
-def cancel(scene: Scene) -> UserAction | None:
+def cancel(scene: ActionContext) -> UserAction | None:
     """Cancel an upcoming visit."""
     if (match := _upcoming_visit(scene)) is None:
         return None
@@ -50,7 +50,7 @@ def cancel(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "visits", match[0], match[1] | change)
 
 
-def move(scene: Scene) -> UserAction | None:
+def move(scene: ActionContext) -> UserAction | None:
     """Move an upcoming visit to another free slot of the same doctor."""
     match = _upcoming_visit(scene)
     if match is None or not match[1].get("scheduleId"):
@@ -64,7 +64,7 @@ def move(scene: Scene) -> UserAction | None:
     return UserAction("MOVE", "visits", match[0], change)
 
 
-def record_attendance(scene: Scene) -> UserAction | None:
+def record_attendance(scene: ActionContext) -> UserAction | None:
     """Update a recent visit to record that the patient arrived, was seen or did not attend."""
     for _ in range(40):
         match = scene.desk.sample("visits")
@@ -81,7 +81,7 @@ def record_attendance(scene: Scene) -> UserAction | None:
     return None
 
 
-def change_room(scene: Scene) -> UserAction | None:
+def change_room(scene: ActionContext) -> UserAction | None:
     """Change the room of a schedule or of a single visit."""
     room = f"{scene.rng.randrange(1, 6)}{scene.rng.randrange(1, 30):02d}"
     if scene.rng.random() < 0.5:
@@ -97,7 +97,7 @@ def change_room(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "schedules", record_id, schedule | {"room": schedule["room"] | {"number": room}})
 
 
-def enter_result(scene: Scene) -> UserAction | None:
+def enter_result(scene: ActionContext) -> UserAction | None:
     """Issue a laboratory or diagnostic result with its observations."""
     patient, schedule = _patient(scene), _schedule(scene)
     if patient is None or schedule is None:
@@ -110,7 +110,7 @@ def enter_result(scene: Scene) -> UserAction | None:
     return UserAction("POST", "results", None, wire.results_emias(record))
 
 
-def vaccinate(scene: Scene) -> UserAction | None:
+def vaccinate(scene: ActionContext) -> UserAction | None:
     """Record a vaccination for today, unless the patient already has the same one today."""
     patient, schedule = _patient(scene), _schedule(scene)
     if patient is None or schedule is None:
@@ -122,7 +122,7 @@ def vaccinate(scene: Scene) -> UserAction | None:
     return None if scene.desk.find("vaccinations", **key) else UserAction("POST", "vaccinations", None, body)
 
 
-def process_request(scene: Scene) -> UserAction | None:
+def process_request(scene: ActionContext) -> UserAction | None:
     """Add one status to a request: received, completed, rejected or returned for correction."""
     match = scene.sample("requests", final=False)
     if match is None:
@@ -145,7 +145,7 @@ def process_request(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "requests", match[0], body | change)
 
 
-def change_policy(scene: Scene) -> UserAction | None:
+def change_policy(scene: ActionContext) -> UserAction | None:
     """Change a policy's insurer or assigned clinic."""
     match = scene.sample("policies", status="ACTIVE")
     if match is None or not match[1].get("phone"):
@@ -161,7 +161,7 @@ def change_policy(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "policies", match[0], body | {"attachment": {"lpuOid": schedule["lpuOid"]}})
 
 
-def open_slot(scene: Scene) -> UserAction | None:
+def open_slot(scene: ActionContext) -> UserAction | None:
     """Add a slot after a doctor's last one, or on the next working morning."""
     sample = scene.sample("slots", status="FREE")
     if sample is None:
@@ -189,7 +189,7 @@ def open_slot(scene: Scene) -> UserAction | None:
     return UserAction("POST", "slots", None, slot)
 
 
-def register(scene: Scene) -> UserAction | None:
+def register(scene: ActionContext) -> UserAction | None:
     """Register a new policy. Its holder does not get an ESIA account."""
     schedule = _schedule(scene)
     if schedule is None:
@@ -198,19 +198,19 @@ def register(scene: Scene) -> UserAction | None:
     return UserAction("POST", "policies", None, wire.policies_emias(record))
 
 
-def _patient(scene: Scene) -> Body | None:
+def _patient(scene: ActionContext) -> Body | None:
     """Return an active policy that is not planted. Planted policies have no phone number."""
     match = scene.sample("policies", status="ACTIVE")
     return match[1] if match and match[1].get("phone") else None
 
 
-def _schedule(scene: Scene) -> Body | None:
+def _schedule(scene: ActionContext) -> Body | None:
     """Return a schedule that has free slots, and is therefore not planted."""
     slot = scene.sample("slots", status="FREE")
     return scene.find_one("schedules", scheduleId=slot[1]["scheduleId"]) if slot else None
 
 
-def _upcoming_visit(scene: Scene) -> tuple[str, Body] | None:
+def _upcoming_visit(scene: ActionContext) -> tuple[str, Body] | None:
     """Return a future booked visit that was created by the patient or the front desk."""
     match = scene.sample("visits", 40, status="BOOKED")
     if match is None or match[1].get("source") == "DOCTOR" or _parse_time(match[1]["startTime"]) <= scene.now:
@@ -218,7 +218,7 @@ def _upcoming_visit(scene: Scene) -> tuple[str, Body] | None:
     return match
 
 
-def _desk(schedule: Body) -> Desk:
+def _desk(schedule: Body) -> DoctorSchedule:
     doctor = schedule["doctor"]
     names = {
         "doctor_snils": doctor.get("snils"),
@@ -227,14 +227,14 @@ def _desk(schedule: Body) -> Desk:
         "doctor_patronymic": doctor.get("secondName"),
         "organization_oid": schedule["lpuOid"],
     }
-    return Desk(names, 15)
+    return DoctorSchedule(names, 15)
 
 
 def _parse_time(text: str) -> datetime:
     return datetime.fromisoformat(text)
 
 
-ACTS = (
+ACTIONS = (
     (book, 24),
     (cancel, 8),
     (move, 5),

@@ -11,7 +11,7 @@ from medmost_stand.world import people, wire
 from medmost_stand.world.actions.base import (
     CANCEL_REASONS,
     NEW_COMMENTS,
-    Scene,
+    ActionContext,
     UserAction,
     parse_russian_time,
 )
@@ -20,7 +20,7 @@ from medmost_stand.world.model import Body
 from medmost_stand.world.orders import COMMENTS, SERVICES
 
 
-def book(scene: Scene) -> UserAction | None:
+def book(scene: ActionContext) -> UserAction | None:
     """Book a slot that is free on the portal, for a citizen who already has records there."""
     slot = scene.sample("slots", Состояние="Свободно")
     number = _patient(scene)
@@ -48,7 +48,7 @@ def book(scene: Scene) -> UserAction | None:
     return UserAction("POST", "visits", None, visit)
 
 
-def cancel(scene: Scene) -> UserAction | None:
+def cancel(scene: ActionContext) -> UserAction | None:
     """Cancel an upcoming visit that the citizen booked."""
     if (match := _own_booking(scene)) is None:
         return None
@@ -56,7 +56,7 @@ def cancel(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "visits", match[0], match[1] | change)
 
 
-def comment(scene: Scene) -> UserAction | None:
+def comment(scene: ActionContext) -> UserAction | None:
     """Update the comment for the doctor on an upcoming visit."""
     if (match := _own_booking(scene)) is None:
         return None
@@ -64,7 +64,7 @@ def comment(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "visits", match[0], match[1] | {"Комментарий": scene.rng.choice(comments)})
 
 
-def change_contacts(scene: Scene) -> UserAction | None:
+def change_contacts(scene: ActionContext) -> UserAction | None:
     """Update the phone number or email address on an active policy."""
     match = scene.sample("policies", Статус="Действует")
     if match is None or not match[1].get("Телефон"):
@@ -76,7 +76,7 @@ def change_contacts(scene: Scene) -> UserAction | None:
     return UserAction("PUT", "policies", match[0], match[1] | change)
 
 
-def submit(scene: Scene) -> UserAction | None:
+def submit(scene: ActionContext) -> UserAction | None:
     """Submit an order for a health service."""
     if (number := _patient(scene)) is None:
         return None
@@ -87,7 +87,7 @@ def submit(scene: Scene) -> UserAction | None:
     return UserAction("POST", "requests", None, order)
 
 
-def register(scene: Scene) -> UserAction | None:
+def register(scene: ActionContext) -> UserAction | None:
     """Register a new policy. Its holder does not get an ESIA account."""
     sample = scene.sample("policies", Статус="Действует")
     if sample is None or not sample[1].get("Поликлиника прикрепления"):
@@ -96,23 +96,23 @@ def register(scene: Scene) -> UserAction | None:
     return UserAction("POST", "policies", None, wire.policies_gosuslugi(record))
 
 
-def _patient(scene: Scene) -> str | None:
+def _patient(scene: ActionContext) -> str | None:
     """Return the policy number of a citizen who has records on the portal. Only verified citizens do."""
     match = scene.desk.sample(scene.rng.choice(("visits", "results", "vaccinations")))
     return None if match is None else match[1]["Номер полиса"]
 
 
-def _is_booked(scene: Scene, slot: Body) -> bool:
+def _is_booked(scene: ActionContext, slot: Body) -> bool:
     """Return whether the portal has a visit in this slot. Its copy of the EMIAS slots can be out of date."""
     filters = {"Расписание": slot["Расписание"], "Начало приёма": slot["Начало"], "Статус записи": "Записан"}
     return bool(scene.desk.find("visits", **filters))
 
 
-def _own_booking(scene: Scene) -> tuple[str, Body] | None:
+def _own_booking(scene: ActionContext) -> tuple[str, Body] | None:
     filters = {"Статус записи": "Записан", "Кем записан": "Пациент"}
     match = scene.sample("visits", 40, **filters)
     return match if match and parse_russian_time(match[1]["Начало приёма"]) > scene.now else None
 
 
-ACTS = ((book, 40), (cancel, 15), (comment, 12), (change_contacts, 18), (submit, 14), (register, 1))
+ACTIONS = ((book, 40), (cancel, 15), (comment, 12), (change_contacts, 18), (submit, 14), (register, 1))
 """The actions of citizens, with their relative weights."""

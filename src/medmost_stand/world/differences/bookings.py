@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import date, timedelta
 
 from medmost_stand.world import orders
-from medmost_stand.world.differences.entities import Maker, handful, share
-from medmost_stand.world.differences.roles import Cast
-from medmost_stand.world.model import Body, Citizen, Entity, Part, Record, System
+from medmost_stand.world.differences.entities import EntityBuilder, case_count, share
+from medmost_stand.world.differences.roles import Roles
+from medmost_stand.world.model import Body, Citizen, Entity, Record, System, WorldPart
 from medmost_stand.world.visits import CANCEL_REASONS, COMMENTS, RECENT_DAYS, VisitScheduler
 
 MIN_PLANTED_AGE_DAYS = 3 * RECENT_DAYS
@@ -19,10 +19,10 @@ INVALID_VALUES: dict[System, tuple[Body, ...]] = {
 INVALID_TIME = "2026-02-31T10:00:00"
 
 
-class Bookings:
+class VisitGenerator:
     """A generator of visits for patients, newcomers and unlinked people, including planted differences."""
 
-    def __init__(self, maker: Maker, registry: VisitScheduler, cast: Cast, people: int) -> None:
+    def __init__(self, maker: EntityBuilder, registry: VisitScheduler, cast: Roles, people: int) -> None:
         self.maker = maker
         self.rng = maker.rng
         self.registry = registry
@@ -44,7 +44,7 @@ class Bookings:
             entities.append(self.maker.only("emias", record, "unlinked"))
         while len(entities) < total:
             record = self.registry.any(self._patient())
-            entities.append(self.maker.level(record, since=record["starts_at"]))
+            entities.append(self.maker.in_sync(record, since=record["starts_at"]))
         return entities
 
     def _patient(self) -> Citizen:
@@ -87,7 +87,7 @@ class Bookings:
     def _conflicts(self) -> list[Entity]:
         """Generate conflicts for manual review: attended in EMIAS, but canceled on Gosuslugi."""
         entities = []
-        for index in range(handful(self.people, 6)):
+        for index in range(case_count(self.people, 6)):
             citizen = self._patient()
             citizen.planted.append("visit-conflict")
             record = self.registry.past(
@@ -106,7 +106,7 @@ class Bookings:
         change neither.
         """
         entities = []
-        for _ in range(handful(self.people, 5)):
+        for _ in range(case_count(self.people, 5)):
             emias_visit = self.registry.on_grid(self.rng.choice(self.cast.unlinked))
             if emias_visit is None:
                 raise ValueError("this world has no free slot left for a rejected visit")
@@ -122,13 +122,13 @@ class Bookings:
     def _invalid(self) -> list[Entity]:
         entities = []
         for system, overlays in INVALID_VALUES.items():
-            for overlay in overlays[: handful(self.people, 2)]:
+            for overlay in overlays[: case_count(self.people, 2)]:
                 record = self.registry.past(self._patient(), "fulfilled", MIN_PLANTED_AGE_DAYS, 200)
                 entities.append(self.maker.only(system, record, "invalid", overlay))
         return entities
 
 
-def requests(maker: Maker, cast: Cast, people: int, part: Part, today: date) -> list[Entity]:
+def requests(maker: EntityBuilder, cast: Roles, people: int, part: WorldPart, today: date) -> list[Entity]:
     """Generate about one request per two people. Some have a newer status in EMIAS or are not there yet."""
     rng = maker.rng
     order_ids = iter(
@@ -153,15 +153,15 @@ def requests(maker: Maker, cast: Cast, people: int, part: Part, today: date) -> 
     entities += [
         _invalid_request(maker, request(cast.patients, answered=False), system)
         for system in ("emias", "gosuslugi")
-        for _ in range(handful(people, 2))
+        for _ in range(case_count(people, 2))
     ]
     while len(entities) < total:
         record = request(cast.patients, answered=rng.random() < 0.7)
-        entities.append(maker.level(record, since=record["history"][-1]["at"] + timedelta(minutes=1)))
+        entities.append(maker.in_sync(record, since=record["history"][-1]["at"] + timedelta(minutes=1)))
     return entities
 
 
-def _invalid_request(maker: Maker, record: Record, system: str) -> Entity:
+def _invalid_request(maker: EntityBuilder, record: Record, system: str) -> Entity:
     """Generate an invalid request dated February 31. It is final, so simulated users do not update it."""
     record["history"].append(
         orders.row(3, record["history"][-1]["at"] + timedelta(hours=5), None, orders.DEPARTMENT)

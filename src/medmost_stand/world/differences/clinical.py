@@ -7,9 +7,9 @@ from decimal import Decimal
 from random import Random
 
 from medmost_stand.world import care, laboratory
-from medmost_stand.world.clinics import Desk
-from medmost_stand.world.differences.entities import Maker, Stale, handful, share
-from medmost_stand.world.differences.roles import Cast
+from medmost_stand.world.clinics import DoctorSchedule
+from medmost_stand.world.differences.entities import EntityBuilder, Stale, case_count, share
+from medmost_stand.world.differences.roles import Roles
 from medmost_stand.world.formatting import iso_time
 from medmost_stand.world.identifiers import opaque_id
 from medmost_stand.world.model import Body, Citizen, Entity, Record
@@ -45,7 +45,7 @@ def stale_vaccination(rng: Random, record: Record) -> Record:
     return {**record, "reaction": "наблюдение не закончено"}
 
 
-def personal(maker: Maker, records: list[Record], cast: Cast, stale: Stale) -> list[Entity]:
+def personal(maker: EntityBuilder, records: list[Record], cast: Roles, stale: Stale) -> list[Entity]:
     """Build the entities for results or vaccinations.
 
     Patients' records are divided into new, changed and synchronized ones. The records of newcomers and
@@ -60,7 +60,7 @@ def personal(maker: Maker, records: list[Record], cast: Cast, stale: Stale) -> l
     return entities
 
 
-def _roles_by_policy(cast: Cast) -> dict[str, str]:
+def _roles_by_policy(cast: Roles) -> dict[str, str]:
     return {
         citizen.policy_number: role
         for role in ("patients", "newcomers", "unlinked")
@@ -69,10 +69,10 @@ def _roles_by_policy(cast: Cast) -> dict[str, str]:
 
 
 def results(
-    maker: Maker,
+    maker: EntityBuilder,
     citizens: list[Citizen],
-    cast: Cast,
-    desks: list[Desk],
+    cast: Roles,
+    desks: list[DoctorSchedule],
     today: date,
     id_salt: tuple[int, int],
 ) -> list[Entity]:
@@ -96,17 +96,22 @@ def results(
         entity.overlay["emias"] = {
             "issuedAt": (iso_time(entity.record["issued_at"]) or "").replace("+03:00", "+0300")
         }
-    for ordinal in range(handful(people, 4)):
+    for ordinal in range(case_count(people, 4)):
         record = document(rng.choice(cast.patients), len(citizens) + ordinal)
         entities.append(maker.only("gosuslugi", record, "foreign"))
-    for ordinal, overlay in enumerate(INVALID_VALUES["results"][: handful(people, 2)]):
+    for ordinal, overlay in enumerate(INVALID_VALUES["results"][: case_count(people, 2)]):
         record = document(rng.choice(cast.patients), len(citizens) + 100 + ordinal)
         entities.append(maker.only("emias", record, "invalid", overlay))
     return entities
 
 
 def vaccinations(
-    maker: Maker, citizens: list[Citizen], cast: Cast, desks: list[Desk], today: date, people: int
+    maker: EntityBuilder,
+    citizens: list[Citizen],
+    cast: Roles,
+    desks: list[DoctorSchedule],
+    today: date,
+    people: int,
 ) -> list[Entity]:
     """Generate one vaccination per entry of `citizens`, plus foreign and invalid ones, with unique keys."""
     rng = maker.rng
@@ -124,8 +129,8 @@ def vaccinations(
                 return record
 
     entities = personal(maker, [vaccination(citizen) for citizen in citizens], cast, stale_vaccination)
-    for _ in range(handful(people, 4)):
+    for _ in range(case_count(people, 4)):
         entities.append(maker.only("gosuslugi", vaccination(rng.choice(cast.patients)), "foreign"))
-    for overlay in INVALID_VALUES["vaccinations"][: handful(people, 2)]:
+    for overlay in INVALID_VALUES["vaccinations"][: case_count(people, 2)]:
         entities.append(maker.only("emias", vaccination(rng.choice(cast.patients)), "invalid", overlay))
     return entities

@@ -22,19 +22,19 @@ def share(count: int, fraction: float) -> int:
     return max(1, math.ceil(count * fraction))
 
 
-def handful(people: int, maximum: int) -> int:
+def case_count(people: int, maximum: int) -> int:
     """Return how many cases of one type to plant: 1 for fewer than 100 people, otherwise 2 to `maximum`."""
     return 1 if people < 100 else min(maximum, 2 + people // 250)
 
 
-class Maker:
+class EntityBuilder:
     """A builder of entities with plausible modification times, all before the start of `today` in Moscow."""
 
     def __init__(self, rng: Random, today: date) -> None:
         self.rng = rng
         self.midnight = datetime.combine(today, time(0), MOSCOW)
 
-    def level(self, record: Record, since: datetime | None = None) -> Entity:
+    def in_sync(self, record: Record, since: datetime | None = None) -> Entity:
         """Build an entity that is in sync, modified on Gosuslugi a few minutes after EMIAS."""
         emias_time = self._old_timestamp(since)
         gosuslugi_time = min(emias_time + timedelta(seconds=self.rng.randrange(20, 2000)), self.midnight)
@@ -69,7 +69,7 @@ class Maker:
             elif index in changed:
                 entities.append(self.differing("emias", record, stale(self.rng, record)))
             else:
-                entities.append(self.level(record))
+                entities.append(self.in_sync(record))
         return entities
 
     def _old_timestamp(self, since: datetime | None) -> datetime:

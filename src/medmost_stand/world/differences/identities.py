@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from datetime import date, timedelta
 from random import Random
 
-from medmost_stand.world.differences.roles import Cast
+from medmost_stand.world.differences.roles import Roles
 from medmost_stand.world.identifiers import snils
-from medmost_stand.world.model import Account, Body, Citizen, Mark, Part, Record
+from medmost_stand.world.model import Body, Citizen, EsiaCredentials, Mark, Record, WorldPart
 from medmost_stand.world.people import renumber
 
 MIN_PEOPLE = 100
@@ -56,7 +56,7 @@ class Traps:
 
 
 def plant(
-    rng: Random, citizens: list[Citizen], roles: Cast, part: Part, today: date, *, ambiguous: bool
+    rng: Random, citizens: list[Citizen], roles: Roles, part: WorldPart, today: date, *, ambiguous: bool
 ) -> Traps:
     """Plant each trap on a citizen who has no other role.
 
@@ -98,7 +98,7 @@ class _TrapPlanter:
     rng: Random
     available: list[Citizen]
     numbers: set[str]
-    part: Part
+    part: WorldPart
     planted: dict[int, Trap]
 
     def __post_init__(self) -> None:
@@ -186,7 +186,7 @@ class _TrapPlanter:
     def plant_second_account(self) -> None:
         """Give a citizen a second account, as if after losing access: two OIDs for one person and policy."""
         person = self.take()
-        person.second_account = Account(
+        person.second_account = EsiaCredentials(
             person.oid + SECOND_ACCOUNT_OID_OFFSET, f"{person.login}-2", f"{person.password}-2"
         )
         self.put(person, Trap("second-account"))

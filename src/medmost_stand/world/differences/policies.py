@@ -6,12 +6,12 @@ from datetime import date, timedelta
 from random import Random
 
 from medmost_stand.world import people
-from medmost_stand.world.differences.entities import Maker, handful
+from medmost_stand.world.differences.entities import EntityBuilder, case_count
 from medmost_stand.world.differences.identities import Trap, Traps
-from medmost_stand.world.differences.roles import Cast
+from medmost_stand.world.differences.roles import Roles
 from medmost_stand.world.formatting import domestic_phone
 from medmost_stand.world.identifiers import snils
-from medmost_stand.world.model import Body, Citizen, Entity, Part, Record, System
+from medmost_stand.world.model import Body, Citizen, Entity, Record, System, WorldPart
 
 INVALID_VALUES: dict[System, tuple[Body, ...]] = {
     # The numeric SNILS has lost its leading zeros.
@@ -22,9 +22,9 @@ INVALID_VALUES: dict[System, tuple[Body, ...]] = {
 
 def entities(
     rng: Random,
-    maker: Maker,
+    maker: EntityBuilder,
     citizens: list[Citizen],
-    cast: Cast,
+    cast: Roles,
     clinics: list[Record],
     today: date,
     traps: Traps,
@@ -54,26 +54,26 @@ def entities(
         elif (trap := traps.by_oid.get(citizen.oid)) is not None:
             primary.append(_apply_trap(maker, record, trap))
             if trap.second is not None:
-                secondary.append(maker.level(trap.second(record)))
+                secondary.append(maker.in_sync(trap.second(record)))
         else:
-            primary.append(maker.level(record))
+            primary.append(maker.in_sync(record))
             unverified_count += not citizen.trusted
             if not citizen.trusted and unverified_count % 40 == 1:
                 _close(citizen, primary[-1])
     return primary + secondary
 
 
-def _roles_by_oid(cast: Cast) -> dict[int, str]:
+def _roles_by_oid(cast: Roles) -> dict[int, str]:
     names = ("only_gosuslugi", "only_emias", "conflicts", "differing")
     return {citizen.oid: name for name in names for citizen in getattr(cast, name)}
 
 
-def _apply_trap(maker: Maker, record: Record, trap: Trap) -> Entity:
+def _apply_trap(maker: EntityBuilder, record: Record, trap: Trap) -> Entity:
     record = trap.both(record)
     if trap.on_gosuslugi is not None:
         other = trap.on_gosuslugi(record)
         return maker.differing("emias", record, other, trap.mark)
-    entity = maker.level(record)
+    entity = maker.in_sync(record)
     if trap.overlay is not None:
         entity.overlay["gosuslugi"] = trap.overlay(record)
         entity.mark = trap.mark
@@ -103,7 +103,7 @@ def conflicting(record: Record, index: int) -> Record:
     return {**record, **changes[index % len(changes)]}
 
 
-def _differing(rng: Random, maker: Maker, citizen: Citizen, record: Record, index: int) -> Entity:
+def _differing(rng: Random, maker: EntityBuilder, citizen: Citizen, record: Record, index: int) -> Entity:
     """Alternate between a newer value in EMIAS (the fields it owns) and on Gosuslugi (phone and email)."""
     if index % 2:
         return maker.differing("emias", record, outdated(rng, record, closable=not citizen.trusted))
@@ -131,13 +131,13 @@ def outdated(rng: Random, record: Record, *, closable: bool) -> Record:
 
 
 def invalid(
-    maker: Maker, part: Part, citizens: list[Citizen], clinics: list[Record], today: date
+    maker: EntityBuilder, part: WorldPart, citizens: list[Citizen], clinics: list[Record], today: date
 ) -> list[Entity]:
     """Generate invalid policies in both systems. They have no account and no dependent records."""
     taken = {citizen.policy_number for citizen in citizens}
     generated: list[Entity] = []
     for system, overlays in INVALID_VALUES.items():
-        for ordinal in range(min(handful(len(citizens), 3), len(overlays))):
+        for ordinal in range(min(case_count(len(citizens), 3), len(overlays))):
             owner = people.unregistered_person(part, len(generated), today, taken)
             owner.phone = owner.email = None
             record = people.policy(maker.rng, owner, clinics[0]["oid"], today)

@@ -9,14 +9,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from random import Random
 
-from medmost_stand.world.differences.entities import handful
+from medmost_stand.world.differences.entities import case_count
 from medmost_stand.world.model import Citizen
 
 ONLY_GOSUSLUGI, ONLY_EMIAS, DIFFERING = 0.05, 0.055, 0.085
 
 
 @dataclass(slots=True)
-class Cast:
+class Roles:
     """The citizens in each role.
 
     Citizens whose policy is only on Gosuslugi or is in conflict have no other records. `patients` are
@@ -33,7 +33,7 @@ class Cast:
     unlinked: list[Citizen]
 
 
-def assign_roles(rng: Random, citizens: list[Citizen]) -> Cast:
+def assign_roles(rng: Random, citizens: list[Citizen]) -> Roles:
     """Assign the roles. With ten or more people, every role has at least one citizen."""
     count = len(citizens)
     trusted = [citizen for citizen in citizens if citizen.trusted]
@@ -41,7 +41,7 @@ def assign_roles(rng: Random, citizens: list[Citizen]) -> Cast:
     rng.shuffle(trusted)
     rng.shuffle(unverified)
     only_gosuslugi = [unverified.pop() for _ in range(max(1, round(count * ONLY_GOSUSLUGI)))]
-    conflicts = [unverified.pop() for _ in range(handful(count, 6))]
+    conflicts = [unverified.pop() for _ in range(case_count(count, 6))]
     newcomers: list[Citizen] = []
     unverified_newcomers: list[Citizen] = []
     for index in range(max(1, round(count * ONLY_EMIAS))):
@@ -54,7 +54,7 @@ def assign_roles(rng: Random, citizens: list[Citizen]) -> Cast:
     _label(newcomers + unverified_newcomers, "policy-only-emias")
     _label(conflicts, "policy-conflict")
     _label(differing, "policy-differs")
-    return Cast(
+    return Roles(
         only_gosuslugi,
         newcomers + unverified_newcomers,
         conflicts,

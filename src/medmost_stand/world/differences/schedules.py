@@ -6,9 +6,9 @@ from datetime import date, datetime, time, timedelta
 from random import Random
 
 from medmost_stand.world import clinics, places
-from medmost_stand.world.clinics import Desk
-from medmost_stand.world.differences.entities import Maker, handful, share
-from medmost_stand.world.model import MOSCOW, Body, Entity, Part, Record
+from medmost_stand.world.clinics import DoctorSchedule
+from medmost_stand.world.differences.entities import EntityBuilder, case_count, share
+from medmost_stand.world.model import MOSCOW, Body, Entity, Record, WorldPart
 
 INVALID_VALUES: dict[str, tuple[Body, ...]] = {
     "organizations": ({"deleteDate": "2026-02-31"}, {"latitude": "на севере"}),
@@ -53,10 +53,10 @@ def stale_slot(rng: Random, record: Record) -> Record:
     return {**record, "status": "busy" if record["status"] == "free" else "free"}
 
 
-def organizations(maker: Maker, records: list[Record], people: int, part: Part) -> list[Entity]:
+def organizations(maker: EntityBuilder, records: list[Record], people: int, part: WorldPart) -> list[Entity]:
     """Build the organization entities: in sync, changed, newly opened, closed, foreign and invalid."""
     rng = maker.rng
-    entities = [maker.level(record) for record in records]
+    entities = [maker.in_sync(record) for record in records]
     for index in rng.sample(range(len(records)), share(len(records), 0.085)):
         entities[index] = maker.differing("emias", records[index], stale_organization(rng, records[index]))
     heads = [record for record in records if record["parent_oid"] is None]
@@ -67,12 +67,12 @@ def organizations(maker: Maker, records: list[Record], people: int, part: Part) 
         **clinics.extra_organization(rng, 90, part),
         "deleted_on": maker.midnight.date() - timedelta(days=200),
     }
-    entities.append(maker.level(closed))
+    entities.append(maker.in_sync(closed))
     entities += [
         maker.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
-        for ordinal in range(handful(people, 4))
+        for ordinal in range(case_count(people, 4))
     ]
-    for ordinal, overlay in enumerate(INVALID_VALUES["organizations"][: handful(people, 2)]):
+    for ordinal, overlay in enumerate(INVALID_VALUES["organizations"][: case_count(people, 2)]):
         entities.append(
             maker.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
         )
@@ -80,7 +80,11 @@ def organizations(maker: Maker, records: list[Record], people: int, part: Part) 
 
 
 def schedules(
-    maker: Maker, desks: list[Desk], new_desks: list[Desk], planted_desks: list[Desk], people: int
+    maker: EntityBuilder,
+    desks: list[DoctorSchedule],
+    new_desks: list[DoctorSchedule],
+    planted_desks: list[DoctorSchedule],
+    people: int,
 ) -> list[Entity]:
     """Build the schedule entities.
 
@@ -88,12 +92,12 @@ def schedules(
     other record refers to.
     """
     rng = maker.rng
-    entities = [maker.level(desk.schedule) for desk in desks]
+    entities = [maker.in_sync(desk.schedule) for desk in desks]
     for index in rng.sample(range(len(desks)), share(len(desks), 0.085)):
         record = desks[index].schedule
         entities[index] = maker.differing("emias", record, stale_schedule(rng, record))
     entities += [maker.only("emias", desk.schedule, "one_sided") for desk in new_desks]
-    foreign, invalid = handful(people, 4), handful(people, 2)
+    foreign, invalid = case_count(people, 4), case_count(people, 2)
     entities += [maker.only("gosuslugi", desk.schedule, "foreign") for desk in planted_desks[:foreign]]
     for desk, overlay in zip(
         planted_desks[foreign : foreign + invalid], INVALID_VALUES["schedules"], strict=False
@@ -103,12 +107,12 @@ def schedules(
 
 
 def slots(
-    maker: Maker,
+    maker: EntityBuilder,
     records: list[Record],
     new_slots: list[Record],
     double_booked: list[Record],
     people: int,
-    desk: Desk,
+    desk: DoctorSchedule,
 ) -> list[Entity]:
     """Build the slot entities.
 
@@ -118,19 +122,19 @@ def slots(
     rng = maker.rng
     special = {id(record) for record in (*new_slots, *double_booked)}
     ordinary = [record for record in records if id(record) not in special]
-    entities = [maker.level(record) for record in ordinary]
+    entities = [maker.in_sync(record) for record in ordinary]
     for index in rng.sample(range(len(ordinary)), share(len(ordinary), 0.09)):
         entities[index] = maker.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
     entities += [maker.only("emias", record, "one_sided") for record in new_slots]
     entities += [maker.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
-    for ordinal in range(handful(people, 4)):
+    for ordinal in range(case_count(people, 4)):
         entities.append(maker.only("gosuslugi", _planted_slot(maker, desk, 30 + ordinal), "foreign"))
-    for ordinal, overlay in enumerate(INVALID_VALUES["slots"][: handful(people, 2)]):
+    for ordinal, overlay in enumerate(INVALID_VALUES["slots"][: case_count(people, 2)]):
         entities.append(maker.only("emias", _planted_slot(maker, desk, 40 + ordinal), "invalid", overlay))
     return entities
 
 
-def _planted_slot(maker: Maker, desk: Desk, minute: int) -> Record:
+def _planted_slot(maker: EntityBuilder, desk: DoctorSchedule, minute: int) -> Record:
     """Generate a closed slot late in the evening two days from now, when no schedule has regular slots."""
     day: date = maker.midnight.date() + timedelta(days=2)
     starts_at = datetime.combine(day, time(21, minute), MOSCOW)

@@ -17,7 +17,7 @@ from medmost.features.documents.dictionaries.loader import (
 )
 from medmost.features.documents.dictionaries.model import Dictionary
 from medmost.features.documents.dictionaries.readers import read_dictionaries
-from medmost_stand.official import answers, write_dictionaries
+from medmost_stand.official import sample_responses, write_dictionaries
 from support.documents.samples import samples
 from support.documents.schematron import DICTIONARIES
 from support.memory.app import memory_env
@@ -39,7 +39,7 @@ def names_by_code(path: Path) -> dict[str, str]:
 
 
 def test_registry_export_is_read_from_one_file_two_files_or_pages(tmp_path: Path) -> None:
-    export = answers(POSTS)
+    export = sample_responses(POSTS)
     expected = read_dictionaries([write_file(tmp_path, "posts.json", export)])
     two_files, pages = tmp_path / "two", tmp_path / "pages"
     two_files.mkdir()
@@ -91,11 +91,14 @@ def test_table_is_read_in_common_spreadsheet_formats(tmp_path: Path, content: st
         ("one.json", {"result": "ERROR", "resultText": "Неверный ключ"}, "returned an error: Неверный ключ"),
         ("one.json", {"hello": 1}, "neither a registry response"),
         ("one.json", "{", "not valid JSON"),
-        ("one.json", answers(POSTS)["passport"], "data of .* is missing"),
-        (f"{POSTS}.json", answers(POSTS)["data"], "passport of .* is missing"),
+        ("one.json", sample_responses(POSTS)["passport"], "data of .* is missing"),
+        (f"{POSTS}.json", sample_responses(POSTS)["data"], "passport of .* is missing"),
         (
             "one.json",
-            {"passport": answers(POSTS)["passport"] | {"rowsCount": 553}, "data": answers(POSTS)["data"]},
+            {
+                "passport": sample_responses(POSTS)["passport"] | {"rowsCount": 553},
+                "data": sample_responses(POSTS)["data"],
+            },
             "5 rows of 553",
         ),
     ],

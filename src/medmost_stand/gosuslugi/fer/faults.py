@@ -22,7 +22,7 @@ import msgspec
 from aiohttp import web
 from lxml import etree
 
-from medmost_stand.data.rejection import Reason, RequestRejected
+from medmost_stand.data.rejection import RejectionReason, RequestRejected
 from medmost_stand.gosuslugi.fer.client import TIMEOUT_SECONDS, HubSession, text_of
 from medmost_stand.gosuslugi.fer.envelope import V1, V2
 from medmost_stand.server.api import Route, json_response
@@ -59,11 +59,11 @@ class HubFaultInjector:
 
     def routes(self) -> list[Route]:
         return [
-            Route("GET", "/stand/fer", self.shown, "Как КУ ФЭР записывал и отменял", "loopback"),
+            Route("GET", "/stand/fer", self.status, "Как КУ ФЭР записывал и отменял", "loopback"),
             Route(
                 "PUT",
                 "/stand/fer",
-                self.tell,
+                self.configure,
                 "Что КУ ФЭР сделает не так",
                 "loopback",
                 body={"type": "object"},
@@ -71,7 +71,7 @@ class HubFaultInjector:
             ),
         ]
 
-    async def tell(self, call: Call) -> web.Response:
+    async def configure(self, call: Call) -> web.Response:
         """Set the faults to inject. An empty object clears them."""
         body = await call.json()
         try:
@@ -81,15 +81,15 @@ class HubFaultInjector:
                 "Можно: repeat, twice, gone (true или false), dialect (1 или 2), "
                 f"hang_up (секунды до {TIMEOUT_SECONDS:g}), count (целое число от 1)"
             )
-            raise RequestRejected(Reason.BAD_REQUEST, text, status=400) from None
+            raise RequestRejected(RejectionReason.BAD_REQUEST, text, status=400) from None
         self._faults = faults if body else NO_FAULTS
-        return await self.shown(call)
+        return await self.status(call)
 
-    async def shown(self, _: Call) -> web.Response:
+    async def status(self, _: Call) -> web.Response:
         """Return the recent calls with their results, and the pending faults."""
         return json_response(msgspec.json.encode({"calls": list(self._calls), "next": self._faults}))
 
-    async def ask(
+    async def call_method(
         self, dialogue: HubSession, method: str, fields: dict[str, str], patient: str
     ) -> etree._Element:
         """Call a method for the holder of the policy `patient`, and return the last response.
@@ -106,7 +106,7 @@ class HubFaultInjector:
             entry = {"method": method, "answer": "hung up"}
             self._calls.append(entry)
             try:
-                response = await dialogue.ask(
+                response = await dialogue.call_method(
                     method,
                     fields,
                     timeout_seconds=faults.hang_up,

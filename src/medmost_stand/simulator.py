@@ -15,8 +15,8 @@ from typing import Literal
 
 from aiohttp import web
 
-from medmost_stand.activity.reserved_patients import Played
-from medmost_stand.added import Added
+from medmost_stand.activity.reserved_patients import ReservedPatients
+from medmost_stand.added import AddedCollection
 from medmost_stand.auth.credentials import (
     Credentials,
     credentials_from_json,
@@ -31,7 +31,7 @@ from medmost_stand.emias.wire import DIALECT as EMIAS
 from medmost_stand.gosuslugi.build import build_gosuslugi
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from medmost_stand.gosuslugi.wire import DIALECT as GOSUSLUGI
-from medmost_stand.server.base import Core, End, build_core
+from medmost_stand.server.base import SystemCore, SystemServer, build_core
 from medmost_stand.world import World, build_world
 from medmost_stand.worlds import Population, load_population, populate
 from medmost_stand.write_config import Addresses, check_no_other_systems, known_secrets, locked, write_config
@@ -43,7 +43,7 @@ _CREDENTIALS = "credentials"
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class SimulatorSettings:
     """Startup options of the simulator. Tests can set `world` to replace the generated data."""
 
     ports: dict[SystemName, int]
@@ -57,7 +57,7 @@ class Settings:
     state: Path | None = None
     config: Path | None = None
     console_url: str = "http://127.0.0.1:8800"
-    added: tuple[Added, ...] = ()
+    added: tuple[AddedCollection, ...] = ()
     ambiguous: bool = False
     empty: bool = False  # start with no registered clients, as for a new integration
     world: Callable[[], World] | None = None
@@ -70,21 +70,21 @@ class Settings:
     ferzl: bool = False  # verify policies with the simulated ФЕРЗЛ
 
 
-class Stand:
+class Simulator:
     """A simulator instance.
 
     Call `start()`, then use `addresses`, `ends` and `credentials`, and finally call `stop()`. If
-    `Settings.state` is set, the next start resumes from the saved state.
+    `SimulatorSettings.state` is set, the next start resumes from the saved state.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: SimulatorSettings) -> None:
         self._settings = settings
         self._names = NAMES if settings.only is None else (settings.only,)
         self._resources = contextlib.ExitStack()
-        self.ends: dict[SystemName, End] = {}
+        self.ends: dict[SystemName, SystemServer] = {}
         self.addresses: dict[SystemName, str] = {}
         self.credentials: Credentials
-        self._played = Played()
+        self._played = ReservedPatients()
 
     async def start(self) -> None:
         """Open the state, generate any missing data, write the configuration and start listening."""
@@ -180,7 +180,7 @@ class Stand:
             stored or generate_credentials(ready_pair="gosuslugi_key" in configured), configured
         )
 
-    def _build_core(self, name: SystemName, path: Path) -> Core:
+    def _build_core(self, name: SystemName, path: Path) -> SystemCore:
         return build_core(
             self._dialect(name),
             path,
@@ -195,12 +195,12 @@ class Stand:
         added_forms = {added.collection: added.forms[name] for added in self._settings.added}
         return replace(built_in, forms={**built_in.forms, **added_forms}) if added_forms else built_in
 
-    def _store_credentials(self, cores: dict[SystemName, Core]) -> None:
+    def _store_credentials(self, cores: dict[SystemName, SystemCore]) -> None:
         for core in cores.values():
             core.storage.put_meta(_CREDENTIALS, self.credentials.to_json())
             core.storage.flush()
 
-    def _populations(self, cores: dict[SystemName, Core]) -> dict[SystemName, Population]:
+    def _populations(self, cores: dict[SystemName, SystemCore]) -> dict[SystemName, Population]:
         populations: dict[SystemName, Population] = {}
         empty: list[SystemName] = []
         for name, core in cores.items():
@@ -238,7 +238,7 @@ class Stand:
         port = sockets[name].getsockname()[1] if name in sockets else self._settings.ports[name]
         return f"http://{self._settings.host}:{port}"
 
-    def _build_server(self, name: SystemName, core: Core, population: Population) -> End:
+    def _build_server(self, name: SystemName, core: SystemCore, population: Population) -> SystemServer:
         if name == "emias":
             return build_emias(core, population, self.credentials, empty=self._settings.empty)
         return build_gosuslugi(

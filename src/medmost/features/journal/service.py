@@ -98,7 +98,7 @@ async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
         )
     except OSError as error:
         raise Fatal("MM-CLI-FILE", reason(file.path, error)) from error
-    with contextlib.suppress(FileUnavailable):  # `Anchoring.run` already sends a notification for this
+    with contextlib.suppress(FileUnavailable):  # `Anchoring.run_until` already sends a notification for this
         await anchoring.copy_to_external_file()
     return ExportedJournal(request.file, file.entries)
 

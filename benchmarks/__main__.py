@@ -15,25 +15,25 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-from benchmarks import beside
-from benchmarks.absorbing import absorbing
+from benchmarks import compare_commits
 from benchmarks.auditing import auditing
 from benchmarks.booking import booking
 from benchmarks.documents import documents
-from benchmarks.flowing import flowing
+from benchmarks.encryption import encryption
+from benchmarks.end_to_end import end_to_end
 from benchmarks.growth import growth
+from benchmarks.ingest import ingest
 from benchmarks.large_states import large_states
+from benchmarks.latency import latency
 from benchmarks.mapping import mapping
 from benchmarks.measure import PROGRAMS, QUICK, Row, Size, Wanted
 from benchmarks.merging import merging
 from benchmarks.migrating import migrating
-from benchmarks.noticing import noticing
+from benchmarks.postgresql import postgresql
 from benchmarks.queueing import queueing
 from benchmarks.rereading import rereading
 from benchmarks.rotating import rotating
-from benchmarks.sealing import sealing
-from benchmarks.serving import serving
-from benchmarks.starting import starting
+from benchmarks.startup import startup
 from benchmarks.workers import workers
 from benchmarks.worlds import worlds
 from medmost.bootstrap import tune_gc
@@ -42,22 +42,22 @@ from medmost.logging import configure
 BENCHES: Mapping[tuple[str, ...], Callable[[Size, Wanted], Iterator[Row]]] = {
     ("mapping",): mapping,
     ("merge",): merging,
-    ("cipher",): sealing,
-    ("absorb",): absorbing,
+    ("cipher",): encryption,
+    ("absorb",): ingest,
     ("large",): large_states,
-    ("pull", "audit", "deliver"): flowing,
-    ("visible",): noticing,
+    ("pull", "audit", "deliver"): end_to_end,
+    ("visible",): latency,
     ("reread",): rereading,
     ("compare",): auditing,
     ("queue",): queueing,
     ("rotate",): rotating,
     ("booking",): booking,
     ("document",): documents,
-    ("postgresql",): serving,
+    ("postgresql",): postgresql,
     ("workers",): workers,
     ("create", "migrate"): migrating,
     ("growth",): growth,
-    ("start",): starting,
+    ("start",): startup,
     ("world",): worlds,
 }
 """The benchmarks, keyed by the first component of the row names that they yield."""
@@ -83,14 +83,14 @@ def main() -> None:
         type=Path,
         default=PROGRAMS,
         metavar="FOLDER",
-        help=f"the directory that contains `medmost`, for {', '.join(beside.BY_COMMANDS)}",
+        help=f"the directory that contains `medmost`, for {', '.join(compare_commits.BY_COMMANDS)}",
     )
     args = parser.parse_args()
     if args.beside:
-        comparisons = beside.beside(args.beside, [args.only or ""], args.rounds)
+        comparisons = compare_commits.compare_with_commit(args.beside, [args.only or ""], args.rounds)
         if args.json is not None:
             args.json.write_bytes(msgspec.json.format(msgspec.json.encode(comparisons), indent=1) + b"\n")
-        Console().print(beside.table(comparisons, args.beside))
+        Console().print(compare_commits.table(comparisons, args.beside))
         return
     # Configure logging as the commands do, because an unconfigured logger is slower.
     configure(json=False)

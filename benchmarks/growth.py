@@ -18,9 +18,9 @@ import psycopg
 
 from benchmarks.city.population import Population
 from benchmarks.measure import Row, Size, Wanted
+from benchmarks.postgresql import temporary_database
 from benchmarks.queueing import addresses
 from benchmarks.service import Service, running, temporary_city, today
-from benchmarks.serving import temporary_database
 
 FACTOR = 10
 OPERATIONS = ("idle", "status", "erase", "relink")

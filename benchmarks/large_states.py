@@ -18,7 +18,7 @@ from multiprocessing import get_context
 from pathlib import Path
 from random import Random
 
-from benchmarks.absorbing import changed_at_emias
+from benchmarks.ingest import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted
 from benchmarks.records import observations, policies
 from medmost.crypto.cipher import Cipher

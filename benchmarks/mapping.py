@@ -22,7 +22,7 @@ from typing import Any
 
 import orjson
 
-from benchmarks import by_hand
+from benchmarks import handwritten_mapping
 from benchmarks.measure import Row, Size, Wanted, in_turns, rates
 from benchmarks.records import documents
 from medmost.domain.record import BOTH, Doc, Side
@@ -39,7 +39,10 @@ TIMED_PAGES, ROUND_MULTIPLIER = 20, 15
 Only the fastest round of each batch counts, and few rounds are undisturbed on a shared machine.
 """
 LOOP_ITERATIONS = 10_000
-READERS: dict[Side, Callable[[Any], Any]] = {Side.GOSUSLUGI: by_hand.gosuslugi, Side.EMIAS: by_hand.emias}
+READERS: dict[Side, Callable[[Any], Any]] = {
+    Side.GOSUSLUGI: handwritten_mapping.gosuslugi,
+    Side.EMIAS: handwritten_mapping.emias,
+}
 
 
 def mapping(size: Size, wanted: Wanted) -> Iterator[Row]:
@@ -167,7 +170,7 @@ def _glom(policy: KindMapping, page: bytes, size: Size) -> Row:
     """Compare with glom, using the same value parsers. glom abandons a record at its first problem."""
     from glom import GlomError, glom
 
-    spec = by_hand.glom_spec(Side.EMIAS)
+    spec = handwritten_mapping.glom_spec(Side.EMIAS)
 
     def with_glom(docs: Any) -> None:
         for doc in docs:
@@ -217,12 +220,12 @@ def _map_unchecked(doc: Doc) -> Doc:
     get = doc.get
     return {
         "policy_number": get("Номер полиса"),
-        "policy_type": by_hand.TYPES.get(str(get("Вид полиса"))),
+        "policy_type": handwritten_mapping.TYPES.get(str(get("Вид полиса"))),
         "last_name": get("Фамилия"),
         "first_name": get("Имя"),
         "patronymic": get("Отчество"),
         "birth_date": _iso_date(get("Дата рождения")),
-        "sex": by_hand.SEXES.get(str(get("Пол"))),
+        "sex": handwritten_mapping.SEXES.get(str(get("Пол"))),
         "snils": _strip_separators(get("СНИЛС")),
         "phone": _strip_separators(get("Телефон")),
         "email": get("Электронная почта"),
@@ -231,7 +234,7 @@ def _map_unchecked(doc: Doc) -> Doc:
         "valid_from": _iso_date(get("Дата выдачи")),
         "valid_to": _iso_date(get("Действует до")),
         "clinic_oid": get("Поликлиника прикрепления"),
-        "status": by_hand.STATES.get(str(get("Статус"))),
+        "status": handwritten_mapping.STATES.get(str(get("Статус"))),
     }
 
 

@@ -16,7 +16,7 @@ from datetime import date
 from pathlib import Path
 
 from benchmarks.__main__ import run
-from benchmarks.beside import Beside, beside
+from benchmarks.compare_commits import RowComparison, compare_with_commit
 from benchmarks.measure import Row, Size, Usage
 from benchmarks.peers.__main__ import FOLDER, NUMBER, measure_copy, measure_unchanged
 from benchmarks.peers.install import Peers
@@ -79,7 +79,7 @@ def own_table(rows: Sequence[Row]) -> Table:
     return [header, *([OWN[row.name], row.ceiling, row.value] for row in rows)]
 
 
-def migration_table(rows: Sequence[Beside]) -> Table:
+def migration_table(rows: Sequence[RowComparison]) -> Table:
     header: list[Cell] = [OPERATION, f"`{BASELINE}`", ("Текущий код", "Current code"), ("Отношение", "Ratio")]
     return [header, *([MIGRATION[row.name], row.before, row.now, row.now / row.before] for row in rows)]
 
@@ -144,7 +144,7 @@ TABLES: Mapping[str, Callable[[int], Table]] = {
     "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
     "workers": lambda _: workers_table(_rows("workers")),
     "own": lambda _: own_table(_rows("start", "absorb", "deliver", "booking", "document")),
-    "migration": lambda rounds: migration_table(beside(BASELINE, ("create", "migrate"), rounds)),
+    "migration": lambda rounds: migration_table(compare_with_commit(BASELINE, ("create", "migrate"), rounds)),
     "growth": lambda _: growth_table(_rows("growth")),
 }
 """The function that measures each table, by the name in the table's markers."""

@@ -11,7 +11,7 @@ from contextlib import closing
 from pathlib import Path
 
 from benchmarks.measure import Row, Size, Wanted, rates
-from benchmarks.stand import stand
+from benchmarks.simulator import run_simulator
 
 
 def rereading(size: Size, wanted: Wanted) -> Iterator[Row]:
@@ -25,7 +25,7 @@ def rereading(size: Size, wanted: Wanted) -> Iterator[Row]:
         return
     with (
         tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder,
-        stand(Path(folder), size.stand, programs=size.programs) as simulator,
+        run_simulator(Path(folder), size.stand, programs=size.programs) as simulator,
     ):
         environ = simulator.environ()
         environ.pop("PYTHONDONTWRITEBYTECODE", None)  # otherwise, every start recompiles the modules

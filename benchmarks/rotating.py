@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple
 
-from benchmarks.flowing import Town, changed, delivered, town
+from benchmarks.end_to_end import Town, changed, delivered, town
 from benchmarks.measure import Row, Size, Wanted, rates
 from medmost.domain.record import Doc, Side
 from medmost.features.keys.schemas import RotateKey

@@ -16,7 +16,7 @@ from typing import Any
 from benchmarks.city.installation import Installation, installed
 from benchmarks.city.population import DAY, Population
 from benchmarks.measure import PROGRAMS
-from benchmarks.stand import START_SECONDS
+from benchmarks.simulator import START_SECONDS
 from medmost.domain.errors import MedmostError
 from medmost.operations.progress import no_progress
 from medmost.terminal.control_client import send_to_server

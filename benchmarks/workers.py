@@ -10,10 +10,10 @@ import psycopg
 
 from benchmarks.city.population import PER_PERSON
 from benchmarks.measure import Row, Size, Wanted
+from benchmarks.postgresql import temporary_database
 from benchmarks.queueing import addresses
 from benchmarks.service import Service, SlotsOnly, running, temporary_city, today
-from benchmarks.serving import temporary_database
-from benchmarks.stand import START_SECONDS
+from benchmarks.simulator import START_SECONDS
 from medmost.domain.record import Side
 
 WORKERS = (1, 2, 4)

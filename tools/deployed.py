@@ -11,9 +11,9 @@ import certificates
 from launching import (
     ROOT,
     Entry,
-    Trouble,
+    ServiceError,
     execute,
-    first_answer,
+    first_response,
     free_port,
     make_home,
     program_path,
@@ -56,7 +56,7 @@ def _start_nginx(folder: Path, entry: Entry) -> None:
         "10.0.0.0/8": STAFF_ADDRESS,
     }.items():
         if shipped not in site:
-            raise Trouble(f"deploy/nginx/medmost.conf no longer contains {shipped!r}")
+            raise ServiceError(f"deploy/nginx/medmost.conf no longer contains {shipped!r}")
         site = site.replace(shipped, local)
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     temporary = "".join(f"{kind}_temp_path {home}/{kind};\n" for kind in kinds)
@@ -118,7 +118,7 @@ def _accepts_queries(url: str) -> bool:
 
 
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
-    "nginx": lambda entry: first_answer(entry["port"], b"GET / HTTP/1.0\r\n\r\n") is not None,
+    "nginx": lambda entry: first_response(entry["port"], b"GET / HTTP/1.0\r\n\r\n") is not None,
     "compose_postgresql": lambda entry: _accepts_queries(entry["admin"]),
     "pgbouncer": lambda entry: _accepts_queries(entry["url"]),
 }

@@ -1,7 +1,6 @@
-"""Two FHIR R4 servers that other people wrote:
-HAPI FHIR and Medplum, in memory, for tests and the demonstration.
+"""In-memory third-party FHIR R4 servers for tests and the demo: HAPI FHIR and Medplum.
 
-Each is built once into `.services/` from the packages that its lock names; later starts take what lies there.
+Each server is built once into `.services/` from its locked dependencies. Later starts reuse that build.
 """
 
 from __future__ import annotations
@@ -18,9 +17,9 @@ from launching import (
     FETCH_SECONDS,
     ROOT,
     Entry,
-    Trouble,
+    ServiceError,
     execute,
-    first_answer,
+    first_response,
     free_port,
     make_home,
     maven_libraries,
@@ -35,19 +34,19 @@ if TYPE_CHECKING:
 BUILT = ROOT / ".services"
 HAPI, MEDPLUM = ROOT / "tools" / "hapi", ROOT / "tools" / "medplum"
 START_SECONDS = {"hapi": 600.0}
-"""HAPI works for 45 seconds when it has a core to itself, and tests leave it less."""
-OLDEST_NODE = 20
+"""HAPI takes 45 seconds to start on an idle core, and longer while tests are running."""
+MIN_NODE_VERSION = 20
 
 
-def answers(entry: Entry) -> bool:
-    """Tells whether a server speaks HTTP; both listen only when they are ready."""
+def is_responding(entry: Entry) -> bool:
+    """Return whether a server responds to HTTP requests. Both servers listen only once they are ready."""
     request = b"GET /fhir/Patient/nobody HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n"
-    return (first_answer(entry["port"], request) or b"").startswith(b"HTTP/1.1 404")
+    return (first_response(entry["port"], request) or b"").startswith(b"HTTP/1.1 404")
 
 
 @contextmanager
-def _building(name: str) -> Iterator[None]:
-    """Lets one process at a time build a server: several runs of tests may share this checkout."""
+def _build_lock(name: str) -> Iterator[None]:
+    """Hold a server's build lock, because several test runs may share this checkout."""
     BUILT.mkdir(exist_ok=True)
     with (BUILT / f"{name}.lock").open("w") as lock:
         flock(lock, LOCK_EX)
@@ -56,9 +55,9 @@ def _building(name: str) -> Iterator[None]:
 
 # ---------------------------------------------------------------- HAPI FHIR
 def build_hapi() -> Path:
-    """Fetches HAPI's jars and compiles the program that serves them. Returns the folder with all jars."""
+    """Download HAPI's JARs, compile the server and return the directory that contains all JARs."""
     source = HAPI / "ServeHapi.java"
-    with _building("hapi"):
+    with _build_lock("hapi"):
         libraries = maven_libraries("HAPI FHIR", HAPI / "pom.xml", BUILT / "hapi-libs")
         jar, compiled = libraries / "serve-hapi.jar", libraries / source.name
         if compiled.is_file() and compiled.read_bytes() == source.read_bytes():
@@ -71,7 +70,7 @@ def build_hapi() -> Path:
         )
         execute([packer, "--create", "--file", str(jar), "-C", str(classes), "."], "packing HAPI FHIR")
         shutil.rmtree(classes)
-        shutil.copyfile(source, compiled)  # last: says that the jar is whole, and made of which source
+        shutil.copyfile(source, compiled)  # written last, to mark the JAR as complete and current
         return libraries
 
 
@@ -84,19 +83,16 @@ def _hapi(folder: Path, entry: Entry) -> None:
     options += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
     command = [java, *options, "-cp", f"{libraries}/*", "ServeHapi", str(port)]
     serve(entry, command, folder / "hapi.log", cwd=entry["home"])
-    wait("hapi", folder, entry, answers, START_SECONDS["hapi"])
+    wait("hapi", folder, entry, is_responding, START_SECONDS["hapi"])
 
 
 # ---------------------------------------------------------------- Medplum
 def build_medplum() -> Path:
-    """Installs Medplum's packages by their lock file.
-
-    Returns the folder with them and the program that serves them.
-    """
+    """Install Medplum's locked packages and the server script, and return their directory."""
     installed, lock = BUILT / "medplum", MEDPLUM / "package-lock.json"
-    with _building("medplum"):
-        kept = installed / "installed.json"
-        if not kept.is_file() or kept.read_bytes() != lock.read_bytes():
+    with _build_lock("medplum"):
+        marker = installed / "installed.json"
+        if not marker.is_file() or marker.read_bytes() != lock.read_bytes():
             npm = program_path("npm", "npm, which fetches Medplum,")
             shutil.rmtree(installed, ignore_errors=True)
             installed.mkdir()
@@ -104,7 +100,7 @@ def build_medplum() -> Path:
                 shutil.copyfile(MEDPLUM / name, installed / name)
             quiet = ["--no-audit", "--no-fund", "--ignore-scripts", "--loglevel=error"]
             execute([npm, "ci", *quiet], "fetching Medplum", FETCH_SECONDS, cwd=installed)
-            shutil.copyfile(lock, kept)  # last: says that all of it is here, and of which version
+            shutil.copyfile(lock, marker)  # written last, to mark this version as installed
         shutil.copyfile(MEDPLUM / "server.mjs", installed / "server.mjs")
     return installed
 
@@ -114,9 +110,9 @@ def _node() -> str:
     version = subprocess.run(
         [node, "--version"], capture_output=True, text=True, timeout=30, check=False
     ).stdout.strip()
-    if int(version.lstrip("v").partition(".")[0] or 0) < OLDEST_NODE:
-        raise Trouble(
-            f"Medplum needs Node.js {OLDEST_NODE} or newer, and this is {version or 'none that answers'}"
+    if int(version.lstrip("v").partition(".")[0] or 0) < MIN_NODE_VERSION:
+        raise ServiceError(
+            f"Medplum needs Node.js {MIN_NODE_VERSION} or newer, found {version or 'an unknown version'}"
         )
     return node
 
@@ -127,7 +123,7 @@ def _medplum(folder: Path, entry: Entry) -> None:
     port = free_port()
     entry |= {"home": str(make_home("medplum", {})), "port": port, "url": f"http://127.0.0.1:{port}/fhir"}
     serve(entry, [node, str(installed / "server.mjs"), str(port)], folder / "medplum.log", cwd=entry["home"])
-    wait("medplum", folder, entry, answers)
+    wait("medplum", folder, entry, is_responding)
 
 
 STARTS: Mapping[str, Callable[[Path, Entry], None]] = {"hapi": _hapi, "medplum": _medplum}

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from processes import launch, ours
+from processes import is_running, launch
 
 ROOT = Path(__file__).resolve().parent.parent
 START_SECONDS, FETCH_SECONDS = 90.0, 600.0
@@ -22,16 +22,18 @@ Entry = dict[str, Any]
 """The recorded state of one service: its `url`, `port`, `home` directory and `processes`."""
 
 
-class Trouble(Exception):
+class ServiceError(Exception):
     """Raised if a service cannot run. The message explains why and what to do."""
 
 
 def execute(command: list[str], description: str, timeout: float = 120.0, **options: Any) -> None:
-    """Run a command to completion. If it fails, raise `Trouble` with the last lines of its output."""
+    """Run a command to completion. If it fails, raise `ServiceError` with the last lines of its output."""
     result = subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, **options)
     if result.returncode:
         last_lines = (result.stderr or result.stdout).strip().splitlines()[-5:]
-        raise Trouble(f"{description} failed with exit code {result.returncode}: " + " / ".join(last_lines))
+        raise ServiceError(
+            f"{description} failed with exit code {result.returncode}: " + " / ".join(last_lines)
+        )
 
 
 def free_port() -> int:
@@ -51,7 +53,7 @@ def program_path(name: str, service: str, *folders: str) -> str:
     candidates = [path for folder in folders for path in Path("/").glob(f"{folder.lstrip('/')}/{name}")]
     program = str(max(candidates, key=_version)) if candidates else shutil.which(name)
     if program is None:
-        raise Trouble(
+        raise ServiceError(
             f"{service} is not installed ({name} not found): run `make system` as root and try again"
         )
     return program
@@ -83,13 +85,13 @@ def serve(entry: Entry, command: list[str], log: Path, **options: Any) -> None:
     entry["processes"].insert(0, launch(command, log, **options))
 
 
-def runs(entry: Entry) -> bool:
+def is_ready(entry: Entry) -> bool:
     """Return whether the service became ready and all of its processes are still running."""
     return "answers" in entry and _alive(entry)
 
 
 def _alive(entry: Entry) -> bool:
-    return all(ours(process) for process in entry["processes"])
+    return all(is_running(process) for process in entry["processes"])
 
 
 def wait(
@@ -97,14 +99,18 @@ def wait(
 ) -> None:
     """Wait until `is_ready` returns true.
 
-    Raise `Trouble` if the server exits or is not ready within `seconds`.
+    Raise `ServiceError` if the server exits or is not ready within `seconds`.
     """
     deadline = time.monotonic() + seconds
     while not is_ready(entry):
         if not _alive(entry):
-            raise Trouble(f"{name} exited during startup; end of its log:\n{_tail(folder / f'{name}.log')}")
+            raise ServiceError(
+                f"{name} exited during startup; end of its log:\n{_tail(folder / f'{name}.log')}"
+            )
         if time.monotonic() > deadline:
-            raise Trouble(f"{name} did not respond within {seconds:g} s:\n{_tail(folder / f'{name}.log')}")
+            raise ServiceError(
+                f"{name} did not respond within {seconds:g} s:\n{_tail(folder / f'{name}.log')}"
+            )
         time.sleep(0.1)
 
 
@@ -112,7 +118,7 @@ def _tail(log: Path) -> str:
     return "\n".join(log.read_text(errors="replace").splitlines()[-15:]) if log.exists() else "(no log)"
 
 
-def first_answer(port: int, request: bytes) -> bytes | None:
+def first_response(port: int, request: bytes) -> bytes | None:
     """Send `request` to a local port and return the start of the response, or None if there is none."""
     try:
         with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:

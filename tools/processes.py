@@ -32,7 +32,7 @@ def _group_is_alive(group: int) -> bool:
     return any(stat is not None and stat[0] != "Z" and stat[1] == group for stat in stats)
 
 
-def ours(process: Mapping[str, int]) -> bool:
+def is_running(process: Mapping[str, int]) -> bool:
     """Return whether a recorded process is still running.
 
     The process ID may have been reused, so the start time must match. If the group leader has exited, the
@@ -49,7 +49,7 @@ def ours(process: Mapping[str, int]) -> bool:
 def launch(
     command: list[str], log: Path, environ: Mapping[str, str] | None = None, **options: Any
 ) -> dict[str, int]:
-    """Start a command in a new process group. Return its ID and start time, for use with `ours`."""
+    """Start a command in a new process group. Return its ID and start time, for use with `is_running`."""
     with log.open("ab") as output:
         process = subprocess.Popen(
             command,
@@ -81,7 +81,7 @@ def end(process: Mapping[str, int], first: signal.Signals = signal.SIGTERM) -> N
     """Send the signal `first` to a recorded process group, and kill the group if it does not stop in time."""
     for signum in (first, signal.SIGKILL):
         deadline = time.monotonic() + STOP_SECONDS
-        if not ours(process):
+        if not is_running(process):
             return
         with suppress(ProcessLookupError):
             os.killpg(process["pid"], signum)

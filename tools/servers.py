@@ -20,9 +20,9 @@ from launching import (
     ROOT,
     START_SECONDS,
     Entry,
-    Trouble,
+    ServiceError,
     execute,
-    first_answer,
+    first_response,
     free_port,
     make_home,
     maven_libraries,
@@ -95,7 +95,9 @@ def _start_postgresql(folder: Path, entry: Entry) -> None:
     serve(entry, [postgres, "-D", str(data), *options], folder / "postgresql.log", cwd=str(home), **run_as)
     wait("postgresql", folder, entry, HEALTH_CHECKS["postgresql"])
     if _sql(psql, _maintenance_url(entry), f"CREATE DATABASE {USER}") is None:
-        raise Trouble("PostgreSQL is running, but creating the database failed; see .services/postgresql.log")
+        raise ServiceError(
+            "PostgreSQL is running, but creating the database failed; see .services/postgresql.log"
+        )
 
 
 def _maintenance_url(entry: Entry) -> str:
@@ -149,7 +151,9 @@ def _start_rabbitmq(folder: Path, entry: Entry) -> None:
     # Start epmd explicitly. Otherwise, Erlang starts its own, which could only be stopped by name.
     epmd_command = [epmd, "-port", str(epmd_port), "-address", "127.0.0.1"]
     entry["processes"].append(launch(epmd_command, log, environ, cwd=home, **run_as))
-    wait("rabbitmq", folder, entry, lambda _: first_answer(epmd_port, b"\x00\x01n") is not None)  # NAMES_REQ
+    wait(
+        "rabbitmq", folder, entry, lambda _: first_response(epmd_port, b"\x00\x01n") is not None
+    )  # NAMES_REQ
     serve(entry, [server], log, environ=environ, cwd=str(home), **run_as)
     wait("rabbitmq", folder, entry, HEALTH_CHECKS["rabbitmq"])
 
@@ -233,13 +237,13 @@ def _postgresql_is_ready(entry: Entry) -> bool:
 API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 7, -1)
 """A Kafka ApiVersions request: version 0, correlation ID 7, no client ID."""
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
-    "vault": vault_server.answers,
+    "vault": vault_server.is_responding,
     **deployed.HEALTH_CHECKS,
-    **dict.fromkeys(fhir_servers.STARTS, fhir_servers.answers),
+    **dict.fromkeys(fhir_servers.STARTS, fhir_servers.is_responding),
     "postgresql": _postgresql_is_ready,
-    "rabbitmq": lambda entry: (first_answer(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
+    "rabbitmq": lambda entry: (first_response(entry["port"], b"AMQP\x00\x00\x09\x01") or b"")[:1] == b"\x01",
     "kafka": lambda entry: (
-        (first_answer(entry["port"], API_VERSIONS_REQUEST) or b"")[4:10] == b"\x00\x00\x00\x07\x00\x00"
+        (first_response(entry["port"], API_VERSIONS_REQUEST) or b"")[4:10] == b"\x00\x00\x00\x07\x00\x00"
     ),
 }
 STARTS: Mapping[str, Callable[[Path, Entry], None]] = {

@@ -28,7 +28,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from fhir_servers import build_hapi, build_medplum
-from launching import ROOT, Entry, Trouble, runs
+from launching import ROOT, Entry, ServiceError, is_ready
 from processes import end
 from servers import STARTS, restart
 from vault_server import fetch_vault
@@ -59,10 +59,10 @@ def start(folder: Path, names: list[str]) -> None:
     """Start the services and wait until they respond.
 
     Raises:
-        Trouble: A service failed to start. The others are left running.
+        ServiceError: A service failed to start. The others are left running.
     """
     with _state(folder) as state, ThreadPoolExecutor() as pool:
-        missing = [name for name in names if name not in state or not runs(state[name])]
+        missing = [name for name in names if name not in state or not is_ready(state[name])]
         for started in [pool.submit(_start_one, folder, name, state) for name in missing]:
             started.result()
 
@@ -93,19 +93,19 @@ def stop(folder: Path) -> None:
             del state[name]
 
 
-def again(folder: Path, names: list[str]) -> None:
-    """Restart the services. Raise Trouble if a service fails to start again."""
+def restart_services(folder: Path, names: list[str]) -> None:
+    """Restart the services. Raise ServiceError if a service fails to start again."""
     with _state(folder) as state:
         for name in names:
             restart(name, folder, state[name])
 
 
 def env(folder: Path) -> list[str]:
-    """Return an environment assignment for each running service. Raise Trouble if none is running."""
+    """Return an environment assignment for each running service. Raise ServiceError if none is running."""
     with _state(folder) as state:
-        alive = {name: entry for name, entry in state.items() if runs(entry)}
+        alive = {name: entry for name, entry in state.items() if is_ready(entry)}
     if not alive:
-        raise Trouble('no service runs: start them with `make services ARGS="start"`')
+        raise ServiceError('no service runs: start them with `make services ARGS="start"`')
     return [f"MEDMOST_{name.upper()}_URL={alive[name]['url']}" for name in NAMES if name in alive]
 
 
@@ -126,7 +126,7 @@ def main() -> None:
         if args.do == "start":
             start(folder, [name for name in NAMES if name in (args.names or USUAL)])
         elif args.do == "restart":
-            again(folder, args.names)
+            restart_services(folder, args.names)
         elif args.do == "stop":
             stop(folder)
         elif args.do == "build":
@@ -135,7 +135,7 @@ def main() -> None:
             build_hapi()
         if args.do not in ("stop", "build"):
             sys.stdout.write("".join(f"{line}\n" for line in env(folder)))
-    except Trouble as trouble:
+    except ServiceError as trouble:
         sys.stderr.write(f"services: {trouble}\n")
         sys.exit(1)
 

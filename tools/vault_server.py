@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import certificates
-from launching import FETCH_SECONDS, ROOT, Entry, Trouble, execute, free_port, make_home, serve, wait
+from launching import FETCH_SECONDS, ROOT, Entry, ServiceError, execute, free_port, make_home, serve, wait
 
 VERSION = "2.0.1"
 BUILT = ROOT / ".services"
@@ -32,7 +32,7 @@ def fetch_vault() -> str:
         if not program.is_file():
             micromamba = shutil.which("micromamba")
             if micromamba is None:
-                raise Trouble(
+                raise ServiceError(
                     "Vault is not installed: install it, or install micromamba to fetch it from conda-forge"
                 )
             options = ["--yes", "--quiet", "--prefix", str(BUILT / "vault"), "--channel", "conda-forge"]
@@ -55,7 +55,7 @@ def start_vault(folder: Path, entry: Entry) -> None:
     config.write_text(json.dumps(settings))
     entry |= {"home": str(home), "port": port, "url": f"https://127.0.0.1:{port}", "ca": str(tls_files["ca"])}
     serve(entry, [program, "server", f"-config={config}"], folder / "vault.log", cwd=str(home))
-    wait("vault", folder, entry, answers)
+    wait("vault", folder, entry, is_responding)
     keys = call(entry, "PUT", "sys/init", {"secret_shares": 1, "secret_threshold": 1})
     entry |= {"token": keys["root_token"], "unseal": keys["keys_base64"][0]}
     call(entry, "PUT", "sys/unseal", {"key": entry["unseal"]})
@@ -77,7 +77,7 @@ def call(entry: Mapping[str, Any], method: str, path: str, body: Mapping[str, An
         return json.loads(response.read() or b"null")
 
 
-def answers(entry: Entry) -> bool:
+def is_responding(entry: Entry) -> bool:
     """Return whether Vault responds to requests."""
     try:
         call(entry, "GET", "sys/seal-status")

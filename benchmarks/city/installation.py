@@ -18,7 +18,7 @@ from aiohttp import web
 from benchmarks.city.population import Population
 from benchmarks.city.systems import System
 from benchmarks.measure import PROGRAMS
-from benchmarks.stand import free_ports
+from benchmarks.simulator import free_ports
 from medmost.domain.record import Side
 from medmost_stand.auth.credentials import generate_credentials
 from medmost_stand.write_config import Addresses, locked, write_config

@@ -21,7 +21,7 @@ import yaml
 
 from benchmarks.measure import Stopwatch, Usage
 from benchmarks.peers.install import Peers
-from benchmarks.stand import Bare, Stand, bare, stand
+from benchmarks.simulator import Bare, Simulator, bare, run_simulator
 from medmost.domain.record import Side
 
 JOBS = Path(__file__).parent / "jobs"
@@ -42,7 +42,7 @@ class Town:
     `job` contains the URLs and headers that a program needs to copy the slots.
     """
 
-    stand: Stand
+    stand: Simulator
     folder: Path
     clients: dict[Side, Bare]
     number: int
@@ -61,7 +61,10 @@ Program = Callable[[Town, Peers], Awaitable[None]]
 @asynccontextmanager
 async def town(number: int) -> AsyncIterator[Town]:
     """Start both systems, synchronize them with medmost, and then create `number` slots in EMIAS."""
-    with tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder, stand(Path(folder)) as simulator:
+    with (
+        tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder,
+        run_simulator(Path(folder)) as simulator,
+    ):
         async with AsyncExitStack() as stack:
             config = simulator.config()
             clients = {
@@ -246,7 +249,7 @@ async def node_red(setup: Town, peers: Peers) -> None:
         await process.wait()
 
 
-def run_medmost(simulator: Stand, *arguments: str, **settings: str) -> None:
+def run_medmost(simulator: Simulator, *arguments: str, **settings: str) -> None:
     command = [sys.executable, "-m", "medmost", *arguments]
     environ = simulator.environ(PYTHONDONTWRITEBYTECODE="", **settings)
     result = subprocess.run(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 import pytest
-from benchmarks import by_hand
+from benchmarks import handwritten_mapping
 from benchmarks.records import documents
 
 from medmost.domain.record import BOTH, Side
@@ -13,7 +13,7 @@ from medmost.mapping import load_mappings
 
 COUNT = int(os.environ.get("MEDMOST_RECORDS", "6000"))
 POLICY = load_mappings()["policy"]
-BY_HAND = {Side.GOSUSLUGI: by_hand.gosuslugi, Side.EMIAS: by_hand.emias}
+BY_HAND = {Side.GOSUSLUGI: handwritten_mapping.gosuslugi, Side.EMIAS: handwritten_mapping.emias}
 
 
 @pytest.mark.parametrize("side", BOTH)

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from benchmarks.measure import Row, Size, Wanted, in_turns
-from benchmarks.stand import stand
+from benchmarks.simulator import run_simulator
 
 MEDMOST = ("-m", "medmost")
 
 
-def starting(size: Size, wanted: Wanted) -> Iterator[Row]:
+def startup(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield the startup benchmarks.
 
     `start.help` only loads the program. `start.status` runs with a configuration, a database and both
@@ -23,7 +23,7 @@ def starting(size: Size, wanted: Wanted) -> Iterator[Row]:
     """
     with (
         tempfile.TemporaryDirectory(prefix="medmost-bench-") as directory,
-        stand(Path(directory)) as simulator,
+        run_simulator(Path(directory)) as simulator,
     ):
         folder = simulator.folder
         environ = {**os.environ, "MEDMOST_CONFIG": str(folder)}

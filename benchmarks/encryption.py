@@ -15,7 +15,7 @@ from medmost.domain.record import Side, SideState, packed
 from medmost.mapping import load_mappings
 
 
-def sealing(size: Size, wanted: Wanted) -> Iterator[Row]:
+def encryption(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield `cipher.seal` and `cipher.open` for bodies in their stored format."""
     mapping = load_mappings()["policy"]
     bodies = []

@@ -32,7 +32,7 @@ runpy.run_module("benchmarks", run_name="__main__", alter_sys=True)
 """Runs the benchmarks with medmost's garbage collection thresholds, which the 0.1.0 benchmarks do not set."""
 
 
-class Beside(msgspec.Struct, frozen=True, kw_only=True):
+class RowComparison(msgspec.Struct, frozen=True, kw_only=True):
     """The medians of one row over all rounds, for both checkouts.
 
     `times` is the improvement factor of this checkout. `ceiling` is the median ceiling, if the row has one.
@@ -46,7 +46,9 @@ class Beside(msgspec.Struct, frozen=True, kw_only=True):
     ceiling: float | None = None
 
 
-def beside(commit: str, only: Sequence[str], rounds: int, until: float = math.inf) -> list[Beside]:
+def compare_with_commit(
+    commit: str, only: Sequence[str], rounds: int, until: float = math.inf
+) -> list[RowComparison]:
     """Measure the rows in `only` for both checkouts, alternating in each round.
 
     Rows that are missing from either checkout are omitted. After the first round, no round starts if it is
@@ -67,7 +69,7 @@ def beside(commit: str, only: Sequence[str], rounds: int, until: float = math.in
     return [_compare(before[name], now[name]) for name in now if name in before]
 
 
-def table(rows: list[Beside], commit: str) -> Table:
+def table(rows: list[RowComparison], commit: str) -> Table:
     result = Table("name", "unit", commit, "current", "improvement factor")
     for row in rows:
         result.add_row(row.name, row.unit, f"{row.before:,.3g}", f"{row.now:,.3g}", f"{row.times:.2f}")
@@ -97,12 +99,12 @@ def _measure(tree: Path, only: str) -> list[Row]:
         return msgspec.json.decode(target.read_bytes(), type=list[Row])
 
 
-def _compare(before: list[Row], now: list[Row]) -> Beside:
+def _compare(before: list[Row], now: list[Row]) -> RowComparison:
     previous, current = (statistics.median(row.value for row in rows) for rows in (before, now))
     dividend, divisor = (previous, current) if now[0].unit in SMALLER_IS_BETTER else (current, previous)
     times = dividend / divisor if divisor else math.inf
     ceilings = [row.ceiling for row in now if row.ceiling is not None]
-    return Beside(
+    return RowComparison(
         name=now[0].name,
         unit=now[0].unit,
         before=previous,

@@ -25,7 +25,7 @@ from medmost.sync.pairs.context import Context
 PRAGMAS = ("journal_mode = wal", "synchronous = full", "wal_autocheckpoint = 10000", "cache_size = -65536")
 
 
-def absorbing(size: Size, wanted: Wanted) -> Iterator[Row]:
+def ingest(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield the ingest benchmarks.
 
     `absorb.fresh` ingests new records. `absorb.changed` and `absorb.unchanged` ingest records that already

@@ -16,7 +16,7 @@ from random import Random
 
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import policies
-from benchmarks.stand import Bare, Stand, bare, stand
+from benchmarks.simulator import Bare, Simulator, bare, run_simulator
 from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.domain.record import BOTH, Doc, Observation, Side
@@ -32,10 +32,10 @@ class Town:
 
     app: App
     bare: dict[Side, Bare]
-    stand: Stand
+    stand: Simulator
 
 
-def flowing(size: Size, wanted: Wanted) -> Iterator[Row]:
+def end_to_end(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield `pull`, `deliver` and `audit` for policies, after filling and synchronizing both systems."""
     yield from asyncio.run(_measure(size, wanted))
 
@@ -50,11 +50,11 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
 async def town(size: Size, **settings: str) -> AsyncIterator[Town]:
     """Start and fill the simulator, and open a synchronized application.
 
-    `settings` are passed to `Stand.config`.
+    `settings` are passed to `Simulator.config`.
     """
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as directory:
         folder = Path(directory)
-        with stand(folder) as simulator:
+        with run_simulator(folder) as simulator:
             config = simulator.config(**settings)
             async with AsyncExitStack() as stack:
                 sessions = {

@@ -17,7 +17,7 @@ import aiohttp
 import orjson
 
 from benchmarks.measure import Row, Size, Wanted
-from benchmarks.stand import START_SECONDS, Stand, answers, free_ports, stand
+from benchmarks.simulator import START_SECONDS, Simulator, free_ports, run_simulator, wait_for_port
 from medmost.domain.record import Side
 
 CHANGES_PER_SECOND = 100
@@ -28,14 +28,14 @@ SYSTEM_FIELDS = {"id", "редакция", "изменено", "внешнийИ
 """The fields of a record that Gosuslugi sets itself."""
 
 
-def noticing(size: Size, wanted: Wanted) -> Iterator[Row]:
+def latency(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield `visible`: the seconds from a Gosuslugi edit to the EMIAS write, from their write logs."""
     if not wanted("visible"):
         return
     (port,) = free_ports(1)
     with (
         tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder,
-        stand(
+        run_simulator(
             Path(folder),
             PATIENTS_PER_CHANGE * size.changes,
             "--console-url",
@@ -57,14 +57,14 @@ def _running(program: Path, environ: Mapping[str, str], port: int) -> Iterator[N
         [program, "run"], env=dict(environ), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     )
     try:
-        answers(port, process)
+        wait_for_port(port, process)
         yield
     finally:
         process.terminate()
         process.wait()
 
 
-async def _measure_latencies(simulator: Stand, max_changes: int) -> list[float]:
+async def _measure_latencies(simulator: Simulator, max_changes: int) -> list[float]:
     """Edit policies at a fixed rate. Return the seconds that each edit took to reach EMIAS."""
     async with aiohttp.ClientSession() as session:
 

@@ -22,9 +22,9 @@ from urllib.parse import urlsplit
 import aiohttp
 import psycopg
 
-from benchmarks.absorbing import changed_at_emias
 from benchmarks.bare_page import BarePage
-from benchmarks.flowing import Town, changed, delivered, town
+from benchmarks.end_to_end import Town, changed, delivered, town
+from benchmarks.ingest import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.queueing import addresses
 from benchmarks.records import observations, policies
@@ -45,7 +45,7 @@ MAX_IN_FLIGHT = 64
 """Concurrent writes without added latency. This is `deliver.in_flight` unless a system allows fewer."""
 
 
-def serving(size: Size, wanted: Wanted) -> Iterator[Row]:
+def postgresql(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield `postgresql.absorb`, `postgresql.absorb.rows`, `postgresql.deliver` and `postgresql.workers`."""
     with addresses(["postgresql"], start=size.services) as urls:
         if not urls:

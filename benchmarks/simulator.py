@@ -31,7 +31,7 @@ PAGE = {Side.GOSUSLUGI: 500, Side.EMIAS: 1000}
 
 
 @dataclass(frozen=True)
-class Stand:
+class Simulator:
     """A running simulator and the configuration directory that it generated."""
 
     folder: Path
@@ -50,7 +50,9 @@ class Stand:
 
 
 @contextmanager
-def stand(folder: Path, people: int = 12, *flags: str, programs: Path = PROGRAMS) -> Iterator[Stand]:
+def run_simulator(
+    folder: Path, people: int = 12, *flags: str, programs: Path = PROGRAMS
+) -> Iterator[Simulator]:
     """Run both simulated systems on free ports until the block exits.
 
     `people` is the number of patients, `flags` are additional arguments for `medmost-stand`, and `programs`
@@ -65,8 +67,8 @@ def stand(folder: Path, people: int = 12, *flags: str, programs: Path = PROGRAMS
     process = subprocess.Popen(command, stdout=subprocess.DEVNULL, start_new_session=True)
     try:
         for port in ports.values():
-            answers(port, process)
-        yield Stand(folder, urls)
+            wait_for_port(port, process)
+        yield Simulator(folder, urls)
     finally:
         process.terminate()
         process.wait()
@@ -81,7 +83,7 @@ def free_ports(count: int) -> list[int]:
             listener.close()
 
 
-def answers(port: int, process: subprocess.Popen[bytes]) -> None:
+def wait_for_port(port: int, process: subprocess.Popen[bytes]) -> None:
     """Wait until a process listens on its port. Raise `RuntimeError` if it exits or times out."""
     deadline = time.monotonic() + START_SECONDS
     while process.poll() is None and time.monotonic() < deadline:

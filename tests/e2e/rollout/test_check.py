@@ -84,7 +84,7 @@ async def test_every_problem_includes_advice(systems: dict[Side, MemorySystem]):
     }
     assert all(finding.todo_ru and finding.todo_en for finding in problems)
     assert not [finding for finding in report.findings if finding.severity == "ok" and finding.todo_ru]
-    assert set(ADVICE) == set(re.findall(r'findings\.(?:say|add_error)\(\s*"([A-Z]+)"', CHECK_SOURCE)) - {
+    assert set(ADVICE) == set(re.findall(r'findings\.(?:add|add_error)\(\s*"([A-Z]+)"', CHECK_SOURCE)) - {
         "REACHABLE"
     } | {entry[0] for entry in ERROR_FINDINGS.values()} | {"ANSWER"}
 

@@ -115,7 +115,7 @@ UNUSUAL_VALUES: dict[str, tuple[Any, ...]] = {
 def documents(mapping: KindMapping, side: Side, count: int, *, seed: int = 1) -> list[Doc]:
     """Return `count` documents in the format of `side`. Every 100th has one to three corrupted fields."""
     rng = Random(seed)
-    paths = {rule.name: rule.place(side).at.split(".") for rule in mapping.rule.fields}
+    paths = {rule.name: rule.location(side).at.split(".") for rule in mapping.rule.fields}
     docs = []
     for number, fields in enumerate(policies(count, seed=seed)):
         doc = mapping.write(side, fields, {"ehrId": f"e-{number}", "addressPointId": 10_000_000})

@@ -29,7 +29,7 @@ from medmost.dispatch import run
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.runs.migration.cli import print_audit
-from medmost.features.runs.schemas import AuditNow, Migrate, Migrated
+from medmost.features.runs.schemas import AuditNow, Migrate, MigrationResult
 from medmost.features.status.schemas import Status
 from medmost.features.users.schemas import AddUser
 from medmost.files.access import to_file_error
@@ -367,7 +367,7 @@ async def run_once(app: App, people: list[dict[str, Any]], started_at: float) ->
         linked = await run(app, ImportLinks(consents(people)), progress)
         migrated = await run(app, Migrate(compare=False), progress)
         audit = await run(app, AuditNow(lang=lang()), progress)
-    assert isinstance(migrated, Migrated)
+    assert isinstance(migrated, MigrationResult)
     status = migrated.status
     share = len(linked.linked) * 100 // max(len(people), 1)
     print_localized(_("{count} patients, {share} % linked").format(count=len(people), share=share))

@@ -18,7 +18,7 @@ from medmost.domain.record import Doc
 from medmost.domain.states import PairState
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.pairs import suspended
-from medmost.features.runs.schemas import Migrate, Migrated
+from medmost.features.runs.schemas import Migrate, MigrationResult
 from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.store.records import pairs
@@ -102,7 +102,7 @@ class FhirData:
             if consents:
                 await run(app, ImportLinks(consents), progress)
             migrated = await run(app, Migrate(compare=False), progress)
-        assert isinstance(migrated, Migrated)
+        assert isinstance(migrated, MigrationResult)
         _print(app, await app.database.read(lambda tx: self._tallies(tx, app)))
         for error in migrated.errors:
             out.print(str(error))

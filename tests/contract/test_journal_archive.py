@@ -18,7 +18,7 @@ from medmost.config.settings import JournalSettings
 from medmost.crypto.signing_key import read_public
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
-from medmost.features.journal.anchoring import Anchoring
+from medmost.features.journal.anchoring import CheckpointService
 from medmost.features.journal.export import verify_files
 from medmost.store import retention
 from medmost.store.backends import postgresql_partitions
@@ -43,7 +43,7 @@ async def write_months(app: App, clock: ManualClock) -> None:
             await app.database.write(
                 partial(journal.append, writer=writer, at=clock.at, entry=entry, pairs=[1])
             )
-        await Anchoring(app).create_checkpoint()
+        await CheckpointService(app).create_checkpoint()
     clock.at = Month(2091, 6).start
 
 

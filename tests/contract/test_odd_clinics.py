@@ -48,7 +48,7 @@ def connect(name: str, address: str, **changes: object) -> DeclarativeSystem:
 async def test_clinic_passes_system_trial(name: str, steps: int) -> None:
     file = FILES / f"{name}.yaml"
     assert len(file.read_text("utf-8").splitlines()) <= 80
-    mappings = load_mappings(KindFolders(own=None, of_systems=(FILES / name / "kinds",), kept=None))
+    mappings = load_mappings(KindFolders(own=None, of_systems=(FILES / name / "kinds",), supported=None))
     clinic = CLINICS[name]()
     async with serving(clinic) as address:
         system = connect(name, address)

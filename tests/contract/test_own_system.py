@@ -53,7 +53,7 @@ async def test_example_passes_system_trial(tmp_path: Path) -> None:
     kinds = tmp_path / "kinds"
     kinds.mkdir()
     (kinds / "policy.yaml").write_text(KIND, encoding="utf-8")
-    mapping = load_mappings(KindFolders(own=None, of_systems=(kinds,), kept=None))["policy"]
+    mapping = load_mappings(KindFolders(own=None, of_systems=(kinds,), supported=None))["policy"]
     async with clinic_server() as (clinic, address):
         system = connect(tmp_path, address)
         trial = SystemProbe(system, mapping)

@@ -18,7 +18,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.features.checks.standbys import check_standbys
 from medmost.store import settings
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
-from medmost.store.backends.postgresql_connection import Server
+from medmost.store.backends.postgresql_connection import ServerConnection
 from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.recovery_files import RecoveryFiles
@@ -138,7 +138,7 @@ async def test_a_running_process_detects_lost_commits_on_the_same_timeline(
 
 def test_lock_timeouts_leave_no_stale_prepared_statement(fresh_postgresql: FreshDatabase) -> None:
     url = fresh_postgresql()
-    server = Server(url, None, silence=0.04)
+    server = ServerConnection(url, None, silence=0.04)
     connection = server.connection()
 
     def transaction() -> None:

@@ -18,7 +18,7 @@ import psycopg
 from sqlalchemy import Float, LargeBinary, String
 
 from medmost.store.backends import postgresql_arrays
-from medmost.store.backends.postgresql_sql import Statements
+from medmost.store.backends.postgresql_sql import PostgresqlTransaction
 from medmost.store.database import Database, T, Work
 from medmost.store.rows import insert_statement
 from medmost.store.schema.tables import metadata
@@ -163,7 +163,7 @@ def postgresql_scans(url: str, statements: Iterable[Statement]) -> dict[str, str
         postgresql_arrays.register_dumpers(connection)
         for query, values in _may_scan(statements):
             with connection.pipeline() as pipeline:
-                tx = Statements(connection, pipeline, lambda: None)
+                tx = PostgresqlTransaction(connection, pipeline, lambda: None)
                 tx.execute(
                     "SET LOCAL enable_seqscan = off"
                 )  # the tables are small enough to tempt the planner

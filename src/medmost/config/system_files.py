@@ -89,7 +89,7 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
     return KindFolders(
         own=custom if custom.is_dir() else None,
         of_systems=tuple(directory for directory in directories if directory.is_dir()),
-        kept=reduce(frozenset.__and__, supported) if supported else None,
+        supported=reduce(frozenset.__and__, supported) if supported else None,
         metadata_paths={
             side: metadata_paths(system.record)
             for side, system in systems.items()
@@ -140,7 +140,7 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
     is_allowed = key is not None and key.personal_data_in_url
     paths_in_url = {path for text in query.values() for path in names_in(text) if not is_allowed}
     for field in mapping.rule.fields:
-        path = field.place(side)
+        path = field.location(side)
         if path is None:
             continue
         if field.data in (DataClass.IDENTITY, DataClass.CONTACT) and paths_in_url & {path.at, *path.also}:

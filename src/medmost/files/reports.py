@@ -20,7 +20,7 @@ A4: Final = 9
 class ReportTable(NamedTuple):
     """A table with column headers. `above` is an optional caption."""
 
-    heads: Sequence[str]
+    headers: Sequence[str]
     rows: Sequence[Sequence[Any]]
     above: str = ""
 
@@ -48,11 +48,11 @@ def workbook(sheets: Mapping[str, ReportTable], *, wrap: bool = True) -> bytes:
         plain, bold = book.add_format(cell_format), book.add_format(cell_format | {"bold": True})
         for title, table in sheets.items():
             sheet, header_row = book.add_worksheet(title[:31]), 2 if table.above else 0
-            for column, name in enumerate(table.heads):
+            for column, name in enumerate(table.headers):
                 sheet.write_string(header_row, column, name, bold)
             for row_index, row in enumerate(table.rows, header_row + 1):
                 for column, cell in enumerate(row):
-                    if _is_number(cell) and table.heads[column] not in IDENTIFIERS:
+                    if _is_number(cell) and table.headers[column] not in IDENTIFIERS:
                         sheet.write_number(row_index, column, cell, plain)
                     elif cell is not None:
                         sheet.write_string(row_index, column, _truncate(str(cell)), plain)
@@ -61,7 +61,7 @@ def workbook(sheets: Mapping[str, ReportTable], *, wrap: bool = True) -> bytes:
                 sheet.write_string(0, 0, table.above)
             sheet.ignore_errors({"number_stored_as_text": "A1:XFD1048576"})
             sheet.freeze_panes(header_row + 1, 0)
-            sheet.autofilter(header_row, 0, header_row + max(len(table.rows), 1), len(table.heads) - 1)
+            sheet.autofilter(header_row, 0, header_row + max(len(table.rows), 1), len(table.headers) - 1)
             sheet.set_landscape()
             sheet.set_paper(A4)
     return buffer.getvalue()

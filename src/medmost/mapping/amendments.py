@@ -170,21 +170,21 @@ def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tu
 
 
 def _with_path(field: Rule, amendment: Amendment) -> Rule:
-    place = field.place(amendment.side)
-    if place is None:
+    location = field.location(amendment.side)
+    if location is None:
         raise _amendment_error(_("there is no field {field} there").format(field=field.name))
-    if place.at == amendment.value:
+    if location.at == amendment.value:
         return field
-    also = tuple(at for at in (place.at, *place.also) if at != amendment.value)
-    changed: Any = {amendment.side.value: msgspec.structs.replace(place, at=amendment.value, also=also)}
+    also = tuple(at for at in (location.at, *location.also) if at != amendment.value)
+    changed: Any = {amendment.side.value: msgspec.structs.replace(location, at=amendment.value, also=also)}
     return msgspec.structs.replace(field, **changed)
 
 
 def _with_format(field: Rule, amendment: Amendment) -> Rule:
-    place = field.place(amendment.side)
-    if place is None or amendment.value not in LENSES:
+    location = field.location(amendment.side)
+    if location is None or amendment.value not in LENSES:
         raise _amendment_error(_("there is no format {amendment}").format(amendment=amendment.value))
-    changed: Any = {amendment.side.value: msgspec.structs.replace(place, form=amendment.value)}
+    changed: Any = {amendment.side.value: msgspec.structs.replace(location, form=amendment.value)}
     return msgspec.structs.replace(field, **changed)
 
 

@@ -113,16 +113,16 @@ def _mapped_paths(rule: KindRule, side: Side) -> Iterator[Keys]:
     yield from (_keys(constant.at) for constant in rule.constants if constant.side is side)
     yield from ((name,) for name in (rule.moved_from, rule.moved_to) if name)
     for field in rule.fields:
-        for keys in _paths_of(field.place(side)):
+        for keys in _paths_of(field.location(side)):
             yield keys
-            yield from ((*keys, *inner) for row in field.rows for inner in _paths_of(row.place(side)))
+            yield from ((*keys, *inner) for row in field.rows for inner in _paths_of(row.location(side)))
 
 
-def _paths_of(place: Place | None) -> list[Keys]:
-    if place is None:
+def _paths_of(location: Place | None) -> list[Keys]:
+    if location is None:
         return []
-    copies = (copy.at for copy in place.copies)
-    return [_keys(text) for text in (place.at, *place.also, *copies, *place.last.values())]
+    copies = (copy.at for copy in location.copies)
+    return [_keys(text) for text in (location.at, *location.also, *copies, *location.last.values())]
 
 
 def _keys(text: str) -> Keys:

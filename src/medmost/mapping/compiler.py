@@ -26,7 +26,7 @@ from medmost.mapping.clinical_parts import fail_closed
 from medmost.mapping.codegen import FieldPlan, reader_source, writer_source
 from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_text
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
-from medmost.mapping.lists import Last, ListPlan, append_rows, read_list, replace_list
+from medmost.mapping.lists import LastRowField, ListPlan, append_rows, read_list, replace_list
 from medmost.mapping.value_errors import BadValue, missing, no_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -201,7 +201,7 @@ def kind_of(rule: KindRule) -> Kind:
 
 
 def _field_of(rule: FieldRule, kind: KindRule) -> Field:
-    sides = [side for side in BOTH if rule.place(side) is not None]
+    sides = [side for side in BOTH if rule.location(side) is not None]
     return Field(
         name=rule.name,
         owner=owner_of(rule, kind),
@@ -228,13 +228,13 @@ def owner_of(field: FieldRule, kind: KindRule) -> Owner:
 
 def lens_of(field: RowField, side: Side) -> Lens | None:
     """Return the field's format or dictionary on a side, or None for a list or a missing field."""
-    place = field.place(side)
-    if place is None:
+    location = field.location(side)
+    if location is None:
         return None
     if field.codes:
         wire = {code: rule.wire(side) for code, rule in field.codes.items()}
         return dictionary(wire, _("by dictionary"))
-    return _format_of(place.form, field.words, field.empty) if place.form is not None else None
+    return _format_of(location.form, field.words, field.empty) if location.form is not None else None
 
 
 @cache
@@ -257,25 +257,25 @@ def _compile(
     parts: list[FieldPlan] = []
     readers: list[tuple[str, FieldReader]] = []
     for index, field in enumerate(fields):
-        place = field.place(side)
-        if place is None:
+        location = field.location(side)
+        if location is None:
             continue
         if isinstance(field, FieldRule) and field.rows:
-            plan = namespace[f"list_{index}"] = _list_plan(field, place, side)
+            plan = namespace[f"list_{index}"] = _list_plan(field, location, side)
             readers.append((field.name, list_reader(plan, required=field.required)))
-            parts.append(_part(index, field, place, side))
+            parts.append(_part(index, field, location, side))
             continue
         lens = lens_of(field, side)
         assert lens is not None, field.name  # guaranteed by validation
         namespace[f"read_{index}"], namespace[f"write_{index}"] = lens.quick, lens.write
-        part = _part(index, field, place, side, plain=lens.write is unchanged)
+        part = _part(index, field, location, side, plain=lens.write is unchanged)
         readers.append((field.name, field_reader(field.name, lens, required=part.needed)))
         parts.append(part)
-        for other, copy in enumerate(place.copies):
+        for other, copy in enumerate(location.copies):
             namespace[f"write_{index}_{other}"] = (
                 lens.write if copy.form is None else _format_of(copy.form, field.words, field.empty).write
             )
-    absent = [field.name for field in fields if field.place(side) is None]
+    absent = [field.name for field in fields if field.location(side) is None]
     is_record = key is not None
     namespace["slow_path"] = slow_path_reader(readers, absent, is_record=is_record)
     reads = reader_source(parts, absent, is_record=is_record)
@@ -292,18 +292,18 @@ def _compile(
     return namespace["read"], namespace["write"], source
 
 
-def _part(number: int, field: RowField, place: Place, side: Side, *, plain: bool = False) -> FieldPlan:
-    steps = [paths.parse(text) or () for text in (place.at, *place.also)]
+def _part(number: int, field: RowField, location: Place, side: Side, *, plain: bool = False) -> FieldPlan:
+    steps = [paths.parse(text) or () for text in (location.at, *location.also)]
     return FieldPlan(
         number=number,
         name=field.name,
         required=field.required,
         paths=tuple(steps),
-        writes=place.writes,
+        writes=location.writes,
         blanks=side is Side.GOSUSLUGI,
         rows=isinstance(field, FieldRule) and bool(field.rows),
         grows=isinstance(field, FieldRule) and field.style is Style.GROW,
-        copies=tuple(paths.parse(copy.at) or () for copy in place.copies),
+        copies=tuple(paths.parse(copy.at) or () for copy in location.copies),
         amounts=bool(field.words),
         fills=field.empty is not None,
         plain=plain,
@@ -360,17 +360,17 @@ def list_reader(plan: ListPlan, *, required: bool) -> FieldReader:
     return field
 
 
-def _list_plan(field: FieldRule, place: Place, side: Side) -> ListPlan:
+def _list_plan(field: FieldRule, location: Place, side: Side) -> ListPlan:
     read, write, __ = _compile(field.rows, side)
     by_name = {row.name: row for row in field.rows}
     last = []
-    for name, at in place.last.items():
+    for name, at in location.last.items():
         lens = lens_of(by_name[name], side)
         assert lens is not None, name  # guaranteed by validation
-        last.append(Last(name, tuple(at.split(".")), lens))
+        last.append(LastRowField(name, tuple(at.split(".")), lens))
     return ListPlan(
         field=field.name,
-        keys=tuple(place.at.split(".")),
+        keys=tuple(location.at.split(".")),
         read=read,
         write=write,
         row_key=field.row_key,

@@ -39,7 +39,7 @@ _HEADERS = {
 F = TypeVar("F", bound=RowField)
 
 
-class Crosswalk(msgspec.Struct, frozen=True):
+class CrosswalkTable(msgspec.Struct, frozen=True):
     """A parsed table: its code dictionary and the display title of each code."""
 
     name: str
@@ -49,7 +49,7 @@ class Crosswalk(msgspec.Struct, frozen=True):
     skipped_sheets: tuple[str, ...] = ()
 
 
-def load_crosswalks(overlay: Path | None = None) -> dict[str, Crosswalk]:
+def load_crosswalks(overlay: Path | None = None) -> dict[str, CrosswalkTable]:
     """Return all tables by name. Raises Fatal MM-MAP-CROSSWALK with the file, line and reason."""
     files = {path.stem: path for path in sorted(BUILTIN_DIR.glob("*.csv"))}
     if overlay is not None:
@@ -63,7 +63,7 @@ def load_crosswalks(overlay: Path | None = None) -> dict[str, Crosswalk]:
     return {name: read_crosswalk(path) for name, path in files.items()}
 
 
-def read_crosswalk(path: Path) -> Crosswalk:
+def read_crosswalk(path: Path) -> CrosswalkTable:
     """Parse one CSV or XLSX file."""
     try:
         table = read_table(path, _column, ("code", *SIDES), remark="#")
@@ -89,7 +89,7 @@ def read_crosswalk(path: Path) -> Crosswalk:
             raise _table_error(path, line.number, _('the code "{code}" appears twice').format(code=code))
         codes[code] = rule
         titles[code] = " ".join(table.cell(line, "title").split())
-    return Crosswalk(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))
+    return CrosswalkTable(path.stem, path, codes, titles, tuple(sheet.name for sheet in table.other_sheets))
 
 
 def _column(header: str) -> str | None:
@@ -154,7 +154,7 @@ def _row(
     return code, CodeRule(gosuslugi=wire_by_side["gosuslugi"], emias=wire_by_side["emias"])
 
 
-def with_codes(rule: KindRule, located: YamlSource, tables: Mapping[str, Crosswalk]) -> KindRule:
+def with_codes(rule: KindRule, located: YamlSource, tables: Mapping[str, CrosswalkTable]) -> KindRule:
     """Return the rule with its crosswalk references resolved. Raises Fatal if a table does not exist."""
     fields = [
         _filled(field, located, f"$.fields[{number}]", tables) for number, field in enumerate(rule.fields)
@@ -162,7 +162,9 @@ def with_codes(rule: KindRule, located: YamlSource, tables: Mapping[str, Crosswa
     return msgspec.structs.replace(rule, fields=tuple(fields))
 
 
-def _filled(field: FieldRule, located: YamlSource, where: str, tables: Mapping[str, Crosswalk]) -> FieldRule:
+def _filled(
+    field: FieldRule, located: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]
+) -> FieldRule:
     rows = tuple(
         _with_table(row, located, f"{where}.rows[{number}]", tables) for number, row in enumerate(field.rows)
     )
@@ -170,7 +172,7 @@ def _filled(field: FieldRule, located: YamlSource, where: str, tables: Mapping[s
     return msgspec.structs.replace(filled, rows=rows) if rows else filled
 
 
-def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, Crosswalk]) -> F:
+def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]) -> F:
     name = field.crosswalk
     if name is None:
         return field

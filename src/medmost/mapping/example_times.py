@@ -22,7 +22,7 @@ def with_canonical_times(rule: KindRule) -> KindRule:
 
 
 def _canonical(field: F) -> F:
-    lenses = [LENSES.get(place.form or "") for side in BOTH if (place := field.place(side))]
+    lenses = [LENSES.get(location.form or "") for side in BOTH if (location := field.location(side))]
     if not any(lens is not None and lens.canon in ("time", "moment") for lens in lenses):
         return field
     examples = tuple(replace(example, value=_time(example.value)) for example in field.examples)

@@ -114,7 +114,7 @@ class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     data: DataClass | None = None  # the personal data category
     nsi: str | None = None  # the OID of the Ministry of Health (НСИ) dictionary for its codes
 
-    def place(self, side: Side) -> Place | None:
+    def location(self, side: Side) -> Place | None:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias
 
 

@@ -19,7 +19,7 @@ ReadRow = Callable[[Doc], tuple[Fields, list[Problem]]]
 WriteRow = Callable[[Fields, Doc | None], Doc]
 
 
-class Last(msgspec.Struct, frozen=True):
+class LastRowField(msgspec.Struct, frozen=True):
     """A field of the last row that is repeated in the record header."""
 
     name: str
@@ -35,7 +35,7 @@ class ListPlan(msgspec.Struct, frozen=True, kw_only=True):
     read: ReadRow
     write: WriteRow
     row_key: tuple[str, ...] = ()
-    last: tuple[Last, ...] = ()
+    last: tuple[LastRowField, ...] = ()
     ends: tuple[int, ...] = ()
     grows: bool = False
     amounts: tuple[str, ...] = ()  # row fields whose trailing zeros are ignored in comparisons

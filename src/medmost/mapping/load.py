@@ -16,7 +16,7 @@ from medmost.files.yaml_source import YamlSource
 from medmost.mapping import crosswalk
 from medmost.mapping.checks.run import KindChecker, family
 from medmost.mapping.compiler import KindMapping
-from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, with_codes
+from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_codes
 from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
 from medmost.translation import gettext as _
@@ -29,7 +29,7 @@ class KindFolders(msgspec.Struct, frozen=True, kw_only=True):
 
     own: Path | None = None  # the deployment's directory
     of_systems: tuple[Path, ...] = ()  # the systems' directories, which the deployment's overrides
-    kept: frozenset[str] | None = None  # the kinds that both systems support, or None for all
+    supported: frozenset[str] | None = None  # the kinds that both systems support, or None for all
     # The metadata paths of each system that replaces a built-in one.
     metadata_paths: dict[Side, frozenset[str]] = {}
 
@@ -66,8 +66,8 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     for path in (path for folder in (BUILTIN_DIR, *folders.of_systems) for path in kind_files(folder)):
         below[path.stem] = (path, *below.get(path.stem, ()))
     files = {name: paths[0] for name, paths in below.items()} | {path.stem: path for path in own}
-    if folders.kept is not None:
-        files = {name: path for name, path in files.items() if name in folders.kept}
+    if folders.supported is not None:
+        files = {name: path for name, path in files.items() if name in folders.supported}
     # Custom kinds follow the built-in kinds, sorted by name. Parents are moved before their children later.
     names = sorted(
         files,
@@ -81,7 +81,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
         return {}, [*errors, error]
     # A built-in file compiles to the same mapping unless the systems or the crosswalk tables differ.
     reusable = (
-        folders.kept is None
+        folders.supported is None
         and not folders.metadata_paths
         and all(table.file.parent == crosswalk.BUILTIN_DIR for table in tables.values())
     )
@@ -124,14 +124,14 @@ def load_mapping(path: Path, kinds: list[str] | None = None) -> KindMapping:
 def _load(
     path: Path,
     kinds: list[str],
-    tables: Mapping[str, Crosswalk],
+    tables: Mapping[str, CrosswalkTable],
     below: tuple[Path, ...],
     folders: KindFolders | None = None,
 ) -> tuple[KindMapping, YamlSource]:
     rule, located = load_rules(path, *below)
     rule = with_canonical_times(rule)
     folders = folders or KindFolders()
-    if (supported := folders.kept) is not None:  # do not wait for a parent kind that is not synchronized
+    if (supported := folders.supported) is not None:  # do not wait for a parent kind that is not synchronized
         parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
         rule = msgspec.structs.replace(rule, parents=parents)
     return KindChecker(

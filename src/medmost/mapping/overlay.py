@@ -20,8 +20,8 @@ _NAMED = ("fields", "rows")
 _MEMBER = re.compile(r"\.(fields|rows)\[(\d+)\]")
 
 
-class Layered(YamlSource):
-    """An overlay and its base file, presented as a single `yaml_lines.YamlSource`."""
+class LayeredSource(YamlSource):
+    """An overlay and its base file, presented as a single `YamlSource`."""
 
     def __init__(self, over: YamlSource, base: YamlSource) -> None:
         self.path = over.path
@@ -68,7 +68,7 @@ class Layered(YamlSource):
         return prefix + path[position:]
 
 
-def layered(over: YamlSource, base: YamlSource) -> Layered:
+def layered(over: YamlSource, base: YamlSource) -> LayeredSource:
     """Merge `over` into `base`. Raises Fatal MM-MAP-RULE if `extends` refers to a different kind."""
     expected = base.path.stem
     if over.plain["extends"] != expected:
@@ -79,7 +79,7 @@ def layered(over: YamlSource, base: YamlSource) -> Layered:
         if name is not None and name in names[:position]:
             where = over.line(f"$.fields[{position}]")
             raise over.error("MM-MAP-RULE", where, name, _("the field is described twice"))
-    return Layered(over, base)
+    return LayeredSource(over, base)
 
 
 def _wrong_base_error(over: YamlSource, expected: str) -> Fatal:
@@ -113,10 +113,10 @@ def _moves(fields: Any, side: str) -> bool:
     """Return whether any of an overlay's fields sets or removes its path on this side."""
     for field in fields if isinstance(fields, list) else ():
         if isinstance(field, dict):
-            place = field.get(side, {})
+            location = field.get(side, {})
             if (
-                place is None
-                or (isinstance(place, dict) and "at" in place)
+                location is None
+                or (isinstance(location, dict) and "at" in location)
                 or _moves(field.get("rows"), side)
             ):
                 return True

@@ -121,7 +121,7 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
 def _step(
     rule: FieldRule, side: Side, doc: Doc, fields: dict[str, Any], other: Doc, back: dict[str, Any], text: str
 ) -> TrialStep:
-    source, target = rule.place(side), rule.place(side.other)
+    source, target = rule.location(side), rule.location(side.other)
     step = TrialStep(
         field=rule.name, title_ru=rule.title.ru, title_en=rule.title.en, at=source.at if source else None
     )
@@ -149,13 +149,13 @@ def _top(field: str) -> str:
     return re.split(r"[.\[]", field, maxsplit=1)[0]
 
 
-def found_at(place: Place, doc: Doc) -> tuple[str, Any]:
+def found_at(location: Place, doc: Doc) -> tuple[str, Any]:
     """Return the first path that has a value, or else the primary path, together with the value."""
-    for at in (place.at, *place.also):
+    for at in (location.at, *location.also):
         found = wire_at(doc, at)
         if found is not None and found != "":
             return at, found
-    return place.at, wire_at(doc, place.at)
+    return location.at, wire_at(doc, location.at)
 
 
 def wire_at(doc: Any, at: str) -> Any:
@@ -186,11 +186,11 @@ def _unmapped(mapping: KindMapping, side: Side, doc: Doc) -> list[str]:
 
 
 def _paths(rule: FieldRule, side: Side) -> list[str]:
-    place = rule.place(side)
+    location = rule.location(side)
     return (
         []
-        if place is None
-        else [re.sub(r"\[.*?\]", "", at) for at in (place.at, *place.also, *place.last.values())]
+        if location is None
+        else [re.sub(r"\[.*?\]", "", at) for at in (location.at, *location.also, *location.last.values())]
     )
 
 

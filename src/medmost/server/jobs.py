@@ -19,7 +19,7 @@ from medmost.domain.record import Side
 from medmost.features.documents.dry_run import PlannedDocuments
 from medmost.features.insurance.checker import PolicyChecker
 from medmost.features.insurance.client import create_ferzl_client
-from medmost.features.journal.anchoring import Anchoring
+from medmost.features.journal.anchoring import CheckpointService
 from medmost.features.keys.secret_reload import SecretReloader
 from medmost.features.links.bulk_import import link_waiting
 from medmost.features.notifications.forwarding import forward_events
@@ -75,7 +75,7 @@ def jobs(
         features += [
             partial(forward_events, app.notifier, app.database, app.wakeup, stop),
             partial(check_certificate_and_disk, app, stop),
-            partial(Anchoring(app).run_until, stop),
+            partial(CheckpointService(app).run_until, stop),
         ]
     if "audit" in roles:
         features += [partial(run_requested_jobs, app, operate, stop), partial(execute_slices, app, stop)]

@@ -30,7 +30,7 @@ from medmost.dispatch import run as run_operation
 from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 from medmost.features.booking.runner import BookingRunner
-from medmost.features.citizen.service import Linking
+from medmost.features.citizen.service import CitizenService
 from medmost.features.documents.remd.callbacks import PATH, RemdEndpoint
 from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.links.consent_terms import GapMonitor, terms_of
@@ -185,10 +185,10 @@ async def run_until_stop(app: App, works: Iterable[Coroutine[Any, Any, None]], s
         raise errors[0]
 
 
-def citizens_page(app: App) -> Linking:
+def citizens_page(app: App) -> CitizenService:
     """Build the service behind the citizen's `/link` pages. ESIA is contacted only at login."""
     config, gosuslugi = app.config, app.config.systems.gosuslugi
-    return Linking(
+    return CitizenService(
         app.engine,
         connect_login(gosuslugi),
         partial(status, app.engine),
@@ -199,7 +199,7 @@ def citizens_page(app: App) -> Linking:
 
 
 def console_ports(
-    app: App, linking: Linking | None = None, booking: BookingRunner | None = None
+    app: App, linking: CitizenService | None = None, booking: BookingRunner | None = None
 ) -> ConsolePorts:
     """Return the queries and operations that the console can call."""
 

@@ -2,7 +2,7 @@
 
 The same SQL runs on both backends: placeholders are written as ``?``, upserts use ``ON CONFLICT``, and
 booleans are 0 or 1. `sqlite3.Connection` satisfies the interface as it is. The PostgreSQL implementation is
-`store.backends.postgresql_sql.Statements`.
+`store.backends.postgresql_sql.PostgresqlTransaction`.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ from medmost.web.proxies import LOOPBACK
 if TYPE_CHECKING:
     from medmost.auth.oidc import Provider
     from medmost.auth.sessions import Auth
-    from medmost.features.citizen.service import Linking
+    from medmost.features.citizen.service import CitizenService
 
 
 T = TypeVar("T")
@@ -67,7 +67,7 @@ class ConsolePorts:
     run: OperationRunner
     conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
     support: str = ""
-    linking: Linking | None = None
+    linking: CitizenService | None = None
     provider: Provider | None = None
     soap: Mapping[str, SoapHandler] = field(default_factory=dict)
     trusted_proxies: Sequence[str] = LOOPBACK

@@ -17,7 +17,7 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Refused
 from medmost.domain.record import BOTH, Side
-from medmost.features.citizen.service import Linking
+from medmost.features.citizen.service import CitizenService
 from medmost.features.citizen.sessions import CitizenSession
 from medmost.store.history import journal
 from medmost.systems.gosuslugi.login import EsiaAccount
@@ -39,7 +39,7 @@ ANNA: dict[str, Any] = {
 @dataclass
 class Scenario:
     env: MemoryEnv
-    page: Linking
+    page: CitizenService
     refs: dict[Side, str] = field(default_factory=dict)
 
     def sign_in(self, *numbers: str, oid: str = "1000000001") -> CitizenSession:
@@ -51,7 +51,14 @@ class Scenario:
             holders=(EsiaPolicyHolder(oid=oid, child=False, policies=policies, **ANNA),),
         )
         return CitizenSession(
-            state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account
+            state="",
+            verifier="",
+            back=None,
+            lang="ru",
+            started_at=0,
+            last_seen_at=0,
+            mark="m",
+            account=account,
         )
 
     async def give_consent(self, visit: CitizenSession, at: int = 0) -> None:

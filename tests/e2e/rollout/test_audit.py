@@ -16,7 +16,7 @@ from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
 from medmost.features.runs.audit import compare
 from medmost.features.runs.audit.compare import audit
-from medmost.features.runs.audit.repair import Repaired, plan, repair
+from medmost.features.runs.audit.repair import RepairSummary, plan, repair
 from medmost.features.runs.audit.schemas import AuditReport
 from medmost.sync.engine.engine import PollInterval
 from support.memory.app import MemoryEnv, memory_env
@@ -346,7 +346,7 @@ async def test_repair_propagates_missed_change(here: MemoryEnv):
     assert (await run_audit(here)).healthy
 
 
-async def audit_and_repair(here: MemoryEnv) -> tuple[list[str], Repaired]:
+async def audit_and_repair(here: MemoryEnv) -> tuple[list[str], RepairSummary]:
     """Run an audit, repair its findings, deliver the writes, and assert that the next audit is healthy.
 
     Return the planned repair of each finding, and the result of the repair.

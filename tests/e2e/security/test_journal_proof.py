@@ -147,7 +147,7 @@ async def test_incident_stays_open_until_checkpoint_is_fully_published(
 
             env.app.notifier.event = record_event  # type: ignore[method-assign]
             service.failing, stop = True, asyncio.Event()
-            task = asyncio.create_task(anchoring.Anchoring(env.app).run_until(stop))
+            task = asyncio.create_task(anchoring.CheckpointService(env.app).run_until(stop))
 
             async def wait_for_event(expected: str) -> None:
                 async def received() -> bool:

@@ -22,7 +22,7 @@ from medmost.config.settings import SecretSettings
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.keys.secret_reload import DAY, SecretReloader, check_secrets, notify_of_old_secrets
-from medmost.store.backends.postgresql_connection import Server
+from medmost.store.backends.postgresql_connection import ServerConnection
 from medmost.sync.inbound.webhooks import SECRET_GRACE_SECONDS, Receiver
 from support.console.server import ConsoleEnv, console_env
 from support.e2e.newcomer import ORGANIZATION
@@ -126,7 +126,7 @@ def test_new_database_password_is_used_for_next_connection(monkeypatch: pytest.M
         raise psycopg.OperationalError
 
     monkeypatch.setattr(psycopg, "connect", connect)
-    server = Server("postgresql://medmost@db.invalid/medmost", "former")
+    server = ServerConnection("postgresql://medmost@db.invalid/medmost", "former")
     for password in ("former", "new"):
         server.password = password
         with pytest.raises(psycopg.OperationalError):

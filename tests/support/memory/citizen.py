@@ -9,7 +9,7 @@ from typing import Any
 
 from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.record import Side
-from medmost.features.citizen.service import Linking
+from medmost.features.citizen.service import CitizenService
 from medmost.features.citizen.sessions import CitizenSession
 from medmost.features.links.consent_terms import Terms
 from medmost.features.status.collect import status
@@ -24,11 +24,11 @@ def default_terms(operator: str = "Стенд", **changes: Any) -> Terms:
     return Terms(**{"kinds": kinds, "legal": LegalSettings(operator=operator)} | changes)
 
 
-def citizen_pages(env: MemoryEnv, operator: str = "Стенд", **changes: Any) -> Linking:
+def citizen_pages(env: MemoryEnv, operator: str = "Стенд", **changes: Any) -> CitizenService:
     """Return the service. `changes` overrides attributes of its `Terms`."""
     kinds = tuple(mapping.kind for mapping in env.context.mappings.values())
     no_login: Any = None
-    return Linking(
+    return CitizenService(
         env.engine,
         no_login,
         partial(status, env.engine),
@@ -56,7 +56,7 @@ def session_of(
     )
     account = EsiaAccount(oid=holder.oid, trusted=True, holders=(holder,))
     return CitizenSession(
-        state="", verifier="", back=None, lang="ru", began=0, seen=0, mark="m", account=account
+        state="", verifier="", back=None, lang="ru", started_at=0, last_seen_at=0, mark="m", account=account
     )
 
 

@@ -24,7 +24,7 @@ from support.memory.fhir import BASE, FhirServer, Resource
 from support.memory.systems import MemorySystem
 
 FILE = shipped("fhir-r4")
-FOLDERS = KindFolders(of_systems=(FHIR_KINDS,), kept=frozenset(FILE.collections or ()))
+FOLDERS = KindFolders(of_systems=(FHIR_KINDS,), supported=frozenset(FILE.collections or ()))
 MAPPINGS = load_mappings(FOLDERS)
 POLICY, OTHER_POLICY = "7756410834123459", "7799000000000017"
 CLINIC, DOCTOR = "1.2.643.5.1.13.13.12.2.77.10425", "08765430300"

@@ -338,7 +338,7 @@ def test_writing_equal_values_changes_nothing(kind: str, side: Side) -> None:
 
 def _writes_all(kind: str, side: Side) -> bool:
     """Return whether every field of the kind can be written to `side`, as a create requires."""
-    locations = [field.place(side) for field in MAPPINGS[kind].rule.fields]
+    locations = [field.location(side) for field in MAPPINGS[kind].rule.fields]
     return all(location is not None and location.writes for location in locations)
 
 
@@ -363,7 +363,7 @@ def test_examples_round_trip(kind: str) -> None:
     mapping = MAPPINGS[kind]
     for field in mapping.rule.fields:
         for side in BOTH:
-            location = field.place(side)
+            location = field.location(side)
             if field.rows or field.example is None or location is None or not location.writes:
                 continue
             doc = mapping.write(side, {field.name: field.example}, None)

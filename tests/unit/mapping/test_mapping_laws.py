@@ -83,7 +83,9 @@ def writable(mapping: KindMapping, side: Side) -> list[FieldRule]:
     return [
         field
         for field in mapping.rule.fields
-        if (location := field.place(side)) is not None and location.writes and field.style is not Style.GROW
+        if (location := field.location(side)) is not None
+        and location.writes
+        and field.style is not Style.GROW
     ]
 
 
@@ -161,7 +163,7 @@ anything = st.recursive(
 @given(data=st.data())
 def test_reading_arbitrary_input_never_raises(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
-    keys = {location.at.split(".")[0] for field in mapping.rule.fields if (location := field.place(side))}
+    keys = {location.at.split(".")[0] for field in mapping.rule.fields if (location := field.location(side))}
     doc = {key: data.draw(anything) for key in keys}
     if kind == "request" and side is Side.GOSUSLUGI and data.draw(st.booleans()):
         order_keys = ("id", "eserviceId", "orderDate", "orderAttributes", "orderAttachmentFiles", "statuses")
@@ -193,7 +195,7 @@ def test_every_field_reports_wrong_type_without_value(kind: str, side: Side) -> 
     mapping = MAPPINGS[kind]
     secret = "Тайна-7756410834123459"
     for field in mapping.rule.fields:
-        location = field.place(side)
+        location = field.location(side)
         if location is None or "[" in location.at:
             continue
         doc: Any = [secret]

@@ -36,7 +36,7 @@ ALL_LEAVES = [
     for kind, mapping in MAPPINGS.items()
     for side in BOTH
     for field, leaf in leaves(mapping)
-    if field.place(side) is not None and leaf.place(side) is not None
+    if field.location(side) is not None and leaf.location(side) is not None
 ]
 IDS = [
     f"{kind}-{side}-{field.name}" + f".{leaf.name}" * (leaf is not field)
@@ -46,9 +46,9 @@ IDS = [
 
 def show(doc: Doc, field: FieldRule, leaf: RowField, side: Side, wire: Any) -> Doc:
     """Return a copy of the document with `wire` in the field, using the first row of a list."""
-    outer = paths.parse(field.place(side).at) if leaf is not field else ()
+    outer = paths.parse(field.location(side).at) if leaf is not field else ()
     steps: list[Any] = [*(step.key for step in outer), *([0] if outer else [])]
-    for step in paths.parse(leaf.place(side).at):
+    for step in paths.parse(leaf.location(side).at):
         steps += [step.key, (step.name, step.value)] if step.name else [step.key]
     return put(doc, steps, wire)
 
@@ -83,7 +83,7 @@ def by_format(lens: Lens, wire: Any) -> tuple[Any, bool]:
 
 @pytest.mark.parametrize(("kind", "side", "field", "leaf"), ALL_LEAVES, ids=IDS)
 def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf: RowField) -> None:
-    mapping, lens, location = MAPPINGS[kind], lens_of(leaf, side), leaf.place(side)
+    mapping, lens, location = MAPPINGS[kind], lens_of(leaf, side), leaf.location(side)
     assert lens is not None
     sample = mapping.rule.sample.wire_value(side)
     wire_codes = [wire for rule in leaf.codes.values() for wire in rule.wire(side)]
@@ -105,7 +105,7 @@ class Law:
     ) -> None:
         self.mapping, self.side, self.field, self.leaf, self.lens = mapping, side, field, leaf, lens
         self.grows = field.style is Style.GROW
-        self.writes = field.place(side).writes and lens.writes
+        self.writes = field.location(side).writes and lens.writes
         self.base = mapping.read(side, mapping.rule.sample.wire_value(side)).fields
 
     def holds(self, doc: Doc, sample: Doc, wire: Any) -> None:
@@ -140,12 +140,12 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
     fields = [
         field
         for field in mapping.rule.fields
-        if (location := field.place(side)) is not None and not field.rows and "[" not in location.at
+        if (location := field.location(side)) is not None and not field.rows and "[" not in location.at
     ]
     values = {
         field.name: list(
             draws(
-                field.place(side).form,
+                field.location(side).form,
                 [wire for rule in field.codes.values() for wire in rule.wire(side)],
                 40,
                 f"{kind} {side} {field.name}",

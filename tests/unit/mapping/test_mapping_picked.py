@@ -103,7 +103,7 @@ def test_fhir_kind_round_trips(kind: str) -> None:
     new_doc = mapping.write(E, reading.fields, None)
     assert new_doc["resourceType"] == doc["resourceType"]
     assert mapping.read(E, new_doc) == reading
-    at_both = {rule.name for rule in mapping.rule.fields if rule.place(Side.GOSUSLUGI) is not None}
+    at_both = {rule.name for rule in mapping.rule.fields if rule.location(Side.GOSUSLUGI) is not None}
     portal_fields = mapping.read(Side.GOSUSLUGI, mapping.write(Side.GOSUSLUGI, reading.fields, None)).fields
     assert {name: portal_fields[name] for name in at_both} == {name: reading.fields[name] for name in at_both}
 

@@ -34,7 +34,7 @@ REQUEST = {
 
 def field_paths(fields: tuple[RowField, ...]) -> dict[str, tuple[str, str]]:
     return {
-        field.name: (field.place(Side.GOSUSLUGI).at, field.place(Side.EMIAS).at)
+        field.name: (field.location(Side.GOSUSLUGI).at, field.location(Side.EMIAS).at)
         for field in fields
         if is_mapped_on_both_sides(field)
     }
@@ -62,13 +62,13 @@ def test_kinds_and_keys_match_design() -> None:
 
 
 def is_mapped_on_both_sides(field: Any) -> bool:
-    return None not in (field.place(Side.GOSUSLUGI), field.place(Side.EMIAS))
+    return None not in (field.location(Side.GOSUSLUGI), field.location(Side.EMIAS))
 
 
 def test_document_only_fields_are_mapped_only_for_emias() -> None:
     doctor = ["doctor_snils", "doctor_last_name", "doctor_first_name", "doctor_patronymic", "doctor_post"]
     emias_only = {
-        kind: [field.name for field in mapping.rule.fields if field.place(Side.GOSUSLUGI) is None]
+        kind: [field.name for field in mapping.rule.fields if field.location(Side.GOSUSLUGI) is None]
         for kind, mapping in MAPPINGS.items()
     }
     assert {kind: names for kind, names in emias_only.items() if names} == {
@@ -118,7 +118,7 @@ def test_changed_sample_keeps_mapping_hash(tmp_path: pytest.TempPathFactory) -> 
     text = (BUILTIN_DIR / "slot.yaml").read_text(encoding="utf-8")
     (tmp_path / "slot.yaml").write_text(text.replace("Первичный приём", "Повторный приём"))
     assert mapping_hash(load_mappings(tmp_path)) == mapping_hash(MAPPINGS)
-    assert all(field.place(side) for side in BOTH for field in MAPPINGS["slot"].rule.fields)
+    assert all(field.location(side) for side in BOTH for field in MAPPINGS["slot"].rule.fields)
 
 
 @pytest.mark.parametrize("kind", MAPPINGS)

@@ -120,7 +120,7 @@ async def test_cleared_value_is_cleared_or_reported(tmp_path: Path, nulls: str, 
     server.nulls = nulls
     clinic = connect(tmp_path, server)
     options: Any = {
-        "overlay": KindFolders(kept=frozenset({"policy"})),
+        "overlay": KindFolders(supported=frozenset({"policy"})),
         "systems": {Side.GOSUSLUGI: gosuslugi, Side.EMIAS: clinic},
     }
     async with memory_env(tmp_path, **options) as app:

@@ -26,7 +26,7 @@ READ_ONLY = ("1.1", "4.1")
 CLEAN = "10.1"
 
 
-class Protocol(msgspec.Struct):
+class AcceptanceReport(msgspec.Struct):
     """The results of a test run, from which the report is generated."""
 
     started: str
@@ -47,14 +47,14 @@ async def accept(
     read_only: bool = False,
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
     progress: Callable[[str, int, int | None], None] = lambda *__: None,
-) -> Protocol:
+) -> AcceptanceReport:
     """Test every requirement in order, continuing after failures.
 
     `timeout_seconds` is the number of seconds to wait for pending deliveries. Test records are always cleaned
     up, and the last requirement lists any that could not be deleted.
     """
     tag = secrets.token_hex(4)
-    protocol = Protocol(_now(context), tag, read_only=read_only)
+    protocol = AcceptanceReport(_now(context), tag, read_only=read_only)
     requirements = [
         item for item in registry(dict(context.mappings)) if not read_only or item.id in READ_ONLY
     ]

@@ -74,14 +74,14 @@ class Step(Struct, frozen=True):
         return self.promised and not self.kept
 
 
-class TriedSystem(Struct):
+class SystemProbeResult(Struct):
     side: Side
     kind: str
     steps: list[Step]
 
 
 @operation("system.try", Right.SETTINGS)
-class TrySystem(WriteOperation[TriedSystem]):
+class TrySystem(WriteOperation[SystemProbeResult]):
     """Check that a system behaves as its system file declares
 
     `write` also writes a test record. In production, this requires `yes`.
@@ -92,5 +92,5 @@ class TrySystem(WriteOperation[TriedSystem]):
     write: bool = False
     yes: bool = False
 
-    def exit_code(self, response: TriedSystem) -> int:
+    def exit_code(self, response: SystemProbeResult) -> int:
         return int(any(step.broken for step in response.steps))

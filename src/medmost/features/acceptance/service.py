@@ -11,7 +11,7 @@ from medmost.config.system_files import systems_of
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.acceptance.runner import accept
-from medmost.features.acceptance.schemas import Acceptance, AcceptSystems, TriedSystem, TrySystem
+from medmost.features.acceptance.schemas import Acceptance, AcceptSystems, SystemProbeResult, TrySystem
 from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe
 from medmost.features.common.service import append_journal_entry, resolve_kinds
 from medmost.operations.progress import Progress
@@ -20,7 +20,7 @@ from medmost.systems.channels import EXCHANGE, EXCHANGE_CHANNELS
 from medmost.translation import gettext as _
 
 
-async def try_system(app: App, request: TrySystem) -> TriedSystem:
+async def try_system(app: App, request: TrySystem) -> SystemProbeResult:
     """Test whether a system behaves as its system file declares.
 
     Raises:
@@ -50,7 +50,7 @@ async def try_system(app: App, request: TrySystem) -> TriedSystem:
     entry: dict[str, Any] = {"act": "system.try", "side": side.value, "kind": kind, "write": write}
     entry |= {"broken": sum(step.broken for step in trial.steps), "actor": request.actor}
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
-    return TriedSystem(side, kind, trial.steps)
+    return SystemProbeResult(side, kind, trial.steps)
 
 
 async def _may_write(app: App, kind: str, *, consent: bool) -> None:

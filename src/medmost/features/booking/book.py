@@ -58,7 +58,7 @@ ReplyCode = Literal["done", "slot_taken", "time_passed", "refused", "not_cancell
 class BookingReply(msgspec.Struct, frozen=True):
     """The result to report to the hub, and the booking ID that the hub uses."""
 
-    answer: ReplyCode
+    code: ReplyCode
     booking: str = ""
 
 
@@ -72,7 +72,7 @@ class _Call(msgspec.Struct, frozen=True, kw_only=True):
 
     id: int
     pair: int
-    act: BookingAction
+    action: BookingAction
     ref: str
     is_owner: bool = False
     request: OutboundRequest | None = None
@@ -191,7 +191,7 @@ class BookingHandler:
             if call.act != "cancel":
                 return BookingReply("later")
             bookings.join(tx, call.id)
-            return _Call(id=call.id, pair=call.pair, act=call.act, ref=booking)
+            return _Call(id=call.id, pair=call.pair, action=call.act, ref=booking)
         if row.pair.gosuslugi.now["status"] != "booked":
             return BookingReply(
                 "done" if _has_confirmed_status(row, "cancelled") else "not_cancelled", booking
@@ -220,7 +220,7 @@ class BookingHandler:
 
         requests = claim(tx, self._context, E, 1, choose=choose_this_pair).requests
         request = requests[0] if requests else None
-        return _Call(id=id_, pair=pair, act=action, ref=ref, is_owner=True, request=request)
+        return _Call(id=id_, pair=pair, action=action, ref=ref, is_owner=True, request=request)
 
     def _find_existing(self, tx: Transaction, fields: Fields) -> _Call | BookingReply | None:
         """Find the patient's booking for this slot, because the hub retries after a lost response."""
@@ -241,7 +241,7 @@ class BookingHandler:
                 if call.act != "book":
                     return BookingReply("later")
                 bookings.join(tx, call.id)
-                return _Call(id=call.id, pair=call.pair, act=call.act, ref=visit.ref)
+                return _Call(id=call.id, pair=call.pair, action=call.act, ref=visit.ref)
             return BookingReply("done" if _has_confirmed_status(row, "booked") else "later", visit.ref)
         return None
 
@@ -269,7 +269,7 @@ class BookingHandler:
         if outcome is CallOutcome.TAKEN:
             return BookingReply("slot_taken")
         if outcome is CallOutcome.REFUSED:
-            return BookingReply("refused" if call.act == "book" else "not_cancelled")
+            return BookingReply("refused" if call.action == "book" else "not_cancelled")
         return BookingReply("later")
 
     async def _wait_for_outcome(self, call: _Call, gone: asyncio.Event) -> CallOutcome | None:
@@ -298,7 +298,7 @@ class BookingHandler:
         def remove_caller(tx: Transaction) -> None:
             if not bookings.leave(tx, call.id) and bookings.outcome_of(tx, call.id) is CallOutcome.DONE:
                 bookings.change(tx, call.id, outcome)
-                self._roll_back(tx, call.pair, call.act)
+                self._roll_back(tx, call.pair, call.action)
 
         await self._database.write(remove_caller)
         self._wakeup.notify(*delivery_topics(Side))
@@ -336,7 +336,7 @@ class BookingHandler:
         if result is not None:
             apply_results(tx, self._context, [result])
         row = self._context.stored(tx, [call.pair]).get(call.pair)
-        if row is None or not _has_confirmed_status(row, "booked" if call.act == "book" else "cancelled"):
+        if row is None or not _has_confirmed_status(row, "booked" if call.action == "book" else "cancelled"):
             outcome = _failure_outcome(result)
         elif time.monotonic() >= until:
             outcome = CallOutcome.LATE
@@ -345,7 +345,7 @@ class BookingHandler:
         if not bookings.end(tx, call.id, outcome, self._context.clock.now()):
             return bookings.outcome_of(tx, call.id) or outcome
         if outcome is not CallOutcome.DONE:
-            self._roll_back(tx, call.pair, call.act)
+            self._roll_back(tx, call.pair, call.action)
         return outcome
 
     # ------------------------------------------------------------ the Gosuslugi record

@@ -19,7 +19,7 @@ from medmost.domain.states import PairState, Presence
 from medmost.domain.values import parse
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.booking.periods import QueryPeriod
-from medmost.mapping.crosswalk import Crosswalk, load_crosswalks, read_crosswalk
+from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, read_crosswalk
 from medmost.store.channels import availability
 from medmost.store.channels.availability import Offer
 from medmost.store.records import pairs, patients
@@ -80,7 +80,7 @@ class FreeSlot(msgspec.Struct, frozen=True):
 class Directory:
     """Availability queries. `posts` is the crosswalk from EMIAS specialties to official job positions."""
 
-    def __init__(self, context: Context, posts: Crosswalk) -> None:
+    def __init__(self, context: Context, posts: CrosswalkTable) -> None:
         self._context = context
         self._posts: dict[str, Post] = {}
         for code, rule in posts.codes.items():
@@ -280,7 +280,7 @@ class Directory:
         }
 
 
-def load_posts(kinds: Path | None = None) -> Crosswalk:
+def load_posts(kinds: Path | None = None) -> CrosswalkTable:
     """Load the crosswalk of official positions. An installation's `post` crosswalk overrides the default."""
     custom = load_crosswalks(kinds) if kinds is not None and kinds.is_dir() else {}
     return custom.get("post") or read_crosswalk(BUILTIN_TEMPLATES_DIR / "post.csv")

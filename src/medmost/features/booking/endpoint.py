@@ -338,8 +338,8 @@ class FerEndpoint:
     def _render_reply(
         self, request: HubRequest, reply: BookingReply, slot: str = "", at: str = "", room: str = ""
     ) -> bytes:
-        if reply.answer != "done":
-            raise _Reject(reply.answer)
+        if reply.code != "done":
+            raise _Reject(reply.code)
         return self._dialect.render(
             request, booked={"id": reply.booking, "slot": slot, "at": at, "room": room}
         )

@@ -25,7 +25,7 @@ from medmost.features.citizen.history import PolicyHistory, SentRecord
 from medmost.features.citizen.policies import PolicyChoice, can_renew
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
-from medmost.features.links.consent_terms import SERVICES, Consequences, Terms, unnamed_recipients
+from medmost.features.links.consent_terms import SERVICES, Terms, WithdrawalEffects, unnamed_recipients
 from medmost.i18n.labels import CitizenLabel
 from medmost.i18n.names import Lang, Titles, kind_name
 from medmost.mapping.compiler import KindMapping
@@ -179,7 +179,7 @@ class ReceiptView(msgspec.Struct, frozen=True):
     id: int
     masked_number: str
     paper: PaperView
-    consequences: Consequences
+    consequences: WithdrawalEffects
 
 
 def receipt_of(receipt: Receipt, lang: Lang) -> ReceiptView:

@@ -8,7 +8,7 @@ import msgspec
 
 from medmost.domain.identity import compare_with_consenter
 from medmost.features.citizen.policies import accessible_holders
-from medmost.features.links.consent_terms import Consequences, stored_receipt
+from medmost.features.links.consent_terms import WithdrawalEffects, stored_receipt
 from medmost.features.links.matching import person_of_holder
 from medmost.features.links.service import masked
 from medmost.i18n.names import Lang
@@ -25,7 +25,7 @@ class Receipt(msgspec.Struct, frozen=True):
     link: StoredLink
     holder: EsiaPolicyHolder
     number: str
-    consequences: dict[Lang, Consequences]
+    consequences: dict[Lang, WithdrawalEffects]
 
 
 def receipts_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[Receipt]:

@@ -42,7 +42,7 @@ RETURN: Final = "/link/esia"
 CITIZEN: Final = "citizen"
 
 
-class Linking:
+class CitizenService:
     """The service behind the citizen's pages.
 
     `console` is the console's public URL, and `portal` is the only origin to which a citizen may be

@@ -32,8 +32,8 @@ class CitizenSession(msgspec.Struct, kw_only=True):
     verifier: str  # PKCE
     back: str | None  # the validated Gosuslugi URL to return to
     lang: str
-    began: float
-    seen: float
+    started_at: float
+    last_seen_at: float
     mark: str = ""  # the CSRF token for forms
     account: EsiaAccount | None = None
 
@@ -56,8 +56,8 @@ class CitizenSessions:
             verifier=secrets.token_urlsafe(48),
             back=back,
             lang=lang,
-            began=now,
-            seen=now,
+            started_at=now,
+            last_seen_at=now,
         )
         return self._put(visit), visit
 
@@ -65,10 +65,10 @@ class CitizenSessions:
         visit = self._sessions.get(cookie or "")
         if visit is None:
             return None
-        if now - visit.seen > IDLE_SECONDS or now - visit.began > LIFETIME_SECONDS:
+        if now - visit.last_seen_at > IDLE_SECONDS or now - visit.started_at > LIFETIME_SECONDS:
             del self._sessions[cookie or ""]
             return None
-        visit.seen = now
+        visit.last_seen_at = now
         return visit
 
     def sign_in(self, cookie: str, account: EsiaAccount) -> str:

@@ -24,7 +24,7 @@ from medmost.features.citizen import presenters
 from medmost.features.citizen.choices import TEMPLATE_LABELS
 from medmost.features.citizen.presenters import choices_of, history_view, paper_of
 from medmost.features.citizen.schemas import MAX_TEXT_LENGTH
-from medmost.features.citizen.service import Linking
+from medmost.features.citizen.service import CitizenService
 from medmost.features.citizen.sessions import LIFETIME_SECONDS, CitizenSession
 from medmost.features.links.consent_terms import consequences_of
 from medmost.features.links.create import rejection
@@ -309,13 +309,13 @@ def _page(
     return page(f"citizen/{template}", lang, status_code=status_code, **(defaults | values))
 
 
-def _open(ports: ConsolePorts) -> Linking:
+def _open(ports: ConsolePorts) -> CitizenService:
     if ports.linking is None:
         raise rejection("MM-LINK-CLOSED", _("linking is not open here"))
     return ports.linking
 
 
-def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[Linking, CitizenSession]:
+def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[CitizenService, CitizenSession]:
     linking = _open(ports)
     visit = linking.visit(_cookie(request, linking))
     if visit is None:
@@ -331,7 +331,9 @@ async def _form(request: CitizenRequest, visit: CitizenSession) -> dict[str, str
     return form
 
 
-async def _choice(linking: Linking, visit: CitizenSession, at: int, lang: Lang) -> presenters.ChoiceView:
+async def _choice(
+    linking: CitizenService, visit: CitizenSession, at: int, lang: Lang
+) -> presenters.ChoiceView:
     for choice in choices_of(await linking.choices(visit), lang, linking.terms):
         if choice.at == at:
             return choice
@@ -365,15 +367,15 @@ def _lang(request: CitizenRequest, visit: CitizenSession | None) -> Lang:
     return "en" if (requested or (visit.lang if visit is not None else "ru")) == "en" else "ru"
 
 
-def _cookie_name(linking: Linking) -> str:
+def _cookie_name(linking: CitizenService) -> str:
     return _SECURE if linking.secure else _PLAIN
 
 
-def _cookie(request: CitizenRequest, linking: Linking) -> str | None:
+def _cookie(request: CitizenRequest, linking: CitizenService) -> str | None:
     return request.cookies.get(_cookie_name(linking))
 
 
-def _session_cookie(linking: Linking, value: str) -> Cookie:
+def _session_cookie(linking: CitizenService, value: str) -> Cookie:
     """Build the session cookie. It has the `__Host-` prefix only over HTTPS, as browsers require."""
     return Cookie(
         _cookie_name(linking),

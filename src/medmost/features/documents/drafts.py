@@ -56,7 +56,7 @@ class Draft(msgspec.Struct, frozen=True):
     body: bytes
     doctor: str
     doctor_name: str
-    lacks: tuple[DataProblem, ...]
+    problems: tuple[DataProblem, ...]
     ready: bool  # the record is final, so its document can be signed
     cancels: bool  # this version cancels a registered document
 
@@ -209,7 +209,7 @@ class DraftBuilder:
         )
         dictionaries = self._dictionaries(tx, self._dictionary_oids(edition))
         rendered = render(edition, data, dictionaries, document_titles(self._kinds(), kind))
-        problems = rendered.lacks or self._date_errors(tx, edition, rendered.body)
+        problems = rendered.problems or self._date_errors(tx, edition, rendered.body)
         doctor = " ".join(str(record[name]) for name in _DOCTOR_NAME_FIELDS if record.get(name))
         return Draft(
             edition=edition.number,
@@ -217,7 +217,7 @@ class DraftBuilder:
             body=b"" if problems else rendered.body,
             doctor=str(record.get("doctor_snils") or ""),
             doctor_name=doctor,
-            lacks=problems,
+            problems=problems,
             ready=edition.is_ready(record),
             cancels=edition.cancels(record),
         )
@@ -248,7 +248,7 @@ class DraftBuilder:
             with suppress(Refused):
                 draft = self.make(tx, row, 1)
                 if draft.ready:
-                    errors[id_] = draft.lacks
+                    errors[id_] = draft.problems
         return errors
 
     def _kinds(self) -> dict[str, Kind]:

@@ -83,7 +83,11 @@ class RejectedRecords:
             draft = self._drafts.make(tx, row, version, sent_fields, created_at)
         except Refused:
             return None
-        if draft.lacks or not draft.ready or (rejected is not None and rejected.contents.file == draft.body):
+        if (
+            draft.problems
+            or not draft.ready
+            or (rejected is not None and rejected.contents.file == draft.body)
+        ):
             return None
         # The digest must not depend on the current time, or the record would be retried every minute.
         return hashlib.sha256(without_creation_time(draft.body)).digest()

@@ -161,7 +161,7 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
             version=draft.number.version,
             state=None,
             file=draft.body.decode(),
-            lacks=[_to_field_problem(problem) for problem in draft.lacks],
+            lacks=[_to_field_problem(problem) for problem in draft.problems],
         )
 
     return await app.database.read(preview)

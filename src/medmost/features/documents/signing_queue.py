@@ -79,8 +79,8 @@ def get_or_create_document(
     if not draft.ready and not (draft.cancels and write.ref is not None):
         documents.delete_unsent(tx, [row.pair.id])
         return None
-    if draft.lacks:
-        raise missing_data_error(draft.lacks)
+    if draft.problems:
+        raise missing_data_error(draft.problems)
     uid = document_uid(context, row.pair.id, draft.number.version, draft.body)
     existing = next((document for document in versions if document.uid == uid), None)
     documents.delete(

@@ -18,7 +18,7 @@ class ErasureCertificate(msgspec.Struct, kw_only=True):
         records: The number of erased records of each kind.
         open_copies: Backups made before this time still expose the patient's data.
         clear_from: The date from which no other backup exposes the data.
-        story: Journal entries, oldest first.
+        history: Journal entries, oldest first.
     """
 
     id: str
@@ -33,7 +33,7 @@ class ErasureCertificate(msgspec.Struct, kw_only=True):
     consents: list[dict[str, Any]]
     open_copies: datetime | None
     clear_from: datetime
-    story: list[str]
+    history: list[str]
 
 
 def render_certificate(certificate: ErasureCertificate) -> str:
@@ -83,7 +83,7 @@ def render_certificate(certificate: ErasureCertificate) -> str:
         *(orjson.dumps(consent).decode() for consent in certificate.consents),
         "",
         "ВЫГРУЗКА ИЗ ЖУРНАЛА РЕГИСТРАЦИИ СОБЫТИЙ",
-        *certificate.story,
+        *certificate.history,
     ]
     return "\n".join(lines) + "\n"
 

@@ -137,7 +137,7 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
         # Backups made before this time can be decrypted with the database key that was in use then.
         open_copies=datetime.fromtimestamp(now if since is None else since, UTC) if since != 0.0 else None,
         clear_from=datetime.fromtimestamp(now, UTC) + timedelta(days=COPIES_DAYS),
-        story=history,
+        history=history,
     )
 
 

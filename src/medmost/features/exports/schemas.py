@@ -10,7 +10,7 @@ from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
-class Exported(Struct):
+class ExportResult(Struct):
     """Exported rows. `more` is true if the list was truncated at the export limit."""
 
     columns: tuple[str, ...]
@@ -27,7 +27,7 @@ class NotePrint(WriteOperation[None], kw_only=True):
 
 
 @operation("export", Right.STATE)
-class Export(Request[Exported]):
+class Export(Request[ExportResult]):
     """Export conflicts, waiting, dead, corrections, journal, links or users
 
     The filters are the same as for the list. `by` is the user who requests the export. `actor` limits the

@@ -21,7 +21,7 @@ from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.dead_letters.service import list_dead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.double_entry.service import list_corrections
-from medmost.features.exports.schemas import Export, Exported, NotePrint
+from medmost.features.exports.schemas import Export, ExportResult, NotePrint
 from medmost.features.journal.schemas import ListJournal
 from medmost.features.journal.service import list_journal
 from medmost.features.links.schemas import ListLinks
@@ -68,7 +68,7 @@ _CURSOR: Final = {
 }
 
 
-async def export(app: App, request: Export) -> Exported:
+async def export(app: App, request: Export) -> ExportResult:
     """Return the rows of a list, up to a limit of 100,000.
 
     Raises:
@@ -91,7 +91,7 @@ async def export(app: App, request: Export) -> Exported:
     )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     cells = [[_cell(row, name, columns) for name in columns] for row in rows]
-    return Exported(columns, cells, len(all_rows) > MAX_ROWS)
+    return ExportResult(columns, cells, len(all_rows) > MAX_ROWS)
 
 
 async def note_print(app: App, request: NotePrint) -> None:

@@ -58,7 +58,7 @@ class NewCheckpoint(NamedTuple):
     no_stamp: StampUnavailable | None
 
 
-class Anchoring:
+class CheckpointService:
     """A service that creates checkpoints and copies them to external storage."""
 
     def __init__(self, app: App) -> None:
@@ -182,7 +182,7 @@ async def check_anchoring(app: App) -> list[CheckFinding]:
     settings, key = app.config.journal, app.config.references.get("journal.key", "")
     if not key:
         return [] if app.config.environment.name == "stand" else [_finding("warning", *NO_KEY_WARNING)]
-    anchoring = Anchoring(app)
+    anchoring = CheckpointService(app)
     try:
         new = await anchoring.create_checkpoint(always_stamp=True)
         await anchoring.copy_to_external_file()

@@ -14,7 +14,7 @@ from medmost.crypto.signing_key import as_pem
 from medmost.domain.errors import Fatal, Transient
 from medmost.features.common.service import append_journal_entry
 from medmost.features.journal import checkpoints
-from medmost.features.journal.anchoring import Anchoring, journal_key
+from medmost.features.journal.anchoring import CheckpointService, journal_key
 from medmost.features.journal.checkpoint_file import FileUnavailable
 from medmost.features.journal.export import JournalFile
 from medmost.features.journal.schemas import (
@@ -72,7 +72,7 @@ async def verify_journal(app: App, _: VerifyJournal) -> Verified:
     confirmed_heads, read_errors = list[ConfirmedHead](), list[Message]()
     if "journal.key" in app.config.references:
         try:
-            confirmed_heads = await Anchoring(app).confirmed_heads()
+            confirmed_heads = await CheckpointService(app).confirmed_heads()
         except Transient as error:
             read_errors = [Message.of(error)]
     faults = read_errors + await app.database.read(
@@ -86,7 +86,7 @@ async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
     month = _finished_month(request.month, app.context.clock.now()) if request.month else None
     entry = {"act": "export", "what": "journal", "actor": request.actor}
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
-    file, anchoring = JournalFile(Path(request.file)), Anchoring(app)
+    file, anchoring = JournalFile(Path(request.file)), CheckpointService(app)
     try:
         if month is not None:
             await _archive_month(app, anchoring, file, month)
@@ -98,7 +98,9 @@ async def write_journal(app: App, request: WriteJournal) -> ExportedJournal:
         )
     except OSError as error:
         raise Fatal("MM-CLI-FILE", reason(file.path, error)) from error
-    with contextlib.suppress(FileUnavailable):  # `Anchoring.run_until` already sends a notification for this
+    with contextlib.suppress(
+        FileUnavailable
+    ):  # `CheckpointService.run_until` already sends a notification for this
         await anchoring.copy_to_external_file()
     return ExportedJournal(request.file, file.entries)
 
@@ -110,7 +112,7 @@ def _finished_month(text: str, now: float) -> Month:
     raise Fatal("MM-CLI-EXPORT", _("specify a month that has ended, in the format YYYY-MM"))
 
 
-async def _archive_month(app: App, anchoring: Anchoring, file: JournalFile, month: Month) -> None:
+async def _archive_month(app: App, anchoring: CheckpointService, file: JournalFile, month: Month) -> None:
     """Write a month's entries, its checkpoints, and a signed statement of where it starts and ends."""
     context = app.context
 

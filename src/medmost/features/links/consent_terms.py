@@ -72,7 +72,7 @@ def terms_of(config: Config, mappings: Mapping[str, KindMapping]) -> Terms:
     )
 
 
-class Consequences(msgspec.Struct, frozen=True):
+class WithdrawalEffects(msgspec.Struct, frozen=True):
     """The effects of a withdrawal, in one language."""
 
     operator: str
@@ -106,7 +106,7 @@ class _Writer:
             for name in (*(side.value for side in Side), *self._terms.recipients)
         ]
 
-    def consequences(self) -> Consequences:
+    def consequences(self) -> WithdrawalEffects:
         terms, services, keep = self._terms, self._terms.recipients, self._terms.keep
         transferred = self.records("exchange", "smev3", "remd")
         stops = [self.phrase("stops_records", records=", ".join(transferred))] if transferred else []
@@ -126,7 +126,7 @@ class _Writer:
             self.phrase("retained_journal", period=period(keep.journal, self._lang)),
             self.phrase("retained_backups"),
         ]
-        return Consequences(terms.legal.operator, stops, continues, retained)
+        return WithdrawalEffects(terms.legal.operator, stops, continues, retained)
 
     def _basis(self, basis: str) -> str:
         return basis or self.phrase("no_basis")
@@ -161,7 +161,7 @@ def period(days: int, lang: Lang) -> str:
 
 
 # ---------------------------------------------------------------- withdrawal receipts
-def consequences_of(terms: Terms) -> dict[Lang, Consequences]:
+def consequences_of(terms: Terms) -> dict[Lang, WithdrawalEffects]:
     """Return the effects of a withdrawal in both languages. An invalid template never prevents one."""
     try:
         template = load_template(terms.file)
@@ -171,7 +171,7 @@ def consequences_of(terms: Terms) -> dict[Lang, Consequences]:
     return {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
 
 
-def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, Consequences]) -> None:
+def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, WithdrawalEffects]) -> None:
     """Record the terms of a withdrawal, so that later changes to the settings do not alter its receipt."""
     text = msgspec.json.encode(consequences)
     digest = hashlib.sha256(text).hexdigest()
@@ -179,15 +179,15 @@ def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, Con
     links.set_receipt(tx, link_id, digest)
 
 
-def stored_receipt(tx: Transaction, link: links.StoredLink) -> dict[Lang, Consequences] | None:
+def stored_receipt(tx: Transaction, link: links.StoredLink) -> dict[Lang, WithdrawalEffects] | None:
     """Return the terms under which a link was withdrawn, or None if it has no receipt."""
     digest = links.receipt_of(tx, link.id)
     text = settings.setting(tx, f"withdrawal.{digest}") if digest else None
-    return None if text is None else msgspec.json.decode(text, type=dict[Lang, Consequences])
+    return None if text is None else msgspec.json.decode(text, type=dict[Lang, WithdrawalEffects])
 
 
 # ---------------------------------------------------------------- existing consents
-class Gaps(msgspec.Struct, frozen=True):
+class ConsentGaps(msgspec.Struct, frozen=True):
     """The active consents that do not name a current recipient.
 
     Attributes:
@@ -204,17 +204,17 @@ class Gaps(msgspec.Struct, frozen=True):
         return self.online + self.paper
 
 
-def find_gaps(tx: Transaction, terms: Terms) -> Gaps:
+def find_gaps(tx: Transaction, terms: Terms) -> ConsentGaps:
     """Count the affected consents. A paper consent is taken to name `legal.paper_recipients`."""
     if not terms.recipients:
-        return Gaps()
+        return ConsentGaps()
     online, paper, by_recipient = 0, 0, Counter[str]()
     for named, count in links.count_by_recipients(tx).items():
         covered = terms.legal.paper_recipients if named is None else named.split()
         if missing := [name for name in terms.recipients if name not in covered]:
             by_recipient.update(dict.fromkeys(missing, count))
             online, paper = (online, paper + count) if named is None else (online + count, paper)
-    return Gaps(online, paper, dict(by_recipient))
+    return ConsentGaps(online, paper, dict(by_recipient))
 
 
 def unnamed_recipients(terms: Terms, link: links.StoredLink) -> list[str]:

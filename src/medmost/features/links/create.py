@@ -51,14 +51,14 @@ class LinkRequest(msgspec.Struct, frozen=True, kw_only=True):
     birth_date_checked: bool = False
 
 
-class Opened(msgspec.Struct, frozen=True):
+class NewLink(msgspec.Struct, frozen=True):
     """The ID of a new link and the IDs of the links that it replaced."""
 
     id: int
     ended: list[int]
 
 
-def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> Opened:
+def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> NewLink:
     """Create a link. The caller must journal it in the same transaction.
 
     Raises Refused with MM-LINK-POLICY or MM-LINK-ACCOUNT for an invalid number, MM-LINK-CONSENT if there is
@@ -76,7 +76,7 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> O
         tx, context, link_request.account, link_request.policy_number, proven=link_request.proven
     )
     if present is not None:
-        return Opened(present, [])
+        return NewLink(present, [])
     ended += _revoke_previous_accounts(tx, context, link_request, now) if link_request.proven else []
     id_ = links.add(
         tx,
@@ -96,7 +96,7 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> O
     compare_linked(tx, context, patient, chosen=link_request.proven)
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))
     index_clinics(tx, policies.values())
-    return Opened(id_, ended)
+    return NewLink(id_, ended)
 
 
 def rejection(code: str, message: Message, field: str | None = None) -> Refused:

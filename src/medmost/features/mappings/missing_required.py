@@ -21,7 +21,7 @@ def unfilled(mapping: KindMapping, side: Side) -> list[FieldRule]:
         for field in rule.fields
         if field.required
         and field.empty is None
-        and field.place(side.other) is None
-        and (place := field.place(side)) is not None
-        and place.at not in constants
+        and field.location(side.other) is None
+        and (location := field.location(side)) is not None
+        and location.at not in constants
     ]

@@ -42,11 +42,11 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str |
 
 def _location_patch(rule: KindRule, side: Side, change: SchemaChange) -> dict[str, Any] | None:
     field = next((field for field in rule.fields if field.name == change.field), None)
-    place = field.place(side) if field is not None else None
-    if place is None or "[]" in change.at + change.to:  # a member of a list's rows
+    location = field.location(side) if field is not None else None
+    if location is None or "[]" in change.at + change.to:  # a member of a list's rows
         return None
     if change.what == "renamed":
-        also = [at for at in (place.at, *place.also) if at != change.to]
+        also = [at for at in (location.at, *location.also) if at != change.to]
         return {"at": change.to, "or": also}
     if change.formats:
         return {"as": change.formats[0]}

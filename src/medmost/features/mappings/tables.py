@@ -143,10 +143,10 @@ def _example(field: RowField) -> str:
 
 
 def _format_location(field: RowField, side: Side, lang: str) -> str:
-    place, labels = field.place(side), _labels(lang)
-    if place is None:
+    location, labels = field.location(side), _labels(lang)
+    if location is None:
         return "—"
-    parts = [f"`{place.at}`"]
+    parts = [f"`{location.at}`"]
     if field.crosswalk is not None:
         parts.append(f"{labels['table']} `{field.crosswalk}` ({len(field.codes)})")
     elif field.codes:
@@ -157,9 +157,9 @@ def _format_location(field: RowField, side: Side, lang: str) -> str:
         parts.append(lens.description.text(lang))
     if field.nsi:
         parts.append(f"{labels['nsi']} {field.nsi}")
-    if place.also:
-        parts.append(f"{labels['also']} {', '.join(f'`{name}`' for name in place.also)}")
-    if not place.writes:
+    if location.also:
+        parts.append(f"{labels['also']} {', '.join(f'`{name}`' for name in location.also)}")
+    if not location.writes:
         parts.append(labels["read only"])
     return "; ".join(parts)
 

@@ -54,7 +54,7 @@ def post(
 
     If a silence applies, the notification is postponed. It is canceled if the incident ends in the meantime.
     """
-    already_notified = state.told.get(notification.incident, ())
+    already_notified = state.notified.get(notification.incident, ())
     recipient_ids = [
         number
         for number, person in recipients.items()
@@ -66,7 +66,7 @@ def post(
     )
     pending = [
         QueuedNotification(
-            notice=notification,
+            notification=notification,
             to=(number, url_index),
             not_before=max(
                 _send_time(recipients[number], notification, night), silenced_until or notification.at
@@ -77,7 +77,7 @@ def post(
         for url_index in range(len(recipients[number].urls))
     ]
     notified_by_incident = {
-        name: contact_ids for name, contact_ids in state.told.items() if name != notification.incident
+        name: contact_ids for name, contact_ids in state.notified.items() if name != notification.incident
     }
     # Contacts with a cancelable notification are added when it is delivered.
     if notification.incident and not notification.over:
@@ -91,7 +91,7 @@ def post(
                 ),
             }
         )
-    return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), told=notified_by_incident)
+    return msgspec.structs.replace(state, outbox=(*state.outbox, *pending), notified=notified_by_incident)
 
 
 def _is_cancelable(person: Recipient, notification: Notification, silenced_until: datetime | None) -> bool:
@@ -101,11 +101,11 @@ def _is_cancelable(person: Recipient, notification: Notification, silenced_until
 
 def mark_notified(state: NotifierState, pending: QueuedNotification) -> NotifierState:
     """Return the state updated to record that a contact has received a delayed notification."""
-    incident = pending.notice.incident
-    if not pending.waits or incident not in state.told:
+    incident = pending.notification.incident
+    if not pending.waits or incident not in state.notified:
         return state
-    contact_ids = tuple({*state.told[incident], pending.to[0]})
-    return msgspec.structs.replace(state, told={**state.told, incident: contact_ids})
+    contact_ids = tuple({*state.notified[incident], pending.to[0]})
+    return msgspec.structs.replace(state, notified={**state.notified, incident: contact_ids})
 
 
 def prune_state(state: NotifierState) -> NotifierState:
@@ -117,23 +117,23 @@ def prune_state(state: NotifierState) -> NotifierState:
     outbox = tuple(
         queued
         for queued in state.outbox
-        if not queued.waits or _needs_attention(state, queued.notice.incident)
+        if not queued.waits or _needs_attention(state, queued.notification.incident)
     )
     notified = {
         name: contact_ids
-        for name, contact_ids in state.told.items()
-        if name in state.spells or name in state.digests
+        for name, contact_ids in state.notified.items()
+        if name in state.incidents or name in state.digests
     }
-    unchanged = len(outbox) == len(state.outbox) and len(notified) == len(state.told)
-    return state if unchanged else msgspec.structs.replace(state, outbox=outbox, told=notified)
+    unchanged = len(outbox) == len(state.outbox) and len(notified) == len(state.notified)
+    return state if unchanged else msgspec.structs.replace(state, outbox=outbox, notified=notified)
 
 
 def _needs_attention(state: NotifierState, incident: str) -> bool:
-    ongoing = state.spells.get(incident)
+    ongoing = state.incidents.get(incident)
     return (
         incident in state.digests
         if ongoing is None
-        else not ongoing.acknowledged and ongoing.calm_since is None
+        else not ongoing.acknowledged and ongoing.recovered_at is None
     )
 
 
@@ -261,9 +261,11 @@ class Notifier:
     async def _refresh_preferences(self) -> None:
         self._preferences, self._refreshed_at = await self._load_preferences(), self._clock()
         state, acknowledged_at = await self._current_state(), self._preferences.acknowledged
-        if acknowledged_at is not None and (state.heeded is None or acknowledged_at > state.heeded):
+        if acknowledged_at is not None and (
+            state.acknowledged_at is None or acknowledged_at > state.acknowledged_at
+        ):
             self._state = msgspec.structs.replace(
-                acknowledged(state, acknowledged_at)[0], heeded=acknowledged_at
+                acknowledged(state, acknowledged_at)[0], acknowledged_at=acknowledged_at
             )
 
     @property
@@ -302,7 +304,7 @@ class Notifier:
         for contact_id, person in self.recipients.items():
             for url_index, channel in enumerate(address_labels(person)):
                 pending = QueuedNotification(
-                    notice=notification, to=(contact_id, url_index), not_before=notification.at
+                    notification=notification, to=(contact_id, url_index), not_before=notification.at
                 )
                 names = await self._recipients((contact_id, url_index))
                 accepted = all([await self._try_send(pending, name) for name in names])
@@ -334,7 +336,7 @@ class Notifier:
         names = await self._recipients(address)
         blocked, failing = set[tuple[str, str]](), set[str]()
         for queued in [entry for entry in (await self._current_state()).outbox if entry.to == address]:
-            pending, incident = queued, queued.notice.incident
+            pending, incident = queued, queued.notification.incident
             if pending.not_before <= self._clock():
                 eligible = [name for name in names if name not in failing and (incident, name) not in blocked]
                 # Drop the entry if its remaining recipients have been removed from the URL.
@@ -394,16 +396,18 @@ class Notifier:
         contact_id, url_index = pending.to
         person = self.recipients.get(contact_id)
         if person is None or url_index >= len(person.urls):
-            log.warning("notification dropped: its address is no longer configured", code=pending.notice.code)
+            log.warning(
+                "notification dropped: its address is no longer configured", code=pending.notification.code
+            )
             return True
         url = person.urls[url_index]
-        channel, body = url.partition("://")[0], pending.notice.body
+        channel, body = url.partition("://")[0], pending.notification.body
         if self._contacts.support:
             body += f"\n\n{self._contacts.support}"
         try:
             with self._guard_connections(person), send_attempt(url, self._ca) as attempt:
                 accepted = await self._send(
-                    url, pending.notice.title, body, *([recipient] if recipient else [])
+                    url, pending.notification.title, body, *([recipient] if recipient else [])
                 )
             if accepted:
                 if self._logged_failures.pop((pending.to, recipient), None):
@@ -418,7 +422,7 @@ class Notifier:
             self._logged_failures[pending.to, recipient] = cause
             log.warning(
                 "notification not delivered",
-                code=pending.notice.code,
+                code=pending.notification.code,
                 channel=channel,
                 tries=pending.attempts + 1,
                 why=reason,
@@ -434,8 +438,10 @@ class Notifier:
     def _schedule_retry(self, pending: QueuedNotification) -> QueuedNotification | None:
         """Return the entry rescheduled with exponential backoff, or None if its retry period has expired."""
         now = self._clock()
-        if now - pending.notice.at >= RETRY_PERIOD:
-            log.error("notification abandoned", code=pending.notice.code, title=pending.notice.title)
+        if now - pending.notification.at >= RETRY_PERIOD:
+            log.error(
+                "notification abandoned", code=pending.notification.code, title=pending.notification.title
+            )
             return None
         delay = min(INITIAL_RETRY_DELAY * 2 ** min(pending.attempts, 10), MAX_RETRY_DELAY)
         return msgspec.structs.replace(pending, attempts=pending.attempts + 1, not_before=now + delay)

@@ -83,7 +83,7 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             return self._add_to_digest(state, event), []
         group = _START_EVENTS.get(event.kind) or _END_EVENTS[event.kind]
         key = _incident_key(group, event)
-        incident = state.spells.get(key)
+        incident = state.incidents.get(key)
         if event.kind in _END_EVENTS:
             updated, notifications = self._handle_end(group, incident, event.at)
         else:
@@ -93,7 +93,7 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
     def tick(self, state: NotifierState, now: datetime) -> tuple[NotifierState, list[Notification]]:
         """Advance the state to `now`, and return the new state and the notifications that became due."""
         notifications: list[Notification] = []
-        for key, incident in state.spells.items():
+        for key, incident in state.incidents.items():
             updated, new_notifications = self._advance(key.partition("|")[0], incident, now)
             notifications += new_notifications
             if updated is not incident:
@@ -116,30 +116,32 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             incident = OngoingIncident(event=event)
             if group in _IMMEDIATE_GROUPS:
                 return self._announce(group, incident, event.at, new_notifications)
-        elif incident.calm_since is not None:
-            incident = msgspec.structs.replace(incident, calm_since=None)
+        elif incident.recovered_at is not None:
+            incident = msgspec.structs.replace(incident, recovered_at=None)
         return incident, new_notifications
 
     def _handle_end(
         self, group: str, incident: OngoingIncident | None, at: datetime
     ) -> tuple[OngoingIncident | None, list[Notification]]:
-        if incident is None or incident.calm_since is not None:
+        if incident is None or incident.recovered_at is not None:
             return incident, []
         # The incident may have lasted long enough to be announced without a tick in between.
         updated, new_notifications = self._advance(group, incident, at)
         if updated is None or not updated.announced:
             return None, new_notifications
-        return msgspec.structs.replace(updated, calm_since=at), new_notifications
+        return msgspec.structs.replace(updated, recovered_at=at), new_notifications
 
     def _advance(
         self, group: str, incident: OngoingIncident, now: datetime
     ) -> tuple[OngoingIncident | None, list[Notification]]:
-        if incident.calm_since is not None:
-            if now - incident.calm_since < self.quiet:
+        if incident.recovered_at is not None:
+            if now - incident.recovered_at < self.quiet:
                 return incident, []
             recovery_text = _RECOVERY_TEXTS.get(group)
             return None, [
-                self._build_notification(recovery_text, group, incident.event, incident.calm_since, over=True)
+                self._build_notification(
+                    recovery_text, group, incident.event, incident.recovered_at, over=True
+                )
             ] if recovery_text else []
         if not incident.announced and now - incident.event.at >= self.quiet:
             return self._announce(group, incident, now, [])
@@ -195,7 +197,7 @@ def after_restart(state: NotifierState) -> NotifierState:
     Incidents that were not announced are dropped, because their status during the downtime is unknown.
     """
     return msgspec.structs.replace(
-        state, spells={key: incident for key, incident in state.spells.items() if incident.announced}
+        state, incidents={key: incident for key, incident in state.incidents.items() if incident.announced}
     )
 
 
@@ -219,7 +221,7 @@ def list_open_incidents(state: NotifierState) -> list[dict[str, object]]:
     """
     entries: list[tuple[str, str, Event, bool]] = [
         (key.partition("|")[0], incident.event.kind, incident.event, incident.acknowledged)
-        for key, incident in state.spells.items()
+        for key, incident in state.incidents.items()
         if incident.announced
     ]
     for digest in state.digests.values():
@@ -248,16 +250,18 @@ def acknowledged(state: NotifierState, until: datetime | None = None) -> tuple[N
     Returns:
         The new state, and the keys of the incidents that were open.
     """
-    covered = {key for key, incident in state.spells.items() if until is None or incident.event.at <= until}
-    newer = {key for key in state.spells if key not in covered}
+    covered = {
+        key for key, incident in state.incidents.items() if until is None or incident.event.at <= until
+    }
+    newer = {key for key in state.incidents if key not in covered}
     open_incidents = [
-        key for key in covered if state.spells[key].announced and not state.spells[key].acknowledged
+        key for key in covered if state.incidents[key].announced and not state.incidents[key].acknowledged
     ]
     incidents = {
         key: msgspec.structs.replace(incident, acknowledged=incident.announced)
         if key in covered
         else incident
-        for key, incident in state.spells.items()
+        for key, incident in state.incidents.items()
     }
     open_digests = [
         key
@@ -269,10 +273,12 @@ def acknowledged(state: NotifierState, until: datetime | None = None) -> tuple[N
         for key, digest in state.digests.items()
     }
     canceled = [
-        entry.notice.incident for entry in state.outbox if entry.waits and entry.notice.incident not in newer
+        entry.notification.incident
+        for entry in state.outbox
+        if entry.waits and entry.notification.incident not in newer
     ]
-    outbox = tuple(entry for entry in state.outbox if not entry.waits or entry.notice.incident in newer)
-    state = msgspec.structs.replace(state, spells=incidents, digests=digests, outbox=outbox)
+    outbox = tuple(entry for entry in state.outbox if not entry.waits or entry.notification.incident in newer)
+    state = msgspec.structs.replace(state, incidents=incidents, digests=digests, outbox=outbox)
     return state, list(dict.fromkeys([*sorted([*open_incidents, *open_digests]), *canceled]))
 
 
@@ -287,11 +293,11 @@ def _incident_key(group: str, event: Event) -> str:
 
 def _with_incident(state: NotifierState, key: str, incident: OngoingIncident | None) -> NotifierState:
     incidents = (
-        {**state.spells, key: incident}
+        {**state.incidents, key: incident}
         if incident
-        else {other_key: other for other_key, other in state.spells.items() if other_key != key}
+        else {other_key: other for other_key, other in state.incidents.items() if other_key != key}
     )
-    return msgspec.structs.replace(state, spells=incidents)
+    return msgspec.structs.replace(state, incidents=incidents)
 
 
 def _with_digest(state: NotifierState, key: str, digest: Digest | None) -> NotifierState:

@@ -90,12 +90,12 @@ class Notification(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OngoingIncident(msgspec.Struct, frozen=True, kw_only=True):
-    """An ongoing incident. `event` started it, and `calm_since` is the time of its recovery event, if any."""
+    """An ongoing incident. `event` started it, and `recovered_at` is the time of any recovery event."""
 
     event: Event
     announced: bool = False
     acknowledged: bool = False  # an operator is handling it, so it is not escalated
-    calm_since: datetime | None = None
+    recovered_at: datetime | None = msgspec.field(default=None, name="calm_since")
 
 
 class Digest(msgspec.Struct, frozen=True, kw_only=True):
@@ -118,7 +118,7 @@ class QueuedNotification(msgspec.Struct, frozen=True, kw_only=True):
     already received the notification.
     """
 
-    notice: Notification
+    notification: Notification = msgspec.field(name="notice")
     to: tuple[int, int]
     taken_by: tuple[str, ...] = ()
     attempts: int = 0
@@ -127,14 +127,14 @@ class QueuedNotification(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NotifierState(msgspec.Struct, frozen=True, kw_only=True):
-    """The stored state of the notifier: ongoing incidents (`spells`), digests and the outbox."""
+    """The stored state of the notifier: ongoing incidents, digests and the outbox."""
 
-    spells: dict[str, OngoingIncident] = {}
+    incidents: dict[str, OngoingIncident] = msgspec.field(default_factory=dict, name="spells")
     digests: dict[str, Digest] = {}
     outbox: tuple[QueuedNotification, ...] = ()
-    told: dict[str, tuple[int, ...]] = {}
+    notified: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict, name="told")
     """The IDs of the contacts notified of each incident. Only they receive its recovery notification."""
-    heeded: datetime | None = None
+    acknowledged_at: datetime | None = msgspec.field(default=None, name="heeded")
     """The time of the last stored acknowledgment that has been applied."""
 
 

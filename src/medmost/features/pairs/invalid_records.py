@@ -115,11 +115,11 @@ def _field_rules(mapping: KindMapping, field: str) -> tuple[FieldRule | None, Ro
 def wire_value(mapping: KindMapping, side: Side, field: str, doc: Any) -> Any:
     """Return the raw value of a field in a system's document, or None if it is missing."""
     rule, row_rule = _field_rules(mapping, field)
-    path = rule.place(side) if rule else None
+    path = rule.location(side) if rule else None
     value = found_at(path, doc)[1] if path is not None and isinstance(doc, dict) else None
     if (match := _ROW_FIELD.fullmatch(field)) is None:
         return value
-    row_path, index = row_rule.place(side) if row_rule else None, int(match[2])
+    row_path, index = row_rule.location(side) if row_rule else None, int(match[2])
     if row_path is None or not isinstance(value, list) or index >= len(value):
         return None
     return found_at(row_path, value[index])[1] if isinstance(value[index], dict) else value[index]

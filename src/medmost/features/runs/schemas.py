@@ -8,14 +8,14 @@ from msgspec import UNSET, Struct, UnsetType
 
 from medmost.domain.record import Side
 from medmost.features.runs.audit.schemas import AuditFinding, KindCounts, Scope, VerifiedSlice
-from medmost.features.status.schemas import Synced, is_in_sync
+from medmost.features.status.schemas import SyncResult, is_in_sync
 from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
 
 Lang = Literal["ru", "en"]
 
 
-class Repaired(Struct):
+class RepairSummary(Struct):
     """The result of a repair.
 
     `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator.
@@ -38,7 +38,7 @@ class UnsentKind(Struct):
     stage: str
 
 
-class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
+class AuditResult(Struct, kw_only=True, forbid_unknown_fields=True):
     """The result of an audit. Its findings exclude differences that are already waiting for an operator.
 
     `totals` (counts by kind) and `lines` (the first findings) contain the same data, formatted for display.
@@ -57,7 +57,7 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
     scope: Scope = "full"
     partial: list[str] = []
     slices: list[VerifiedSlice] = []
-    repaired: Repaired | UnsetType = UNSET
+    repaired: RepairSummary | UnsetType = UNSET
     run: int
     totals: list[dict[str, str | int]]
     lines: list[list[str]]
@@ -66,7 +66,7 @@ class Audited(Struct, kw_only=True, forbid_unknown_fields=True):
 
 
 @operation("audit", Right.WORK)
-class AuditNow(WriteOperation[Audited]):
+class AuditNow(WriteOperation[AuditResult]):
     """Read both systems in full and compare them
 
     `repair` also repairs the findings. `report` is the path of a report file to write. `run` is the ID of the
@@ -80,7 +80,7 @@ class AuditNow(WriteOperation[Audited]):
     run: int | None = None
     scope: Scope = "full"
 
-    def exit_code(self, response: Audited) -> int:
+    def exit_code(self, response: AuditResult) -> int:
         repaired = response.repaired if response.findings else None
         return int(bool(repaired.left) if repaired else not response.healthy)
 
@@ -150,7 +150,7 @@ Fate = Literal[
 """
 
 
-class Example(Struct, frozen=True):
+class SampleObject(Struct, frozen=True):
     """A sample object: its masked key, its references and each field's masked value in both systems."""
 
     key: str
@@ -159,7 +159,7 @@ class Example(Struct, frozen=True):
     fields: list[tuple[str, str, str]] = []
 
 
-class Group(Struct, kw_only=True):
+class OutcomeGroup(Struct, kw_only=True):
     """The objects of one kind that have the same outcome.
 
     `side` is the system that would be written. `fields` maps a field name to the number of objects affected.
@@ -171,7 +171,7 @@ class Group(Struct, kw_only=True):
     count: int = 0
     decided: int = 0  # objects in which a field's owner overrides the other system's value
     fields: dict[str, int] = {}
-    examples: list[Example] = []
+    examples: list[SampleObject] = []
 
 
 class PlannedMigration(Struct, kw_only=True):
@@ -186,7 +186,7 @@ class PlannedMigration(Struct, kw_only=True):
     kinds: dict[str, dict[str, int]]
     read: dict[str, int]
     errors: dict[str, str]
-    groups: list[Group]
+    groups: list[OutcomeGroup]
     minutes: dict[str, int]
     report: str | UnsetType = UNSET
 
@@ -199,7 +199,7 @@ class ComparedKinds(Struct):
     findings: list[AuditFinding]
 
 
-class Migrated(Synced, kw_only=True):
+class MigrationResult(SyncResult, kw_only=True):
     """The result of a migration.
 
     `backup` is the path of the database backup from before the migration. `compared` is None if no kind is in
@@ -213,7 +213,7 @@ class Migrated(Synced, kw_only=True):
 
 
 @operation("migrate", Right.SETTINGS)
-class Migrate(WriteOperation[Migrated | PlannedMigration]):
+class Migrate(WriteOperation[MigrationResult | PlannedMigration]):
     """Perform the initial synchronization of both systems
 
     `dry_run` only reports the planned changes. `compare` runs an audit at the end. `run` is the ID of the
@@ -227,7 +227,7 @@ class Migrate(WriteOperation[Migrated | PlannedMigration]):
     lang: Lang = "ru"
     run: int | None = None
 
-    def exit_code(self, response: Migrated | PlannedMigration) -> int:
+    def exit_code(self, response: MigrationResult | PlannedMigration) -> int:
         if response.errors or isinstance(response, PlannedMigration):
             return int(bool(response.errors))
         return int(

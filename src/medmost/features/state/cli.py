@@ -23,7 +23,7 @@ from medmost.translation import pgettext
 
 if TYPE_CHECKING:
     from medmost.config import Config as Settings
-    from medmost.features.state.restore import Restored
+    from medmost.features.state.restore import RestoreResult
     from medmost.store.transaction import Transaction
 
 
@@ -212,7 +212,7 @@ def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
     finish((0, {"file": str(target)}), as_json, at_terminal=print_confirmation)
 
 
-def restore_summary(result: Restored) -> dict[str, Any]:
+def restore_summary(result: RestoreResult) -> dict[str, Any]:
     """Return the path of the previous database and the number of consent withdrawals copied from it."""
     return {
         "previous_database": str(result.previous) if result.previous else None,

@@ -32,7 +32,7 @@ from medmost.sync.pairs.context import Context
 from medmost.translation import gettext as _
 
 
-class Restored(msgspec.Struct):
+class RestoreResult(msgspec.Struct):
     """The result of a restore.
 
     Attributes:
@@ -44,7 +44,7 @@ class Restored(msgspec.Struct):
     revoked: int | None
 
 
-def restore_state(config: Config, backup: Path) -> Restored:
+def restore_state(config: Config, backup: Path) -> RestoreResult:
     """Replace the state database with `backup`, and retain the previous database in the same directory.
 
     Both systems have changed since the backup was made. Cursors are reset, so the next polling cycle reads
@@ -89,7 +89,7 @@ def restore_state(config: Config, backup: Path) -> Restored:
         finally:
             for tail in ("", "-wal", "-shm"):
                 fresh.with_name(fresh.name + tail).unlink(missing_ok=True)
-        return Restored(previous, None if ended is None else revoked)
+        return RestoreResult(previous, None if ended is None else revoked)
     finally:
         lock.release()
 

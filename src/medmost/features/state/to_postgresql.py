@@ -13,7 +13,7 @@ import psycopg
 from sqlalchemy import Table
 
 from medmost.domain.errors import Fatal
-from medmost.store.backends.postgresql_connection import Server, as_unusable, without_limits
+from medmost.store.backends.postgresql_connection import ServerConnection, as_unusable, without_limits
 from medmost.store.schema import upgrade
 from medmost.store.schema.tables import metadata
 from medmost.translation import Message
@@ -37,7 +37,7 @@ def copy_to_postgresql(
         Unusable: The server is unavailable.
     """
     upgrade.upgrade(source)
-    server = Server(url, password)
+    server = ServerConnection(url, password)
     try:
         with closing(sqlite3.connect(f"{source.absolute().as_uri()}?mode=ro", uri=True)) as file:
             connection = server.connection()

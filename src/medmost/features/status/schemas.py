@@ -120,7 +120,7 @@ class ShowStatus(Request[Status]):
         return 0 if response.healthy and is_in_sync(response) else 1
 
 
-class Synced(Struct, kw_only=True):
+class SyncResult(Struct, kw_only=True):
     """The result of a synchronization.
 
     `read` is the number of records read. `errors` maps a kind and system to the error that stopped polling.
@@ -132,12 +132,12 @@ class Synced(Struct, kw_only=True):
 
 
 @operation("sync", Right.WORK)
-class SyncNow(Request[Synced]):
+class SyncNow(Request[SyncResult]):
     """Poll both systems now and deliver the pending changes"""
 
     kind: str | None = None
 
-    def exit_code(self, response: Synced) -> int:
+    def exit_code(self, response: SyncResult) -> int:
         return 0 if is_in_sync(response.status) and not response.errors else 1
 
 

@@ -10,7 +10,7 @@ from medmost.features.common.service import resolve_kinds
 from medmost.features.links.bulk_import import link_waiting
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.status.collect import current_status
-from medmost.features.status.schemas import ShowStatus, Status, Synced, SyncNow
+from medmost.features.status.schemas import ShowStatus, Status, SyncNow, SyncResult
 from medmost.operations.progress import Progress
 from medmost.store.database import timed_read
 from medmost.store.records import deliveries
@@ -24,7 +24,7 @@ async def show_status(app: App, _: ShowStatus) -> Status:
     return await current_status(app.engine)
 
 
-async def sync_now(app: App, request: SyncNow, progress: Progress) -> Synced:
+async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult:
     """Poll both systems immediately, then deliver until the engine is idle."""
     poll_results = await app.engine.poll_once(resolve_kinds(app, request.kind), progress)
     await link_waiting(app)
@@ -45,7 +45,7 @@ async def until_delivered(app: App) -> None:
 
 async def deliver_all(
     app: App, poll_results: dict[tuple[Side, str], PollResult], progress: Progress
-) -> Synced:
+) -> SyncResult:
     """Deliver until the engine is idle, and report progress in the meantime.
 
     Return the number of records that were polled, the polling errors by kind and side, and the resulting
@@ -70,4 +70,4 @@ async def deliver_all(
         f"{kind} {side}": result.error.code for (side, kind), result in poll_results.items() if result.error
     }
     read = sum(result.read for result in poll_results.values())
-    return Synced(read=read, errors=errors, status=await current_status(app.engine))
+    return SyncResult(read=read, errors=errors, status=await current_status(app.engine))

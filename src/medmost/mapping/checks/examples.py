@@ -66,8 +66,8 @@ _OTHER_FORMAT = _(
 
 
 def _check_field(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
-    lens, place = lens_of(field, side), field.place(side)
-    if lens is None or place is None:
+    lens, location = lens_of(field, side), field.location(side)
+    if lens is None or location is None:
         return
     if field.codes:
         yield from _check_dictionary(errors, field, lens, side, where)
@@ -225,15 +225,17 @@ def _check_sample(
             yield from _check_misplaced(
                 errors, errors.rule.fields, index, side, [doc], [reading.fields], "$.fields"
             )
-            place, rows = field.place(side), reading.fields.get(field.name) or []
+            location, rows = field.location(side), reading.fields.get(field.name) or []
             wire_rows: Any = (
-                paths.value_at(doc, tuple(place.at.split("."))) if place is not None and field.rows else None
+                paths.value_at(doc, tuple(location.at.split(".")))
+                if location is not None and field.rows
+                else None
             )
             for row in range(len(field.rows) if wire_rows else 0):
                 yield from _check_misplaced(
                     errors, field.rows, row, side, wire_rows, rows, f"$.fields[{index}].rows"
                 )
-        if field.place(side) is not None and field.name in fields:
+        if field.location(side) is not None and field.name in fields:
             own = field.name in changed
             yield from _check_sample_value(
                 errors, field, side, fields[field.name], f"$.fields[{index}]", changed=own
@@ -252,10 +254,10 @@ def _check_misplaced(
 ) -> Iterator[Fatal]:
     """Report an overlay path that differs from the sample only in letter case or in its section."""
     field = rules[index]
-    place = field.place(side)
-    if place is None or any(fields.get(field.name) is not None for fields in read):
+    location = field.location(side)
+    if location is None or any(fields.get(field.name) is not None for fields in read):
         return
-    keys = tuple(step.key for step in paths.parse(place.at) or ())
+    keys = tuple(step.key for step in paths.parse(location.at) or ())
     for sample_path in _leaf_paths(docs[0]):
         letters = [key.casefold() for key in sample_path] == [key.casefold() for key in keys]
         if sample_path != keys and (
@@ -284,8 +286,8 @@ def _leaf_paths(doc: Doc, above: tuple[str, ...] = ()) -> Iterator[tuple[str, ..
 
 def _is_mapped(rules: Sequence[RowField], side: Side, keys: tuple[str, ...]) -> bool:
     """Return whether any field is mapped to this path."""
-    named = [place for field in rules if (place := field.place(side)) is not None]
-    return ".".join(keys) in {text for place in named for text in (place.at, *place.also)}
+    named = [location for field in rules if (location := field.location(side)) is not None]
+    return ".".join(keys) in {text for location in named for text in (location.at, *location.also)}
 
 
 def _check_sample_value(
@@ -294,7 +296,7 @@ def _check_sample_value(
     """Check that the sample contains each field's example. In a list, any row may contain it."""
     for inner in field.rows if read is not None else ():
         rows = [row[inner.name] for row in read]
-        if inner.place(side) is None or inner.example in rows or (changed and not any(rows)):
+        if inner.location(side) is None or inner.example in rows or (changed and not any(rows)):
             continue
         yield _mismatch_error(errors, f"{field.name}.{inner.name}", side, inner.example, rows, where)
     if not field.rows and read != field.example:
@@ -319,15 +321,15 @@ def _round_trip(
         yield errors.error(f"$.sample.{side}", "", _("writing the sample changes it"))
     new = mapping.write(side, fields, None)
     for index, field in enumerate(errors.rule.fields):
-        place = field.place(side)
-        if place is None or not place.writes or fields.get(field.name) is None:
+        location = field.location(side)
+        if location is None or not location.writes or fields.get(field.name) is None:
             continue
         at = f"$.fields[{index}]"
         if field.style is Style.GROW:
             if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
                 yield errors.error(at, field.name, _("the history is not written completely"))
             continue
-        keys = path_writer.keys_of(paths.parse(place.at) or ())
+        keys = path_writer.keys_of(paths.parse(location.at) or ())
         written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
         if field.rows or (expected is None and field.name in changed):
             continue

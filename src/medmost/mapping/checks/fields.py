@@ -38,7 +38,7 @@ def fields(errors: RuleErrors) -> Iterator[Fatal]:
 def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
     if not field.name.isidentifier() or not field.name.isascii():
         yield errors.error(where, field.name, _("a field name: latin letters, digits, _"))
-    sides = [side for side in BOTH if field.place(side) is not None]
+    sides = [side for side in BOTH if field.location(side) is not None]
     if not sides:
         yield errors.error(where, field.name, _("the field is not mapped in either system"), BOTH)
     yield from _check_semantics(errors, field, where)
@@ -82,7 +82,7 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
                 _('"{fhir}" is not an element of the data type\'s resources').format(fhir=field.fhir),
                 [f"{resource}.…" for resource in errors.rule.resources],
             )
-    forms = {place.form for side in BOTH if (place := field.place(side)) is not None}
+    forms = {location.form for side in BOTH if (location := field.location(side)) is not None}
     if forms & _IDENTIFYING_FORMATS and field.data is not None and field.data is not DataClass.IDENTITY:
         yield errors.error(
             f"{where}.data", field.name, _("this field identifies a patient: set data: identity")
@@ -99,16 +99,20 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
 
 
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
-    place = field.place(side)
-    assert place is not None
-    yield from _check_format(errors, field, place.form, f"{where}.as", writes=place.writes)
-    for index, copy in enumerate(place.copies):
+    location = field.location(side)
+    assert location is not None
+    yield from _check_format(errors, field, location.form, f"{where}.as", writes=location.writes)
+    for index, copy in enumerate(location.copies):
         at = f"{where}.copies[{index}]"
-        if copy.form is None or copy.form == place.form:
+        if copy.form is None or copy.form == location.form:
             continue
         failures = list(_check_format(errors, field, copy.form, at, writes=True))
         yield from failures
-        if not failures and place.form in LENSES and LENSES[copy.form].canon != LENSES[place.form].canon:
+        if (
+            not failures
+            and location.form in LENSES
+            and LENSES[copy.form].canon != LENSES[location.form].canon
+        ):
             yield errors.error(at, field.name, _("the copy's format has a different value type"))
 
 
@@ -180,7 +184,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
                 source=source
             ),
         )
-    sides = [side for side in BOTH if field.place(side) is not None]
+    sides = [side for side in BOTH if field.location(side) is not None]
     if source is None and field.owner is not None and len(sides) == 1:
         yield errors.error(
             errors.blamed(f"{where}.owner", f"{where}.{sides[0].other}"),
@@ -191,7 +195,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.error(
             f"{where}.source", field.name, _("one system is already the source of the whole data type")
         )
-    if source is not None and field.place(source) is None:
+    if source is not None and field.location(source) is None:
         yield errors.error(
             where,
             field.name,
@@ -240,12 +244,12 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
 
 def _check_list_paths(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
     for side in BOTH:
-        place: Place | None = field.place(side)
-        if place is None:
+        location: Place | None = field.location(side)
+        if location is None:
             continue
-        if place.form is not None or place.also or place.copies:
+        if location.form is not None or location.also or location.copies:
             yield errors.error(f"{where}.{side}", field.name, _("a list has a place only (at)"))
-        for name in place.last:
+        for name in location.last:
             if name not in HISTORY_ROW or field.style is not Style.GROW:
                 yield errors.unknown(
                     f"{where}.{side}.last.{name}",

@@ -100,7 +100,7 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
         yield errors.error("$.key", "", _("a key of distinct fields is mandatory"))
     for index, name in enumerate(rule.key):
         field, where = errors.field(name), f"$.key[{index}]"
-        if any(field.place(side) is None for side in BOTH):
+        if any(field.location(side) is None for side in BOTH):
             yield errors.error(where, name, _("a key field must exist in both systems"))
         elif field.rows:
             yield errors.error(where, name, _("this field cannot be a key"))

@@ -20,17 +20,17 @@ def check_paths(errors: RuleErrors, fields: Sequence[RowField], side: Side, wher
     """Validate all paths of one side, including those in list rows."""
     taken: dict[Keys, str] = {}
     for index, field in enumerate(fields):
-        place, at = field.place(side), f"{where}[{index}].{side}"
-        if place is None:
+        location, at = field.location(side), f"{where}[{index}].{side}"
+        if location is None:
             continue
-        for text in _all_paths(place):
+        for text in _all_paths(location):
             yield from _check_path(errors, text, field, at, taken)
         if isinstance(field, FieldRule):
-            yield from _direction(errors, field, place, side, at)
+            yield from _direction(errors, field, location, side, at)
             yield from check_paths(errors, field.rows, side, f"{where}[{index}].rows")
-            for name, text in place.last.items():
+            for name, text in location.last.items():
                 yield from _check_path(errors, text, field, f"{at}.last.{name}", taken)
-        elif not place.writes:
+        elif not location.writes:
             yield errors.error(f"{at}.writes", field.name, _("a row is written as a whole"))
     yield from _check_positions(errors, fields, side, where)
     if where == "$.fields":
@@ -38,9 +38,9 @@ def check_paths(errors: RuleErrors, fields: Sequence[RowField], side: Side, wher
         yield from _constants(errors, side, taken)
 
 
-def _all_paths(place: Place) -> list[str]:
+def _all_paths(location: Place) -> list[str]:
     """Return the primary, alternative and copy paths of a place."""
-    return [place.at, *place.also, *(copy.at for copy in place.copies)]
+    return [location.at, *location.also, *(copy.at for copy in location.copies)]
 
 
 def _check_path(
@@ -101,8 +101,8 @@ def _check_positions(
     """Reject an optional list element that precedes another, because omitting it would shift the rest."""
     lists: dict[Keys, dict[int, list[tuple[int, RowField]]]] = {}
     for index, field in enumerate(fields):
-        place = field.place(side)
-        keys = keys_of(paths.parse(place.at) or ()) if place is not None and place.writes else ()
+        location = field.location(side)
+        keys = keys_of(paths.parse(location.at) or ()) if location is not None and location.writes else ()
         for depth, key in enumerate(keys):
             if not isinstance(key, str) and len(key) == 2:
                 lists.setdefault((*keys[:depth], key[0]), {}).setdefault(key[1], []).append((index, field))
@@ -122,8 +122,8 @@ def _check_positions(
 
 def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Iterator[Fatal]:
     for index, field in enumerate(fields):
-        place = field.place(side)
-        for text in _all_paths(place) if place is not None else ():
+        location = field.location(side)
+        for text in _all_paths(location) if location is not None else ():
             if text in errors.envelope[side]:
                 yield errors.error(
                     f"$.fields[{index}].{side}",
@@ -139,7 +139,7 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
 
     Such a field never receives a value from the other system, and this system may require one.
     """
-    alone = {field.name for field in errors.rule.fields if field.place(side.other) is None}
+    alone = {field.name for field in errors.rule.fields if field.location(side.other) is None}
     taken = {keys: owner for keys, owner in taken.items() if owner not in alone}
     for index, constant in enumerate(errors.rule.constants):
         if constant.side is not side:
@@ -158,18 +158,20 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
         taken[keys] = constant.at
 
 
-def _direction(errors: RuleErrors, field: FieldRule, place: Place, side: Side, where: str) -> Iterator[Fatal]:
+def _direction(
+    errors: RuleErrors, field: FieldRule, location: Place, side: Side, where: str
+) -> Iterator[Fatal]:
     """Allow `writes: false` only on the side that is the field's source, and only with a `reason`."""
     source = field.source or errors.rule.source
-    if not place.writes and source is not side and field.place(side.other) is not None:
+    if not location.writes and source is not side and field.location(side.other) is not None:
         yield errors.error(
             f"{where}.writes",
             field.name,
             _("only the source of a field can be read-only (source: {system})").format(system=side),
         )
-    if not place.writes and place.copies:
+    if not location.writes and location.copies:
         yield errors.error(f"{where}.copies", field.name, _("a field that is not written cannot have copies"))
-    if place.writes == (place.reason is not None):
+    if location.writes == (location.reason is not None):
         yield errors.error(
             where,
             field.name,

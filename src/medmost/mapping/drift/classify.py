@@ -106,8 +106,11 @@ def names_read(rule: KindRule, side: Side) -> frozenset[str]:
     paths: set[str] = set()
     for field in rule.fields:
         for at in source_paths(field, side):
-            inner = [row.place(side) for row in field.rows]
-            paths |= {at, *(f"{at}[].{key}" for place in inner if place for key in (place.at, *place.also))}
+            inner = [row.location(side) for row in field.rows]
+            paths |= {
+                at,
+                *(f"{at}[].{key}" for location in inner if location for key in (location.at, *location.also)),
+            }
     return frozenset(paths)
 
 
@@ -256,7 +259,7 @@ def is_lost(share: float, run: int, *, always: bool = False) -> bool:
 
 def source_paths(field: RowField, side: Side) -> tuple[str, ...]:
     """Return the paths from which a field is read, except those with row selectors."""
-    place = field.place(side)
-    if place is None:
+    location = field.location(side)
+    if location is None:
         return ()
-    return tuple(at for at in (place.at, *place.also) if "[" not in at)
+    return tuple(at for at in (location.at, *location.also) if "[" not in at)

@@ -103,13 +103,13 @@ def value_at(doc: Doc | None, at: str) -> Any:
 
 
 def _paths(field: FieldRule, side: Side, member: str) -> tuple[str, ...]:
-    place = field.place(side)
-    if place is None:
+    location = field.location(side)
+    if location is None:
         return ()
-    names = (place.at, *place.also)
+    names = (location.at, *location.also)
     if not member:
         return names
-    inner = next((row.place(side) for row in field.rows if row.name == member), None)
+    inner = next((row.location(side) for row in field.rows if row.name == member), None)
     return (
         () if inner is None else tuple(f"{at}{ROWS}{key}" for at in names for key in (inner.at, *inner.also))
     )

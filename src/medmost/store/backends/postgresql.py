@@ -41,8 +41,8 @@ from medmost.store import rollback, settings
 from medmost.store.backends import postgresql_partitions, postgresql_releases, postgresql_replication
 from medmost.store.backends.postgresql_connection import (
     SILENT_SECONDS,
-    Server,
     ServerClock,
+    ServerConnection,
     as_unusable,
     contended,
     end_silent,
@@ -50,7 +50,7 @@ from medmost.store.backends.postgresql_connection import (
     rolled_back,
     unknown_commit,  # fmt: skip
 )
-from medmost.store.backends.postgresql_sql import Statements
+from medmost.store.backends.postgresql_sql import PostgresqlTransaction
 from medmost.store.backends.sqlite_errors import by_its_own_means
 from medmost.store.database import Database, Keys, T, Work
 from medmost.store.key_ring import VERSION_QUERY
@@ -106,8 +106,8 @@ class PostgresqlDatabase(Database):
         silence: float = SILENT_SECONDS,
     ) -> None:
         self._writing, self._reading = (
-            Server(url, password, self._greet_writer, silence),
-            Server(url, password, self._verify_history),
+            ServerConnection(url, password, self._greet_writer, silence),
+            ServerConnection(url, password, self._verify_history),
         )
         self._silence = silence
         self._number: int | None = None
@@ -134,7 +134,7 @@ class PostgresqlDatabase(Database):
     def _waits_until(self, deadline: float) -> bool:
         return time.monotonic() < deadline and not (self._impatient or self._closing.is_set())
 
-    def _await_reconnect(self, server: Server, error: psycopg.Error) -> None:
+    def _await_reconnect(self, server: ServerConnection, error: psycopg.Error) -> None:
         """Pause before the next attempt, or raise if `error` is not a disconnect that is worth waiting for.
 
         The timeout counts from the start of the outage, so that queued units of work do not each wait for it.
@@ -173,7 +173,7 @@ class PostgresqlDatabase(Database):
         if self.recovery_files is not None:  # a reconnect: the lost commits may have been another process's
             with connection.transaction(), connection.pipeline() as pipeline:
                 connection.execute(f"SELECT pg_advisory_xact_lock({WRITE_LOCK})")
-                rollback.skip_ids(Statements(connection, pipeline, lambda: None), self.now())
+                rollback.skip_ids(PostgresqlTransaction(connection, pipeline, lambda: None), self.now())
 
     def _verify_history(self, connection: psycopg.Connection) -> None:
         """Raise Unusable if a new connection leads to a database that may lack earlier commits."""
@@ -186,7 +186,7 @@ class PostgresqlDatabase(Database):
             return
         position, stored = self._position, self.recovery_files.positions()
         with connection.pipeline() as pipeline:
-            tx = Statements(connection, pipeline)
+            tx = PostgresqlTransaction(connection, pipeline)
             lost = position is not None and not rollback.contains(tx, position)
             if any(rollback.is_behind(tx, known) for known in (*stored, *filter(None, [position]))):
                 settings.set_setting(tx, rollback.PENDING, "journal:behind")
@@ -287,7 +287,7 @@ class PostgresqlDatabase(Database):
             with connection.pipeline() as pipeline:
                 connection.execute("BEGIN")
                 first_snapshot = connection.execute(f"{_SNAPSHOT} FROM {lock}({WRITE_LOCK})")
-                statements = Statements(
+                statements = PostgresqlTransaction(
                     connection, pipeline, take_roll, exclusive=alone, old_releases=old_releases
                 )
                 result = _by_keys(keys, statements, work)
@@ -394,7 +394,7 @@ class PostgresqlDatabase(Database):
                 try:
                     with connection.pipeline() as pipeline:
                         connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-                        result = _by_keys(keys, Statements(connection, pipeline), work)
+                        result = _by_keys(keys, PostgresqlTransaction(connection, pipeline), work)
                         connection.execute("COMMIT")
                 except BaseException:
                     self._reading.roll_back()

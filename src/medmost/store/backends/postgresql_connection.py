@@ -39,7 +39,7 @@ POOLING_PROBES = 5
 _FULL = (errors.DiskFull, errors.OutOfMemory)
 
 
-class Server:
+class ServerConnection:
     """A single connection, used by a single thread."""
 
     def __init__(

@@ -124,7 +124,7 @@ class _LazyResult:
         return iter(self._completed())
 
 
-class Statements:
+class PostgresqlTransaction:
     """A PostgreSQL implementation of `store.transaction.Transaction`.
 
     Writes are pipelined, so they need no round trip of their own. An error is raised by a later statement or

@@ -62,7 +62,7 @@ Dictionaries = Mapping[str, tuple[PresetDictionary, PresetDictionary]]
 _UNCOMPRESSED: Dictionaries = MappingProxyType({})
 
 
-class Stored(NamedTuple):
+class StoredSnapshot(NamedTuple):
     """A snapshot of the stored row: both decrypted bodies and the patient whose key encrypts them.
 
     The body of a side that has never been seen is empty.
@@ -88,7 +88,7 @@ class PairRow(msgspec.Struct):
     row_version: int = 0
     seen: dict[str, float] = {}
     snils: frozenset[str] = frozenset()  # SNILS values of the policy that are known to be indexed
-    stored: Stored | None = None  # None if the pair has not been saved yet
+    stored: StoredSnapshot | None = None  # None if the pair has not been saved yet
     # The mapping version that remapped this pair before the background job reached it (`sync.engine.remap`).
     read_by: str = ""
 
@@ -146,7 +146,7 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
     def decrypt(column: str, blob: bytes) -> bytes:
         return compression.expand(tx, cipher, cipher.decrypt(f"{TABLE}.{column}", id_, owner, blob))
 
-    stored = Stored(
+    stored = StoredSnapshot(
         owner,
         _empty_if_blank(decrypt("g", g)) if g else b"",
         _empty_if_blank(decrypt("e", e)) if e else b"",
@@ -482,7 +482,7 @@ def _encrypt_row(
     previous = row.stored if row.stored is not None and row.stored.patient == patient else None
     state = _ENUM_VALUES[row.state]
     indexed = row.key_index, int(row.key_live), patient, state, row.expires_at
-    current = row.stored = Stored(
+    current = row.stored = StoredSnapshot(
         patient, pack_side(g, uncompacted=uncompacted), pack_side(e, uncompacted=uncompacted), indexed
     )
 
@@ -569,7 +569,7 @@ def unpack_side(body: bytes) -> SideState:
 
 
 def _empty_if_blank(body: bytes) -> bytes:
-    """Convert a serialized side to the form in `Stored`, which is empty for a side that was never seen."""
+    """Convert a serialized side to its form in `StoredSnapshot`, which is empty if it was never seen."""
     return b"" if body == _PACKED_BLANK else body
 
 

@@ -72,7 +72,9 @@ def mapping_signature(context: Context, kind: str, side: Side, field: str) -> st
         rule = next((candidate for candidate in rule.rows if candidate.name == row_field), None)
     if rule is None:
         return ""
-    return msgspec.json.encode([rule.place(side), rule.codes, *([rule.words] if rule.words else [])]).decode()
+    return msgspec.json.encode(
+        [rule.location(side), rule.codes, *([rule.words] if rule.words else [])]
+    ).decode()
 
 
 def _remap_invalid_records(work: UnitOfWork, where: SideKind) -> None:

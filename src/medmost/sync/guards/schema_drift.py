@@ -491,10 +491,10 @@ def _record_unknown_code(work: UnitOfWork, where: SideKind, mapped: MappedObserv
     side, kind = where
     row_match, doc, name = _ROW.fullmatch(field), mapped.observation.doc, field
     rule = _rule(work, kind, row_match[1] if row_match else field)
-    place = rule.place(side)
+    place = rule.location(side)
     code, row_place = (wire_at(doc, place.at) if place is not None else None), None
     if row_match is not None:
-        row_place = next((inner.place(side) for inner in rule.rows if inner.name == row_match[3]), None)
+        row_place = next((inner.location(side) for inner in rule.rows if inner.name == row_match[3]), None)
         index = int(row_match[2])
         code = wire_at(code[index], row_place.at) if row_place and isinstance(code, list) else None
         name = f"{row_match[1]}[].{row_match[3]}"
@@ -543,7 +543,7 @@ def _release_returned_fields(work: UnitOfWork, where: SideKind, page: list[Mappe
 
 
 def _main_path(rule: FieldRule, side: Side) -> str:
-    place = rule.place(side)
+    place = rule.location(side)
     return "" if place is None else place.at
 
 

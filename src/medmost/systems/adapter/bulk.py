@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from medmost.domain.errors import MedmostError, Transient
-from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import Bulk
 from medmost.systems.adapter.templates import Values, filled_body
 from medmost.systems.http.client import Call, HttpClient, SystemResponse
@@ -36,7 +36,7 @@ class _Batch:
 class BulkWrites:
     """The write batcher for one system."""
 
-    def __init__(self, http: HttpClient, requests: Requests, definition: Bulk) -> None:
+    def __init__(self, http: HttpClient, requests: RequestBuilder, definition: Bulk) -> None:
         self._http, self._requests, self._config = http, requests, definition
         self._batches: dict[str, _Batch] = {}
         self._paused_until: dict[str, float] = {}

@@ -40,7 +40,7 @@ HEADER = "header "
 """The prefix of a path that refers to a response header."""
 
 
-class Requests:
+class RequestBuilder:
     """A builder of URLs, parameters and bodies. `until` is always a deadline on the monotonic clock."""
 
     def __init__(self, http: HttpClient, system: SystemFile, collections: Mapping[str, str]) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values import path_writer
-from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paths import keys_at, path_reader
@@ -46,7 +46,7 @@ class NamedRecords:
 
     def __init__(
         self,
-        requests: Requests,
+        requests: RequestBuilder,
         definition: Mapping[str, NamedRecord],
         form: RecordForm,
         list_all: ListAll,

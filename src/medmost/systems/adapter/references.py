@@ -10,17 +10,19 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from medmost.domain.record import Doc
-from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import Reference
 
 BATCH_SIZE = 50
 """The number of targets per request. Some servers do not return more rows than this."""
 
 
-class References:
+class ReferenceExpander:
     """A FHIR reference resolver. `definition` maps each resource to its ID system and extra members."""
 
-    def __init__(self, requests: Requests, definition: Mapping[str, str | Reference], records: str) -> None:
+    def __init__(
+        self, requests: RequestBuilder, definition: Mapping[str, str | Reference], records: str
+    ) -> None:
         self.enabled = bool(definition)
         self._requests = requests
         self._identifiers = {

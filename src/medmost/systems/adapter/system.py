@@ -13,17 +13,17 @@ import msgspec
 from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.bulk import BulkWrites
-from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition import language
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
 from medmost.systems.adapter.paging.by_timestamp import TimestampPaginator
 from medmost.systems.adapter.paging.by_token import TokenPaginator
-from medmost.systems.adapter.paging.lists import Lists
+from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
-from medmost.systems.adapter.references import References
+from medmost.systems.adapter.references import ReferenceExpander
 from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
 from medmost.systems.error_mapping import (
     RemoteError,
@@ -67,9 +67,9 @@ class DeclarativeSystem:
         self._settings = settings
         self._form = RecordForm(self.side, system.record)
         named = {reference.of: reference.of for reference in system.ids.values()}
-        self._requests = Requests(http, system, {**named, **settings.collections})
+        self._requests = RequestBuilder(http, system, {**named, **settings.collections})
         self._bulk = BulkWrites(http, self._requests, system.bulk) if system.bulk is not None else None
-        references = References(self._requests, system.references, system.records)
+        references = ReferenceExpander(self._requests, system.references, system.records)
         self._named = NamedRecords(
             self._requests,
             system.ids,
@@ -84,9 +84,11 @@ class DeclarativeSystem:
         self._pages = _pages(lists)
         self._health_view = HealthView(http, tokens, lists.their_time, signer)
 
-    def _lists_with(self, references: References | NamedRecords) -> Lists:
+    def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
         clock = self._http.clock
-        return Lists(self._requests, self._system, self._form, references, self._settings, clock, self.read)
+        return PageReader(
+            self._requests, self._system, self._form, references, self._settings, clock, self.read
+        )
 
     # Reading
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
@@ -434,7 +436,7 @@ def _truncate_to_second(at: datetime) -> datetime:
     return at.replace(microsecond=0)
 
 
-def _pages(lists: Lists) -> TimestampPaginator | TokenPaginator:
+def _pages(lists: PageReader) -> TimestampPaginator | TokenPaginator:
     return (
         TimestampPaginator(lists)
         if lists.definition.pages.by in ("border", "whole")

@@ -18,7 +18,7 @@ from medmost.domain.errors import Refused
 from medmost.domain.record import Side
 from medmost.features.checks.consents import check_consents
 from medmost.features.citizen import consent, presenters
-from medmost.features.citizen.service import Linking
+from medmost.features.citizen.service import CitizenService
 from medmost.features.citizen.sessions import CitizenSession
 from medmost.features.links.consent_terms import GapMonitor, Terms, consequences_of, period
 from medmost.features.links.schemas import RevokeLink
@@ -106,7 +106,7 @@ async def findings(env: MemoryEnv, terms: Terms) -> dict[str, str]:
     return {item.code: item.en for item in await env.database.read(lambda tx: check_consents(tx, terms))}
 
 
-async def agree(pages: Linking, session: CitizenSession) -> None:
+async def agree(pages: CitizenService, session: CitizenSession) -> None:
     await pages.agree(session, 0, pages.document("ru").sha256, "ru")
 
 

@@ -17,7 +17,7 @@ CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 
 def render(number: str, kind: str = "result", **fields: Any) -> etree._Element:
     _, document = make(kind, example(kind, **fields), among=(number,))
-    assert document.lacks == ()
+    assert document.problems == ()
     return etree.fromstring(document.body)
 
 
@@ -55,7 +55,10 @@ def test_interpretation_comes_only_from_the_record(number: str, flag: str | None
 
 def test_flag_without_a_code_blocks_the_document() -> None:
     _, document = make("result", example("result", observations=hemoglobin(flag="resistant")))
-    assert (document.body, [missing.field for missing in document.lacks]) == (b"", ["observations[0].flag"])
+    assert (document.body, [missing.field for missing in document.problems]) == (
+        b"",
+        ["observations[0].flag"],
+    )
 
 
 @pytest.mark.parametrize(

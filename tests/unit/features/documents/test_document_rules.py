@@ -48,7 +48,7 @@ def test_random_records_become_valid_documents() -> None:
             clinic = clinics[parent_oid(record["organization_oid"])]
             for number in [number for number in MIN_FIRED_RULES if EDITIONS[number].applies_to(kind, record)]:
                 _, document = make(kind, record, policies[record["policy_number"]], clinic, among=(number,))
-                assert document.lacks == ()
+                assert document.problems == ()
                 violations, fired = validation_errors(number, document.body)
                 assert violations == []
                 assert fired >= MIN_FIRED_RULES[number]
@@ -63,7 +63,7 @@ def test_random_records_become_valid_documents() -> None:
 def test_simulator_codes_are_in_the_official_dictionaries(kind: str, other: dict[str, str]) -> None:
     official = {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
     edition, document = make(kind, example(kind, **other), dictionaries=samples() | official)
-    assert (document.lacks, validation_errors(edition.number, document.body)[0]) == ((), [])
+    assert (document.problems, validation_errors(edition.number, document.body)[0]) == ((), [])
 
 
 @pytest.mark.parametrize("number", ["186", "75"])
@@ -79,6 +79,6 @@ def test_missing_flag_and_one_sided_range_are_valid(number: str) -> None:
 @pytest.mark.parametrize("reason", [None, "Недостаточно биоматериала"])
 def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | None) -> None:
     edition, document = make("result", example("result", status="cancelled", cancel_reason=reason))
-    assert (document.lacks, validation_errors(edition.number, document.body)[0]) == ((), [])
+    assert (document.problems, validation_errors(edition.number, document.body)[0]) == ((), [])
     assert f"Исследование отменено{f': {reason}' if reason else ''}</text>".encode() in document.body
     assert b"observation" not in document.body

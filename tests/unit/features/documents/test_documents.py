@@ -25,14 +25,14 @@ OPTIONAL = (
 
 def body(kind: str, record: dict[str, Any], **options: Any) -> bytes:
     _, document = make(kind, record, **options)
-    assert document.lacks == ()
+    assert document.problems == ()
     return document.body
 
 
 def problems_by_field(kind: str, **overrides: Any) -> dict[str, str]:
     _, document = make(kind, example(kind, **overrides))
     assert document.body == b""
-    return {problem.field: problem.en for problem in document.lacks}
+    return {problem.field: problem.en for problem in document.problems}
 
 
 @pytest.mark.parametrize("kind", ["result", "vaccination"])
@@ -72,7 +72,7 @@ def test_missing_dictionary_is_reported() -> None:
     _, document = make(
         "result", example("result"), dictionaries={o: d for o, d in samples().items() if o != units}
     )
-    assert [problem.en for problem in document.lacks] == [
+    assert [problem.en for problem in document.problems] == [
         f"the dictionary {units} is not loaded: medmost dictionaries load"
     ]
 
@@ -80,7 +80,7 @@ def test_missing_dictionary_is_reported() -> None:
 @given(st.text(max_size=40))
 def test_arbitrary_text_cannot_change_the_xml_structure(text: str) -> None:
     edition, document = make("result", example("result", conclusion=text))
-    assert document.lacks == ()
+    assert document.problems == ()
     root = etree.fromstring(document.body)
     assert (edition.number, root.tag) == ("186", "{urn:hl7-org:v3}ClinicalDocument")
     assert len(root.findall(".//{urn:hl7-org:v3}section")) == 3

@@ -47,7 +47,7 @@ async def signed_document(
         rows = pairs.by_ids(tx, env.context.cipher, ids).values()
         row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
         draft = DraftBuilder(env.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
-        assert draft.lacks == ()
+        assert draft.problems == ()
         return draft.body, draft.doctor
 
     file, doctor = await env.database.read(make)

@@ -21,7 +21,7 @@ def test_certificate_lists_the_encrypted_record_ids_as_retained() -> None:
         consents=[],
         open_copies=None,
         clear_from=at,
-        story=[],
+        history=[],
     )
     retained = " ".join(render_certificate(certificate).partition("Хранится по закону:")[2].split())
     assert "идентификаторы записей субъекта в ЕМИАС и на Госуслугах" in retained

@@ -32,7 +32,7 @@ from medmost.features.runs.cli import app as runs_command
 from medmost.features.runs.migration import slices as migration_slices
 from medmost.features.runs.migration.cli import print_audit
 from medmost.features.runs.migration.service import migrate
-from medmost.features.runs.schemas import Audited, AuditNow, Migrate, Migrated
+from medmost.features.runs.schemas import AuditNow, AuditResult, Migrate, MigrationResult
 from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import no_progress
@@ -78,16 +78,16 @@ def open_installation(installation: Installation) -> Any:
     return open_app(load_config(installation.folder, installation.environ | SETTINGS))
 
 
-async def audit(app: App, scope: Scope, kind: str | None = "slot") -> Audited:
+async def audit(app: App, scope: Scope, kind: str | None = "slot") -> AuditResult:
     return await audit_now(app, AuditNow(kind=kind, scope=scope, actor="test"), no_progress)
 
 
-async def migrate_slots(app: App) -> tuple[Migrated, int]:
+async def migrate_slots(app: App) -> tuple[MigrationResult, int]:
     """Return the result of a migration and the number of records that it read from EMIAS."""
     steps: dict[str, int] = {}
     request = Migrate(kind="slot", compare=False, actor="test")
     result = await migrate(app, request, lambda step, done, _: steps.update({step: done}))
-    assert isinstance(result, Migrated)
+    assert isinstance(result, MigrationResult)
     return result, steps["slot emias"]
 
 
@@ -105,7 +105,7 @@ def tamper(installation: Installation, side: Side, number: int, damage: str) -> 
     slots._file.execute("UPDATE record SET body = ? WHERE id = ?", (body, number))
 
 
-def finding_refs(result: Audited) -> list[tuple[str, str | None]]:
+def finding_refs(result: AuditResult) -> list[tuple[str, str | None]]:
     return sorted(
         (finding.what, finding.refs["emias"] or finding.refs["gosuslugi"]) for finding in result.findings
     )

@@ -101,7 +101,7 @@ class RenderedDocument(msgspec.Struct, frozen=True):
     """A rendered file, or the validation errors that prevented rendering."""
 
     body: bytes
-    lacks: tuple[DataProblem, ...] = ()
+    problems: tuple[DataProblem, ...] = ()
 
 
 def render(

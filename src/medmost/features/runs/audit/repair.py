@@ -22,7 +22,7 @@ from medmost.features.runs.audit.known_state import (
     find_known_pairs,
 )
 from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding
-from medmost.features.runs.schemas import Repaired
+from medmost.features.runs.schemas import RepairSummary
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
@@ -54,13 +54,13 @@ class _BatchResult(msgspec.Struct):
 
 async def repair(
     context: Context, database: Database, systems: Mapping[Side, System], findings: Sequence[AuditFinding]
-) -> Repaired:
+) -> RepairSummary:
     """Read the records of these findings again and ingest them, in one transaction per batch.
 
     If records differ although neither has changed, their baseline is discarded (see `sync.guards.repair`), so
     the field's owner wins or an operator decides. Errors from the systems are propagated.
     """
-    totals = Repaired()
+    totals = RepairSummary()
     correlation = context.new_correlation_id()
     double_entry_kinds = await database.read(_double_entry_kinds)
     for finding in findings:
@@ -193,7 +193,7 @@ def _owner(finding: AuditFinding, known: Mapping[RecordLocation, KnownPair]) -> 
 
 
 def _count_outcome(
-    context: Context, finding: AuditFinding, result: _BatchResult, totals: Repaired, *, sends: bool
+    context: Context, finding: AuditFinding, result: _BatchResult, totals: RepairSummary, *, sends: bool
 ) -> None:
     """Count a finding as queued for delivery, waiting for an operator or unresolved."""
     owners = [result.known[location] for location in _locations([finding]) if location in result.known]

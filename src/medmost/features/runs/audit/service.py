@@ -20,7 +20,7 @@ from medmost.features.runs.audit.report import check_target, finding_rows, write
 from medmost.features.runs.audit.schemas import AuditFinding, AuditReport
 from medmost.features.runs.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
-from medmost.features.runs.schemas import Audited, AuditNow, ComparedPeriods, Period, ShowPeriod
+from medmost.features.runs.schemas import AuditNow, AuditResult, ComparedPeriods, Period, ShowPeriod
 from medmost.features.stages.gate import Refs, record_audit_result
 from medmost.features.status.service import until_delivered
 from medmost.operations.progress import Progress
@@ -34,7 +34,7 @@ MAX_DISPLAYED_FINDINGS = 50
 """The maximum number of findings that are formatted for display. The report contains the full list."""
 
 
-async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
+async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditResult:
     """Read and compare both systems. Differences already waiting for an operator are not findings."""
     kinds = resolve_kinds(app, request.kind)
     target = check_target(Path(request.report)) if request.report else None
@@ -67,7 +67,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> Audited:
         trend = await app.database.read(lambda tx: runs.newest(tx, "audit", limit=TREND_RUNS))
         write_report(report, target, titles, lang, trend[::-1])
         result["report"] = target.name
-    return msgspec.convert(result, Audited)
+    return msgspec.convert(result, AuditResult)
 
 
 async def _process_report(

@@ -20,7 +20,7 @@ from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState, Presence
 from medmost.features.runs.migration.scratch_copy import copy_for_dry_run
-from medmost.features.runs.schemas import Example, Fate, Group
+from medmost.features.runs.schemas import Fate, OutcomeGroup, SampleObject
 from medmost.files.tempdir import PrivateDirectory
 from medmost.queue.embedded import Wakeup
 from medmost.store.backends.sqlite import SqliteDatabase
@@ -58,7 +58,7 @@ class Plan(msgspec.Struct, kw_only=True):
 
     read: dict[str, int] = {}
     errors: dict[str, str] = {}
-    groups: list[Group] = []
+    groups: list[OutcomeGroup] = []
 
     def counts(self) -> dict[str, dict[str, int]]:
         """Return the number of objects by kind and outcome."""
@@ -141,7 +141,7 @@ class _OutcomeClassifier:
 
     def __init__(self, context: Context, kind: Kind, first_new_id: int) -> None:
         self._context, self._kind, self._first_new_id = context, kind, first_new_id
-        self.groups: dict[tuple[Fate, Side | None], Group] = {}
+        self.groups: dict[tuple[Fate, Side | None], OutcomeGroup] = {}
 
     def classify(self, row: PairRow) -> None:
         merged = merge(row.pair, self._kind)
@@ -168,7 +168,7 @@ class _OutcomeClassifier:
         self, row: PairRow, merged: MergeResult, what: Fate, side: Side | None, fields: Any
     ) -> None:
         group = self.groups.setdefault(
-            (what, side), Group(kind=self._kind.name, what=what, side=side, fields={})
+            (what, side), OutcomeGroup(kind=self._kind.name, what=what, side=side, fields={})
         )
         group.count += 1
         group.decided += any(decision.field in fields for decision in merged.decided)
@@ -177,14 +177,14 @@ class _OutcomeClassifier:
         if len(group.examples) < MAX_EXAMPLES:
             group.examples.append(self._example(row, sorted(fields)))
 
-    def _example(self, row: PairRow, fields: Sequence[str]) -> Example:
+    def _example(self, row: PairRow, fields: Sequence[str]) -> SampleObject:
         gosuslugi, emias = row.pair.gosuslugi, row.pair.emias
         current = emias.now or gosuslugi.now or {}
         values = [
             (name, mask_value((gosuslugi.now or {}).get(name)), mask_value((emias.now or {}).get(name)))
             for name in fields
         ]
-        return Example(self._kind.masked_key(current), gosuslugi.ref, emias.ref, values)
+        return SampleObject(self._kind.masked_key(current), gosuslugi.ref, emias.ref, values)
 
 
 def mask_value(value: Any) -> str:

@@ -10,7 +10,7 @@ from medmost.domain.kinds import Kind
 from medmost.features.runs.audit.report import check_target, render_report, write_report_file
 from medmost.features.runs.audit.report_text import Lang
 from medmost.features.runs.migration.dry_run import Plan
-from medmost.features.runs.schemas import Group
+from medmost.features.runs.schemas import OutcomeGroup
 from medmost.files.reports import ReportTable
 from medmost.i18n.system_titles import TitledTexts
 from medmost.translation import Message, pgettext
@@ -84,7 +84,7 @@ def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Repo
     def headers(*names: str) -> list[str]:
         return [label(name) for name in names]
 
-    def group_cells(group: Group) -> list[Any]:
+    def group_cells(group: OutcomeGroup) -> list[Any]:
         return [
             kinds[group.kind].title.text(lang),
             label(group.what),

@@ -28,7 +28,7 @@ from medmost.features.runs.migration.dry_run import plan_migration
 from medmost.features.runs.migration.report import write_plan
 from medmost.features.runs.migration.slices import read_list
 from medmost.features.runs.progress import RunTracker, hold_run_lease, send_notifications, track_run
-from medmost.features.runs.schemas import ComparedKinds, Migrate, Migrated, PlannedMigration
+from medmost.features.runs.schemas import ComparedKinds, Migrate, MigrationResult, PlannedMigration
 from medmost.features.status.service import deliver_all
 from medmost.files.access import make_directory
 from medmost.operations.progress import Progress
@@ -41,7 +41,7 @@ DELIVERY_INTERVAL_SECONDS = 0.5
 """The interval between checks for due deliveries while the systems are being read."""
 
 
-async def migrate(app: App, request: Migrate, progress: Progress) -> Migrated | PlannedMigration:
+async def migrate(app: App, request: Migrate, progress: Progress) -> MigrationResult | PlannedMigration:
     """Synchronize both systems, or only plan the changes if `request.dry_run` is set."""
     kinds = resolve_kinds(app, request.kind)
     if request.dry_run:
@@ -50,7 +50,7 @@ async def migrate(app: App, request: Migrate, progress: Progress) -> Migrated | 
         return await _run_migration(app, kinds, request, progress)
 
 
-async def _run_migration(app: App, kinds: list[str], request: Migrate, progress: Progress) -> Migrated:
+async def _run_migration(app: App, kinds: list[str], request: Migrate, progress: Progress) -> MigrationResult:
     """Resume the latest migration if it covers the same kinds and was interrupted, or start a new one."""
     interrupted = await app.database.read(partial(_find_interrupted, kind=request.kind))
     resumed_id = interrupted.id if interrupted else None
@@ -67,7 +67,7 @@ async def _run_migration(app: App, kinds: list[str], request: Migrate, progress:
         async with _delivering(app):
             poll_results = await _read_all(app, kinds, run)
         synced = await deliver_all(app, poll_results, run)
-        result = Migrated(
+        result = MigrationResult(
             **msgspec.structs.asdict(synced),
             run=run.id,
             resumed=interrupted is not None,
@@ -229,7 +229,7 @@ async def _final_audit(app: App, kinds: list[str], run: RunTracker) -> ComparedK
     return ComparedKinds(report.healthy, report.summary()["kinds"], report.findings[:100])
 
 
-def _summary(result: Migrated) -> dict[str, Any]:
+def _summary(result: MigrationResult) -> dict[str, Any]:
     kinds = result.status.kinds.values()
     return {
         "read": result.read,

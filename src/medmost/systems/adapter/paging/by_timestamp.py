@@ -10,7 +10,7 @@ import msgspec
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Observation
 from medmost.systems.adapter.paging.guards import halved
-from medmost.systems.adapter.paging.lists import ListPage, Lists, TimedRow, page_of
+from medmost.systems.adapter.paging.lists import ListPage, PageReader, TimedRow, page_of
 from medmost.systems.adapter.paging.offset_scan import Fetch, ListResponse, ScanPosition, walk
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.contract import Cursor, Page
@@ -26,7 +26,7 @@ class TimestampPaginator:
     requested at the end of the cycle.
     """
 
-    def __init__(self, lists: Lists) -> None:
+    def __init__(self, lists: PageReader) -> None:
         self._lists = lists
 
     async def pages(self, kind: str, cursor: Cursor | None, *, chase: bool = False) -> AsyncIterator[Page]:

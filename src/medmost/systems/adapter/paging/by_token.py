@@ -17,7 +17,7 @@ import msgspec
 from medmost.domain.errors import MedmostError, Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.paging.guards import EmptyPages, halved
-from medmost.systems.adapter.paging.lists import ListPage, Lists, page_of
+from medmost.systems.adapter.paging.lists import ListPage, PageReader, page_of
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, Page
@@ -46,7 +46,7 @@ class _TokenCursor(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class TokenPaginator:
     """A paginator that yields the pages of a polling cycle, each with the cursor that follows it."""
 
-    def __init__(self, lists: Lists) -> None:
+    def __init__(self, lists: PageReader) -> None:
         self._lists = lists
         self._token = path_reader(lists.definition.pages.at or "")
         # Whether the request for the next page has a size. Otherwise, the first request determines it.

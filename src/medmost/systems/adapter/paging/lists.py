@@ -11,14 +11,14 @@ from typing import Any
 import msgspec
 
 from medmost.domain.record import Doc, ListedVersions, Observation, epoch_ms
-from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import ROOT_PATH, Body, SystemFile
 from medmost.systems.adapter.id_lookups import NamedRecords
 from medmost.systems.adapter.paging.tombstones import TombstoneReader
 from medmost.systems.adapter.paths import path_reader, sign_reader
 from medmost.systems.adapter.record import RecordForm, Row
 from medmost.systems.adapter.record_headers import KNOWN, RecordHeaderReader, decoded
-from medmost.systems.adapter.references import References
+from medmost.systems.adapter.references import ReferenceExpander
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.clock import Clock
 from medmost.systems.clock_skew import RemoteClock
@@ -44,15 +44,15 @@ class ListPage(msgspec.Struct, frozen=True):
         return [row[3] for row in self.rows]
 
 
-class Lists:
+class PageReader:
     """A page reader with the state that both pagination strategies share."""
 
     def __init__(
         self,
-        requests: Requests,
+        requests: RequestBuilder,
         system: SystemFile,
         form: RecordForm,
-        references: References | NamedRecords,
+        references: ReferenceExpander | NamedRecords,
         settings: SystemSettings,
         clock: Clock,
         read: ReadRecord,

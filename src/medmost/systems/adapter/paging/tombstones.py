@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from medmost.domain.record import Doc, Observation
-from medmost.systems.adapter.calls import Requests
+from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition import language
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.paths import holds, path_reader
@@ -24,7 +24,12 @@ class TombstoneReader:
     """A reader that scans the entire deletion list and returns the latest deletion of each record."""
 
     def __init__(
-        self, requests: Requests, definition: language.Tombstones, form: RecordForm, size: int, first: int
+        self,
+        requests: RequestBuilder,
+        definition: language.Tombstones,
+        form: RecordForm,
+        size: int,
+        first: int,
     ) -> None:
         """Initialize the reader. `size` is the page size, and `first` is the number of the first page."""
         self._requests = requests

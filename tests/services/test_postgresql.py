@@ -33,7 +33,7 @@ from medmost.features.state.to_postgresql import copy_to_postgresql
 from medmost.store import key_ring, leader, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import SETTINGS
-from medmost.store.backends.postgresql_sql import MAX_PREPARED_ROWS
+from medmost.store.backends.postgresql_sql import MAX_PREPARED_LIST_LENGTH
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
@@ -322,7 +322,7 @@ async def test_long_page_lookup_is_not_prepared(url: str) -> None:
     database = await PostgresqlDatabase(url).open()
     count_prepared = "SELECT COUNT(*) FROM pg_prepared_statements WHERE statement LIKE '%FROM alias%'"
     counts = []
-    for length in (MAX_PREPARED_ROWS + 1, MAX_PREPARED_ROWS):
+    for length in (MAX_PREPARED_LIST_LENGTH + 1, MAX_PREPARED_LIST_LENGTH):
         await database.read(lambda tx, length=length: look_up(tx, [f"e{n}" for n in range(length)]))  # type: ignore[misc]  # lambda defaults are untyped
         counts.append(await database.read(lambda tx: tx.execute(count_prepared).fetchone()[0]))
     await database.close()

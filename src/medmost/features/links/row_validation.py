@@ -147,4 +147,4 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     request = msgspec.structs.replace(
         row.link_request, holder=person_of(policy), birth_date_checked=row.birth_date is not None
     )
-    return msgspec.structs.replace(row, wish=request)
+    return msgspec.structs.replace(row, link_request=request)

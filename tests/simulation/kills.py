@@ -14,6 +14,7 @@ import shutil
 import sqlite3
 import sys
 import time
+import traceback
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
@@ -145,7 +146,7 @@ class ForkingSimulation(Simulation):
             if second_kill:
                 self.crash_points[second_kill] += 1
             if line != "ok":
-                self.pipe.append(f"{crash_point}: {line or 'the child died'}")
+                self.child_problems.append(f"{crash_point}: {line or 'the child died'}")
             return False
         os.close(reading)
         gc.disable()  # the child is short-lived, so garbage collection would only waste time
@@ -218,7 +219,12 @@ def run_unit(unit: Unit, every: int = PARTS, every_effect: int = PARTS, only: st
         return UnitResult(unit, 0, {}, [], round(time.process_time() - started, 1))
     with memory_directory() as directory:
         simulation = ForkingSimulation(unit, Path(directory), every, every_effect, only)
-        result = simulation.run()
+        try:
+            result = simulation.run()
+        except BaseException:
+            if simulation.child:  # it must never return to the parent's callers
+                simulation.finish([traceback.format_exc()])
+            raise
         if simulation.child:
             simulation.finish(result.problems)
         problems = [*simulation.child_problems, *result.problems]

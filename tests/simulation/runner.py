@@ -431,7 +431,7 @@ class Simulation:
             self.process.review_brakes()
             # The operator's decisions can release records, so apply them before the check.
             self.run_for(0.1)
-            if not is_drained(pending_deliveries(self.process.database)):
+            if not self.process.ready or not is_drained(pending_deliveries(self.process.database)):
                 continue
             problems = self._check_invariants()
             if not problems:

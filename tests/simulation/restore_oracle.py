@@ -32,6 +32,7 @@ class RestoreLog(EffectLog):
     lookalikes: set[str] = field(default_factory=set)  # visits of one patient that cannot be told apart
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
     _labels_by_id: dict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
+    _labels_by_key: dict[Any, set[str]] = field(default_factory=lambda: defaultdict(set))
 
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
         self.writes += effect.by == "medmost"
@@ -44,6 +45,8 @@ class RestoreLog(EffectLog):
         self.owners.setdefault(label, patient)
         if collection == "visits":
             self._track_reused_id(effect, label)
+            self._labels_by_key[slot_of(side, doc)].add(label)
+            self._exempt_shared_keys()
         if effect.by != "medmost":
             if collection == "visits" and status_of(side, doc) == "cancelled":
                 self.cancelled.add(label)
@@ -52,8 +55,6 @@ class RestoreLog(EffectLog):
         previous = effect.before or doc
         labels = {label, previous[LABEL[collection][side]]}
         patients = {patient, self.owners[label], patient_of(side, collection, previous)}
-        if labels & self.unmatchable:  # with its pair lost, a moved visit can match another by its key
-            self.lookalikes |= labels
         if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
         if not self._consented(patient, effect.requested_at):
@@ -79,6 +80,15 @@ class RestoreLog(EffectLog):
         if effect.by != "medmost" and effect.op == "put" and len(same_patient) > 1:
             self.lookalikes |= same_patient
 
+    def _exempt_shared_keys(self) -> None:
+        """Exempt a patient's visits that have had the same time if a rollback destroyed the pair of one.
+
+        Such a visit can be matched only by its natural key, which then does not identify it.
+        """
+        for labels in self._labels_by_key.values():
+            if len(labels) > 1 and labels & self.unpaired:
+                self.lookalikes |= labels
+
     def system_restored(self, systems: dict[str, SystemModel], side: str) -> None:
         """Stop expecting the records and cancellations that neither system has any more."""
         visits, results = _records(systems, "visits"), _records(systems, "results")
@@ -97,6 +107,7 @@ class RestoreLog(EffectLog):
         """Exempt visits that lost their pair while their two records differed. Nothing links them now."""
         visits = _records(systems, "visits")
         self.unpaired |= visits.keys() - copied_before
+        self._exempt_shared_keys()
         for label in self.unpaired & visits.keys():
             if len({_content("visits", side, doc) for side in BOTH for doc in visits[label][side]}) > 1:
                 self.unmatchable.add(label)

@@ -148,10 +148,8 @@ class _Checker:
             ):
                 problems.append(f"duplicate: {name}: its record at {side} has an alias to another pair")
         summary = f"{state} g{g_version} e{e_version}"
-        if self.snapshot["journal_states"].get(id_) != summary:
-            problems.append(
-                f"journal: {name} is {summary!r}, the journal has {self.snapshot['told'].get(id_)!r}"
-            )
+        if (journaled := self.snapshot["journal_states"].get(id_)) != summary:
+            problems.append(f"journal: {name} is {summary!r}, the journal has {journaled!r}")
         problems += self._check_own_delete(collection, id_, g_ref, e_ref)
         problems += self._check_consent(collection, name, state, g, e)
         if state in REVIEW_STATES and not (state == "conflict" and collection == "policies"):
@@ -443,16 +441,16 @@ class _Checker:
         for effect, name, previous, current in self.log.overwritten:
             entry = self.log.tokens[previous]
             other = OTHER[effect.side]
-            needs_operator = any(
-                tracked.name == name and tracked.owner == "person"
+            must_not_lose = any(
+                tracked.name == name and tracked.owner in ("person", effect.side)
                 for tracked in TRACKED_FIELDS[effect.collection]
             )
             if (
                 entry.side != effect.side
                 or other in self.log.systems_by_value[previous]
-                or (previous in self.recorded and not needs_operator)
+                or (previous in self.recorded and not must_not_lose)
             ):
-                # If an operator must decide the field, recording the losing value is not enough.
+                # Recording the losing value is not enough if this system or an operator decides the field.
                 continue
             if SOURCE_SYSTEM.get(effect.collection) == other or self.log.is_resolved(effect.ref, name):
                 continue

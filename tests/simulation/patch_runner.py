@@ -16,6 +16,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING
@@ -78,7 +79,7 @@ def detect(mistake: Mistake, first_seed: int, max_seeds: int, timeout: float = 1
 
     with tempfile.TemporaryDirectory(prefix="medmost-planted-") as directory:
         package = Path(directory) / "medmost"
-        shutil.copytree(SOURCE, package, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(SOURCE, package)  # includes the bytecode, so only the patched file is compiled again
         apply(mistake, package)
         skip, seconds = 0, 0.0
         while True:
@@ -94,6 +95,7 @@ def detect(mistake: Mistake, first_seed: int, max_seeds: int, timeout: float = 1
                 return detection
 
 
+@cache
 def _passes_unpatched(plan: Plan, extra_faults: tuple[str, ...]) -> bool:
     """Return whether the unmodified source, which this process has imported, passes the plan."""
     from simulation.stepped_scenarios import memory_directory

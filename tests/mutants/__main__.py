@@ -8,6 +8,7 @@ Every mutant must make a test fail. The command reports those that survive.
     --seconds S  CPU time budget for the tests of one branch (default: 10). Only tests in which
                  the condition had the relevant value are run, and fast tests are preferred
     --sample N   test only N mutants per module, always the same for a given N; noted in the summary
+    --only NAME… test only the mutants of these functions; noted in the summary
     --survivors  print all survivors in the format of survivors.toml, so that reasons can be added
 
 The exit code is 1 if a survivor is not explained in survivors.toml, an explained mutant no longer survives,
@@ -55,15 +56,17 @@ ORACLE_TESTS = [
         "test_record_on_one_side_matches_oracle",
     )
 ]
+RESTORE_TESTS = "unit/domain/test_restore_rules.py"
 TESTS_BY_MODULE = {
-    "merge": ["unit/domain/test_merge.py", *ORACLE_TESTS, "unit/domain/test_merge_laws.py"],
-    "pairing": ["unit/domain/test_pairing_doubt.py", "unit/domain/test_pairing.py"],
+    "merge": ["unit/domain/test_merge.py", RESTORE_TESTS, *ORACLE_TESTS, "unit/domain/test_merge_laws.py"],
+    "pairing": [RESTORE_TESTS, "unit/domain/test_pairing_doubt.py", "unit/domain/test_pairing.py"],
     "decisions": [
         "unit/features/conflicts/test_taking_back.py",
+        RESTORE_TESTS,
         "unit/domain/test_pairing_doubt.py",
         "unit/domain/test_pairing.py",
     ],
-    "identity": ["unit/domain/test_identity.py"],
+    "identity": ["unit/domain/test_consent_rules.py", "unit/domain/test_identity.py"],
     "guard": ["unit/domain/test_guard.py"],
     "history": ["unit/domain/test_history.py", "unit/domain/test_merge.py", ORACLE_TESTS[2]],
 }
@@ -185,8 +188,10 @@ class MutationRunner:
     Tests that killed another mutant of the same function run first, because they kill most mutants.
     """
 
-    def __init__(self, modules: Sequence[str], jobs: int, sample: int, seconds: float) -> None:
-        self.modules, self.jobs, self.sample, self.seconds = modules, jobs, sample, seconds
+    def __init__(
+        self, modules: Sequence[str], jobs: int, sample: int, seconds: float, only: Sequence[str] = ()
+    ) -> None:
+        self.modules, self.jobs, self.sample, self.seconds, self.only = modules, jobs, sample, seconds, only
         self.all_mutants: list[tuple[str, Mutant]] = []  # includes mutants outside the sample
         self.results: list[Result] = []
         self.failed_modules: list[str] = []  # modules whose tests fail without a mutant
@@ -231,12 +236,14 @@ class MutationRunner:
         return True
 
     def _select_mutants(self, module: str) -> list[tuple[str, Mutant]]:
-        """Return all mutants of a module, or a random sample if `--sample` is set."""
+        """Return all mutants of a module, or those that `--only` and `--sample` select."""
         candidates = [
             (module, mutant)
             for mutant in mutants(path_of(module).read_text("utf-8"), branches=module in SYNC_MODULES)
         ]
         self.all_mutants += candidates
+        if self.only:
+            candidates = [(module, mutant) for _, mutant in candidates if mutant.definition in self.only]
         if not self.sample or len(candidates) <= self.sample:
             return candidates
         return random.Random(f"{module} {self.sample}").sample(candidates, self.sample)  # reproducible
@@ -431,11 +438,13 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--sample", type=int, default=0)
     parser.add_argument("--seconds", type=float, default=10.0)
+    parser.add_argument("--only", nargs="+", default=[])
     parser.add_argument("--survivors", action="store_true")
     args = parser.parse_args()
     selected = args.modules or [module for module in TESTS_BY_MODULE if module not in SYNC_MODULES]
     selected = list(SYNC_MODULES) if "way" in selected else selected
-    runner, started = MutationRunner(selected, args.jobs, args.sample, args.seconds), time.monotonic()
+    runner = MutationRunner(selected, args.jobs, args.sample, args.seconds, args.only)
+    started = time.monotonic()
     configure_hypothesis()
     files = sorted({name.partition("::")[0] for module in runner.modules for name in TESTS_BY_MODULE[module]})
     pytest_options = [
@@ -503,7 +512,7 @@ def report(runner: MutationRunner, seconds: float, *, print_all: bool) -> int:
         )
     unexplained = [key for key in survivors if key not in reasons]
     killed = sum(result.killed for result in results)
-    sample_note = f" of {len(runner.all_mutants)}, sampled {runner.sample} per module" if not_sampled else ""
+    sample_note = f" selected from {len(runner.all_mutants)}" if not_sampled else ""
     write_line(
         f"mutants {len(results)}{sample_note}, killed {killed} ({100 * killed / len(results):.1f} %): "
         + ", ".join(f"{module} {100 * score:.1f} %" for module, score in scores.items())

@@ -93,6 +93,12 @@ USER_FAULTS = (
 )
 ON_REQUEST = ("patient corrected",)
 """Faults that are enabled only through `Plan.forced_faults`."""
+TOKEN_EXPIRED, ROWS_SHIFTED, RENAMED_DURING_WRITE = (
+    "page token expired",
+    "rows shift between pages",
+    "field renamed during a write",
+)
+"""Changes in a system just before it handles a request. They occur only if a plan forces them."""
 CORRECTED, REUSED, NAMESAKE, TWIN_BIRTH, OVERWRITTEN, BIRTHDAY = IDENTITY_EVENTS = (
     "mistyped number corrected",
     "deleted number reused",

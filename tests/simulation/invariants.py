@@ -127,7 +127,7 @@ class _Checker:
     # ------------------------------------------------------------ pairs
     def check_pair(self, row: tuple[Any, ...]) -> list[str]:
         """Check that a pair is in sync, or is in a state that explains the difference to an operator."""
-        id_, kind, state, _, g_ref, g_version, _, e_ref, e_version, _ = row
+        id_, kind, state, _, g_ref, g_version, g_presence, e_ref, e_version, e_presence = row
         collection = COLLECTION[kind]
         name = f"{collection} pair {id_} ({g_ref}, {e_ref})"
         g, e = self.doc(collection, "gosuslugi", g_ref), self.doc(collection, "emias", e_ref)
@@ -136,11 +136,22 @@ class _Checker:
                 [f"lost: closed although a record exists: {name}"] if g is not None or e is not None else []
             )
         problems = []
-        for side, ref, known in (("gosuslugi", g_ref, g_version), ("emias", e_ref, e_version)):
+        for side, ref, known, presence in (
+            ("gosuslugi", g_ref, g_version, g_presence),
+            ("emias", e_ref, e_version, e_presence),
+        ):
             stored = self.systems[side].records_in(collection).get(ref or "")
             # medmost does not store the version of another patient's record.
             if stored is not None and stored.version != known and state != "quarantined":
                 problems.append(f"stale: {name} at {side} is stored as v{known} but is v{stored.version}")
+            is_deleted = stored is not None and stored.doc is None and stored.version == known
+            # A substituted response can have the version of the tombstone.
+            if (
+                is_deleted
+                and presence == "here"
+                and (side, collection, ref) not in self.log.substituted_records
+            ):
+                problems.append(f"stale: {name} at {side} is stored as existing but is deleted")
             if (
                 stored is not None
                 and stored.doc is not None
@@ -455,9 +466,7 @@ class _Checker:
             if SOURCE_SYSTEM.get(effect.collection) == other or self.log.is_resolved(effect.ref, name):
                 continue
             where = f"{effect.collection} {effect.ref} at {effect.side}"
-            problems.append(
-                f"conflict: {name} {previous!r} of {where} was replaced by {current!r} without a conflict"
-            )
+            problems.append(f"conflict: {name} {previous!r} of {where} was wrongly replaced by {current!r}")
         return problems
 
     def check_unnecessary_conflicts(self) -> list[str]:
@@ -559,6 +568,10 @@ class _Checker:
             for row in snapshot["rows"]
             if row[2] == "dead" and not row[3]
         ]
+        if ("refused", "emias", "visit", "SIM_SLOT_TAKEN") in snapshot["events"]:
+            problems.append(
+                "conflict: a visit for a taken slot was held for review instead of being rejected"
+            )
         lines = [*self.log.lines, *(" ".join(event) for event in snapshot["events"])]
         text = "\n".join(lines)
         problems += [f"leaked: {name} in a log line" for name in self.log.identifiers if name in text]

@@ -176,7 +176,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "domain/pairing.py",
         "    state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))\n",
         "    return\n",
-        forced_faults=("rare field renamed",),
+        forced_faults=("field renamed during a write",),
     ),
     Mistake(
         "deliver",
@@ -364,6 +364,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems/adapter/record.py",
         "            doc=None if self._deleted(row) else row,\n",
         "            doc=row,\n",
+        "visits",
     ),
     Mistake(
         "systems",
@@ -371,6 +372,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems/adapter/paging/by_token.py",
         "                if restarted or not token_rejected:\n",
         "                if True:\n",
+        forced_faults=("page token expired",),
     ),
     Mistake(
         "systems",
@@ -378,6 +380,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems/adapter/paging/offset_scan.py",
         "            position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)\n",
         "            position_valid = True\n",
+        "organizations",
+        ("rows shift between pages",),
     ),
     Mistake(
         "systems",
@@ -393,7 +397,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems/adapter/system.py",
         "        elif natural and (by_key := find.key) is not None and by_key.finds(kind):\n",
         "        elif natural and (by_key := find.key) is not None and not by_key.finds(kind):\n",
-        forced_faults=20 * ("entered twice",),
+        "visits",
+        ("doubles", *3 * ("webhook lost",), *5 * ("no connection",), *20 * ("entered twice",)),
     ),
     Mistake(
         "systems",
@@ -414,9 +419,9 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake(
         "systems",
         "the first row of a page is skipped",
-        "systems/adapter/calls.py",
-        "        return rows if record is None else",
-        "        return rows[1:] if record is None else",
+        "systems/adapter/paging/lists.py",
+        "        return ListPage(listed, body, server_time)\n",
+        "        return ListPage(listed[1:], body, server_time)\n",
     ),
     # ------------------------------------------------------------ identity
     Mistake(
@@ -474,6 +479,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "    for row in list(work.rows.values()):\n        replan(work, row)\n",
         "",
         "visits",
+        forced_faults=(*10 * ("unlinked",), *5 * ("writes unavailable",)),
     ),
     Mistake(
         "identity",
@@ -482,6 +488,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "    if other_patient:\n",
         "    if False:\n",
         "visits",
+        forced_faults=8 * ("wrong patient's record",),
     ),
     Mistake(
         "identity",
@@ -508,6 +515,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "    elif _quarantine_if_wrong_patient(work, row, request, observed):\n        return\n",
         "",
         "visits",
+        forced_faults=8 * ("wrong patient's record",),
     ),
     Mistake(
         "identity",
@@ -516,6 +524,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "    if not row.key_live:\n        return False\n",
         "    return False\n",
         "visits",
+        forced_faults=("doubles", *10 * ("entered twice",)),
     ),
     Mistake(
         "identity",
@@ -532,6 +541,7 @@ MISTAKES: tuple[Mistake, ...] = (
         '        if len(parts) != 4 or parts[0] != "mm":\n',
         "        if True:\n",
         "visits",
+        forced_faults=("doubles", *5 * ("response lost",)),
     ),
     Mistake(
         "identity",
@@ -547,6 +557,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "sync/outbound/send.py",
         "    wrong_record = record is not None and record.ref != request.ref\n",
         "    wrong_record = False\n",
+        forced_faults=8 * ("wrong patient's record",),
     ),
     Mistake(
         "identity",
@@ -555,6 +566,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "    row = _by_moved_visit(work, record) or match(work, record, origin_row)\n",
         "    row = match(work, record, origin_row)\n",
         "visits",
+        forced_faults=10 * ("moved",),
     ),
     Mistake(
         "identity",

@@ -348,7 +348,7 @@ class Simulation:
         self._next_fault()
         self._next_decision()
         if RELEASE in self.faults.rates and "policies" in self.collections:
-            self.loop.schedule(self.rng.choice((8.0, 16.0)), self._release)
+            self.loop.schedule(self.rng.choice((8.0, 16.0)), self.release)
         if "paused by an operator" in self.faults.rates:
             self._resume_paused_systems()
         while self._workload_running:
@@ -653,7 +653,7 @@ class Simulation:
         elif name == "paused by an operator" and self.process is not None:
             self.process.pause(side, paused=True)
 
-    def _release(self) -> None:
+    def release(self) -> None:
         self.systems["emias"].renames_field = self._workload_running
         if self._workload_running:
             self.log.released_at = self.loop.now

@@ -37,6 +37,7 @@ class Emias(SystemModel):
     side = "emias"
     origin_field = "originId"
     uppercase_fields = ("lastName", "comment")
+    token_generation = 0  # page tokens of earlier generations have expired
 
     def error_response(
         self, status: int, code: str, message: str, headers: dict[str, str] | None = None
@@ -143,7 +144,9 @@ class Emias(SystemModel):
     def _list(self, collection: str, query: dict[str, str]) -> NoReturn:
         after, since = None, None
         if token := query.get("pageToken"):
-            stamp, _, ref = token.partition("~")
+            stamp, ref, generation = token.split("~")
+            if int(generation) != self.token_generation:
+                raise self.error_response(400, "BAD_PAGE_TOKEN", "Страница устарела")
             after = (float(stamp), ref)
         elif text := query.get("updatedSince"):
             since = datetime.fromisoformat(text).timestamp()
@@ -153,7 +156,7 @@ class Emias(SystemModel):
         rows = self._rows(collection, since, after)
         size = min(size, self.rules.max_page_size)
         page = rows[:size]
-        token = f"{page[-1].stamp!r}~{page[-1].ref}" if len(rows) > size else None
+        token = f"{page[-1].stamp!r}~{page[-1].ref}~{self.token_generation}" if len(rows) > size else None
         items = [self.serialize(collection, stored) for stored in page]
         raise Response(200, {"items": items, "nextPageToken": token, "serverTime": self._time()})
 
@@ -273,6 +276,12 @@ class Gosuslugi(SystemModel):
     def _page(self, rows: list[Doc]) -> Doc:
         return {"content": rows, "page": 0, "size": 500, "total": len(rows), "время": moscow(self.now())}
 
+    def shift_rows(self, collection: str, query: dict[str, str]) -> None:
+        """Save the first record of a list again, so that every other row moves up by one."""
+        for stored in self._rows(collection, _changed_after(query))[:1]:
+            if stored.doc is not None:
+                self.user_update(collection, stored.ref, stored.doc)
+
     def _order_of(self, ref: str) -> NoReturn:
         stored = self.records_in("requests").get(ref)
         if stored is None or stored.doc is None:
@@ -320,9 +329,7 @@ class Gosuslugi(SystemModel):
         raise AssertionError
 
     def _list(self, collection: str, query: dict[str, str]) -> NoReturn:
-        since = None
-        if text := query.get("changedAfter"):
-            since = datetime.strptime(text, "%d.%m.%Y %H:%M:%S").replace(tzinfo=MOSCOW).timestamp()
+        since = _changed_after(query)
         requested_size, page = int(query.get("size", "20")), int(query.get("page", "0"))
         if page == 0 and requested_size > 1:
             self._record_list_request(collection, since)
@@ -364,6 +371,11 @@ class Gosuslugi(SystemModel):
             (stored.doc or {}).get("Номер полиса") == number
             for stored in self.records_in("policies").values()
         )
+
+
+def _changed_after(query: dict[str, str]) -> float | None:
+    text = query.get("changedAfter")
+    return datetime.strptime(text, "%d.%m.%Y %H:%M:%S").replace(tzinfo=MOSCOW).timestamp() if text else None
 
 
 def policy_of(doc: Doc) -> str:

@@ -9,11 +9,15 @@ from __future__ import annotations
 import asyncio
 from email.utils import formatdate
 from typing import TYPE_CHECKING, Any
+from urllib.parse import parse_qsl
 
 import orjson
 
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
+from simulation.documents import RARE_FIELD
+from simulation.faults import RENAMED_DURING_WRITE, ROWS_SHIFTED, TOKEN_EXPIRED
 from simulation.request_invariants import Part, RequestChecker
+from simulation.system_apis import Emias, Gosuslugi
 from simulation.system_model import EPOCH, SystemModel, parts
 
 if TYPE_CHECKING:
@@ -135,6 +139,7 @@ class SimTransport:
                 request.url.partition("://")[2].partition("/")[2],
                 len(self.system.violations),
             )
+            self._change_system_before(request)
             reply = self.system.handle(request.method, "/" + path, request.headers, request.body)
             # A newer request may have reused the key. The system then rejects this late one, which is
             # harmless.
@@ -151,6 +156,20 @@ class SimTransport:
             NoResponse("reset", arrived=True) if fault == "response lost" else reply
         )
         self.loop.schedule(response_delay, resolve_future, future, response)
+
+    def _change_system_before(self, request: HttpRequest) -> None:
+        """Inject the faults that matter only if they occur just before a particular request."""
+        system, triggers = self.system, self.simulation.faults.triggers
+        query = dict(parse_qsl(request.url.partition("?")[2]))
+        if isinstance(system, Gosuslugi):
+            if query.get("page", "0") != "0" and query["size"] != "1" and triggers(ROWS_SHIFTED, 0.5):
+                system.shift_rows(classify_request(request)[1], query)
+        elif isinstance(system, Emias):
+            if "pageToken" in query and triggers(TOKEN_EXPIRED, 0.2):
+                system.token_generation += 1
+            writes_field = request.method == "PUT" and RARE_FIELD["emias"].encode() in (request.body or b"")
+            if writes_field and not system.renames_field and triggers(RENAMED_DURING_WRITE, 1.0):
+                self.simulation.release()
 
     def _error_response(self, request: HttpRequest, fault: str | None) -> Reply | None:
         """Return an error response for a fault that prevents the system from handling the request."""

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from medmost.domain.consent import AgeLimits, Suspension, age_suspension
-from medmost.domain.identity import compare_with_consenter
+from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
 from unit.domain.test_identity import ALENA, OTHER_SNILS, variant
 
 OWN, PARENT, PAPER = {"by": "esia"}, {"by": "esia", "representative": "1000"}, {"by": "operator"}
@@ -34,15 +34,54 @@ def test_age_limits(
     ("changes", "expected"),
     [
         ({}, "same"),
+        ({"snils": None}, "same"),
         ({"last_name": "Соколова"}, "same"),
+        ({"last_name": "Соколова", "snils": None}, "same"),
+        ({"last_name": "Соколова", "snils": None, "first_name": None}, "ambiguous last_name"),
+        ({"last_name": "Соколова", "snils": None, "birth_date": None}, "ambiguous last_name"),
         ({"patronymic": "Олеговна"}, "same"),
+        ({"patronymic": "Олеговна", "snils": None}, "ambiguous patronymic"),
+        ({"sex": "male"}, "same"),
         ({"birth_date": "1985-03-16"}, "same"),
+        ({"birth_date": "1985-03-16", "first_name": None}, "ambiguous birth_date"),
+        ({"birth_date": "1985-03-16", "sex": "male"}, "ambiguous birth_date sex"),
         ({"first_name": "Алина"}, "same"),
-        ({"first_name": "Вероника"}, "ambiguous"),
-        ({"snils": OTHER_SNILS}, "ambiguous"),
-        ({"snils": OTHER_SNILS, "birth_date": "1990-01-01"}, "different"),
-        ({"last_name": "Соколова", "first_name": "Вероника", "birth_date": "1990-01-01"}, "different"),
+        ({"first_name": "Алина", "birth_date": None}, "ambiguous first_name"),
+        ({"first_name": "Алина", "last_name": "Соколова"}, "ambiguous first_name last_name"),
+        ({"first_name": "Алёнка"}, "same"),
+        ({"first_name": "Алла"}, "ambiguous first_name"),
+        ({"first_name": "Алевтина"}, "ambiguous first_name"),
+        ({"first_name": "Елена"}, "ambiguous first_name"),
+        ({"first_name": "Арёна"}, "ambiguous first_name"),
+        ({"first_name": "Вероника"}, "ambiguous first_name"),
+        ({"snils": OTHER_SNILS}, "ambiguous snils"),
+        ({"snils": OTHER_SNILS, "birth_date": "1990-01-01"}, "different birth_date snils"),
+        (
+            {"last_name": "Соколова", "first_name": "Вероника", "birth_date": "1990-01-01"},
+            "different birth_date first_name last_name",
+        ),
     ],
 )
 def test_policy_is_compared_with_the_person_who_consented(changes: dict[str, Any], expected: str) -> None:
-    assert compare_with_consenter(ALENA, variant(**changes)).answer == expected
+    verdict = compare_with_consenter(ALENA, variant(**changes))
+    assert " ".join((verdict.answer, *verdict.reasons)) == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "covered"),
+    [
+        ({"last_name": "Соколова"}, True),
+        ({"snils": None}, False),
+        ({"first_name": None}, False),
+        ({"first_name": "Алина"}, False),
+        ({"birth_date": "1985-03-16", "sex": "male"}, False),
+    ],
+)
+def test_link_covers_only_policies_with_the_same_snils_and_first_name(
+    changes: dict[str, Any], covered: bool
+) -> None:
+    assert shares_snils_with_consenter(ALENA, variant(**changes)) is covered
+
+
+def test_only_missing_attributes_are_completed() -> None:
+    assert completed(variant(snils=None, last_name="Соколова"), ALENA) == variant(last_name="Соколова")

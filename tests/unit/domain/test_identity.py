@@ -268,6 +268,18 @@ def test_person_with_single_name_matches_new_policy() -> None:
     assert same_holder(unnamed, msgspec.structs.replace(unnamed, policy_number=OTHER_ENP)).answer == "same"
 
 
+def test_newborn_twins_with_their_mothers_snils_are_ambiguous() -> None:
+    newborn = variant(first_name=None, patronymic=None)
+    verdict = same_holder(newborn, msgspec.structs.replace(newborn, policy_number=OTHER_ENP))
+    assert (verdict.answer, verdict.reasons) == ("ambiguous", ("first_name",))
+
+
+def test_missing_first_name_does_not_distinguish_policies_without_snils() -> None:
+    unnamed = variant(first_name=None, snils=None)
+    verdict = same_holder(unnamed, msgspec.structs.replace(unnamed, policy_number=OTHER_ENP))
+    assert (verdict.answer, verdict.reasons) == ("ambiguous", ("snils",))
+
+
 def test_policies_without_names_are_ambiguous() -> None:
     unnamed = variant(last_name=None, first_name=None, patronymic=None)
     verdict = same_holder(unnamed, msgspec.structs.replace(unnamed, policy_number=OTHER_ENP))

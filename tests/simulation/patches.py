@@ -372,7 +372,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems/adapter/paging/by_token.py",
         "                if restarted or not token_rejected:\n",
         "                if True:\n",
-        forced_faults=("page token expired",),
+        forced_faults=(*3 * ("page token expired",), *10 * ("webhook lost",)),
     ),
     Mistake(
         "systems",
@@ -380,8 +380,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "systems/adapter/paging/offset_scan.py",
         "            position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)\n",
         "            position_valid = True\n",
-        "organizations",
-        ("rows shift between pages",),
+        "requests",
+        2 * ("rows shift between pages",),
     ),
     Mistake(
         "systems",

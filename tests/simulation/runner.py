@@ -331,6 +331,8 @@ class Simulation:
         if self.loop.now < self.stopped_until:
             self.loop.schedule(self.stopped_until - self.loop.now, self.start)
             return
+        if self.process is not None and self.process.owner not in self.loop.dead:
+            self.process.kill()  # it ended with an unexpected exception and still locks the database
         self.owners += 1
         self.process = self.process_class(self, self.owners, self.path)
         if self.owners == 1:

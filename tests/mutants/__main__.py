@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import argparse
 import ast
+import gc
 import os
 import random
 import resource
@@ -29,7 +30,7 @@ import tempfile
 import time
 import tomllib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from functools import partial
 from importlib import import_module
 from pathlib import Path
@@ -167,11 +168,11 @@ class Result(NamedTuple):
 
 
 class ChildProcess(NamedTuple):
-    """A forked process that runs the tests for one mutant, or for the unmodified code if `mutant` is None."""
+    """A forked process that runs the tests for one mutant."""
 
     pid: int
     module: str
-    mutant: Mutant | None
+    mutant: Mutant
     pipe: int  # a pipe that receives the index of the failing test
     directory: Path  # the temporary directory of its tests
 
@@ -212,10 +213,11 @@ class MutationRunner:
             *(
                 module
                 for module in self.modules
-                if module not in SYNC_MODULES and not _passes_unmutated(session, items, module)
+                if module not in SYNC_MODULES and not _passes_unmutated(items[module])
             ),
         ]
         pending = [job for module in self.modules for job in self._select_mutants(module)]
+        gc.freeze()  # a collection in a forked process would copy every page of memory
         running: dict[int, ChildProcess] = {}
         for module, mutant in [] if self.failed_modules else pending:
             kills = self.kills[f"{module} {mutant.definition}"]
@@ -255,7 +257,6 @@ class MutationRunner:
         child, status = os.wait()
         _, module, mutant, pipe, directory = running.pop(child)
         shutil.rmtree(directory, ignore_errors=True)
-        assert mutant is not None
         with os.fdopen(pipe) as file:
             self.kills[f"{module} {mutant.definition}"].update(map(int, file.read().split()))
         self._record_result(module, mutant, killed=status != 0, reason="survived")
@@ -337,12 +338,30 @@ class ConditionCoverage:
             install(module_of(module), definition, tree)
 
 
-def _passes_unmutated(
-    session: pytest.Session, items: Mapping[str, Sequence[pytest.Item]], module: str
-) -> bool:
-    """Return whether the module's tests pass without a mutant."""
-    child_process = _start(session, items[module], range(len(items[module])), module, None)
-    return os.waitpid(child_process.pid, 0)[1] == 0
+def _passes_unmutated(items: Sequence[pytest.Item]) -> bool:
+    """Return whether the tests pass without a mutant.
+
+    They run in this process, so that the forked processes inherit their imports and caches.
+    """
+    reports = [report for item in items for report in runtestprotocol(item, nextitem=None, log=False)]
+    return bool(reports) and not any(report.failed for report in reports)
+
+
+class ExitOnFailure:
+    """A pytest plugin that ends a forked process at its first failure, before the slow report is built."""
+
+    pipe: int | None = None  # receives the index of the failing test; None in the main process
+    test = 0
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
+        failed = call.excinfo is not None and not call.excinfo.errisinstance(pytest.skip.Exception)
+        if failed and self.pipe is not None:
+            os.write(self.pipe, str(self.test).encode())
+            os._exit(1)
+
+
+EXIT_ON_FAILURE = ExitOnFailure()
 
 
 def _items(session: pytest.Session, names: Iterable[str]) -> list[pytest.Item]:
@@ -361,10 +380,10 @@ def _start(
     items: Sequence[pytest.Item],
     order: Sequence[int],
     module: str,
-    mutant: Mutant | None,
+    mutant: Mutant,
     cpu_limit_seconds: int = CPU_LIMIT_SECONDS,
 ) -> ChildProcess:
-    """Fork a process that exits with 0 if no test detects the mutant. If `mutant` is None, change nothing."""
+    """Fork a process that exits with 0 if no test detects the mutant."""
     read_fd, write_fd = os.pipe()
     directory = Path(tempfile.mkdtemp(prefix="mutant-"))
     child = os.fork()
@@ -379,13 +398,11 @@ def _start(
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
     os.dup2(1, 2)
     try:
-        if mutant is not None:
-            install(module_of(module), mutant.definition, mutant.tree)
+        install(module_of(module), mutant.definition, mutant.tree)
+        EXIT_ON_FAILURE.pipe = write_fd
         for number in order:
-            items[number].config.hook.pytest_runtest_protocol(item=items[number], nextitem=None)
-            if session.testsfailed:
-                os.write(write_fd, str(number).encode())
-                os._exit(1)
+            EXIT_ON_FAILURE.test = number
+            runtestprotocol(items[number], nextitem=None, log=False)
     except BaseException:  # a mutant that cannot be installed counts as killed
         os._exit(1)
     os._exit(0 if items else 2)
@@ -459,7 +476,7 @@ def main() -> int:
         "ignore::pytest.PytestWarning",
         "--hypothesis-profile=mutants",
     ]
-    pytest.main([*pytest_options, *(str(TESTS / file) for file in files)], [runner])
+    pytest.main([*pytest_options, *(str(TESTS / file) for file in files)], [runner, EXIT_ON_FAILURE])
     if runner.failed_modules or not runner.results:
         write_line(f"tests fail without a mutant: {', '.join(runner.failed_modules) or 'collection failed'}")
         return 1

@@ -48,7 +48,7 @@ COMMON_FAULTS = (
 """Faults that are forced in every run, because most mistakes are visible only under one of them."""
 LARGE_RUN_FAULTS = ("mass deletion", "paused by an operator")
 """Faults that need many records or a long run."""
-RULES = ("accepts later", "doubles")
+RULES = ("accepts later", "doubles", "many pages")
 SHARED_NUMBER = "shared policy number"
 """With this fault, a record exists at startup but is not yet listed, so the initial records cannot be aged.
 """

@@ -381,7 +381,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "            position_valid = not position.page or await _is_position_valid(fetch, position, listing.size)\n",
         "            position_valid = True\n",
         "requests",
-        2 * ("rows shift between pages",),
+        ("many pages", "rows shift between pages"),
     ),
     Mistake(
         "systems",

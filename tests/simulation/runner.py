@@ -82,7 +82,7 @@ class Plan:
     fault_free: bool = False  # disables random faults
     forced_faults: tuple[str, ...] = ()  # always enabled; repeating a name multiplies its rate
     forced_rate: float = 1.0  # the base rate of forced faults
-    rules: tuple[str, ...] = ()  # forced system behavior: "accepts later" or "doubles"
+    rules: tuple[str, ...] = ()  # forced system behavior: "accepts later", "doubles" or "many pages"
     # The request timeout in seconds. Leases, restart delays and retries scale with it.
     deadline: float = 20.0
     # Seconds between creating the initial records and starting medmost. A poll's overlap must not reach them.
@@ -247,6 +247,8 @@ class Simulation:
         )
         rules.async_writes |= side == "emias" and "accepts later" in self.plan.rules and not fault_free
         rules.unique &= "doubles" not in self.plan.rules
+        if "many pages" in self.plan.rules:
+            rules.max_page_size = 3
         return rules
 
     # ------------------------------------------------------------ phases of a run
@@ -318,7 +320,8 @@ class Simulation:
                 self.users.create_patient_with_same_number(other_system, number)
                 other_system.commit_lag = 0.0
                 self.record_fault("shared policy number", OTHER[side], "policies", "", None)
-        for _ in range(self.rng.choice((0, 5, 20)) + 2 * self.plan.patients * self.plan.busy):
+        count = 30 if "many pages" in self.plan.rules else self.rng.choice((0, 5, 20))
+        for _ in range(count + 2 * self.plan.patients * self.plan.busy):
             self.users.create_record()
 
     def start(self) -> None:

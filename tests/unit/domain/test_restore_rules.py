@@ -122,3 +122,11 @@ def test_field_left_empty_is_not_a_lost_write() -> None:
     assert not pairing.was_never_stored(pair, E, "phone")
     pairing.set_baseline(pair.emias, "phone", None)  # a later write was not stored
     assert pairing.was_never_stored(pair, E, "phone")
+
+
+def test_accepted_difference_marks_only_the_empty_side() -> None:
+    pair = in_sync()
+    pair.emias.now, pair.emias.unkept = STORED | {"phone": None}, ("room", "phone")
+    decisions.accept_difference(pair, "phone")
+    assert (pair.gosuslugi.left_empty, pair.emias.left_empty) == ((), ("phone",))
+    assert pair.emias.unkept == ("room",)

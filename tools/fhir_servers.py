@@ -79,8 +79,10 @@ def _hapi(folder: Path, entry: Entry) -> None:
     libraries = build_hapi()
     port = free_port()
     entry |= {"home": str(make_home("hapi", {})), "port": port, "url": f"http://127.0.0.1:{port}/fhir"}
-    options = ["-Xmx1200m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-    options += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+    # Growing the heap and verifying the bytecode of HAPI's classes would take a quarter of the startup.
+    options = ["-Xms1200m", "-Xmx1200m", "-XX:MetaspaceSize=300m", "-XX:+UseSerialGC"]
+    options += ["-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
+    options += ["-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
     command = [java, *options, "-cp", f"{libraries}/*", "ServeHapi", str(port)]
     serve(entry, command, folder / "hapi.log", cwd=entry["home"])
     wait("hapi", folder, entry, is_responding, START_SECONDS["hapi"])

@@ -9,6 +9,7 @@ from random import Random
 from typing import Any
 
 import pytest
+import pytest_asyncio
 
 from medmost_stand.activity.users import UserActivity
 from medmost_stand.world import MOSCOW, World, build_world
@@ -16,6 +17,8 @@ from medmost_stand.world import MOSCOW, World, build_world
 TODAY = date(2026, 11, 23)
 NOON = datetime(2026, 11, 23, 12, tzinfo=MOSCOW)
 ACTION_COUNT = 1500
+Action = tuple[str, str, str | None, dict[str, Any] | None, dict[str, Any] | None]
+"""The method, collection, record ID, submitted body and previous body."""
 
 
 class FakeDesk:
@@ -28,7 +31,7 @@ class FakeDesk:
             name: {seed.id: copy.deepcopy(seed.body) for seed in listed} for name, listed in seeds.items()
         }
         self.ids = {name: list(records) for name, records in self.records.items()}
-        self.actions: list[tuple[str, str, str | None, dict[str, Any] | None, dict[str, Any] | None]] = []
+        self.actions: list[Action] = []
 
     def sample(self, collection: str) -> tuple[str, dict[str, Any]] | None:
         ref = self.rng.choice(self.ids[collection])
@@ -55,23 +58,29 @@ class FakeDesk:
         return 200, {}
 
 
-async def simulate(system: str, seed: int = 3) -> FakeDesk:
+async def simulate(system: str, seed: int = 3) -> list[Action]:
     desk = FakeDesk(build_world(120, 4, TODAY), system)
     life = UserActivity(system, seed, desk, now=lambda: NOON)
     for _ in range(ACTION_COUNT):
         await life.act()
-    return desk
+    return desk.actions
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def actions() -> dict[str, list[Action]]:
+    """Return the actions of one simulation for each system."""
+    return {system: await simulate(system) for system in ("gosuslugi", "emias")}
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_same_seed_produces_the_same_actions(system: str) -> None:
-    assert (await simulate(system)).actions == (await simulate(system)).actions
-    assert (await simulate(system)).actions != (await simulate(system, seed=4)).actions
+async def test_same_seed_produces_the_same_actions(actions: dict[str, list[Action]], system: str) -> None:
+    assert actions[system] == await simulate(system)
+    assert actions[system] != await simulate(system, seed=4)
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_each_call_performs_one_action(system: str) -> None:
-    assert ACTION_COUNT * 0.98 <= len((await simulate(system)).actions) <= ACTION_COUNT
+def test_each_call_performs_one_action(actions: dict[str, list[Action]], system: str) -> None:
+    assert ACTION_COUNT * 0.98 <= len(actions[system]) <= ACTION_COUNT
 
 
 @pytest.mark.parametrize(
@@ -104,14 +113,16 @@ async def test_each_call_performs_one_action(system: str) -> None:
         ),
     ],
 )
-async def test_every_type_of_action_occurs(system: str, expected: set[tuple[str, str]]) -> None:
-    counts = Counter((method, collection) for method, collection, *_ in (await simulate(system)).actions)
+def test_every_type_of_action_occurs(
+    actions: dict[str, list[Action]], system: str, expected: set[tuple[str, str]]
+) -> None:
+    counts = Counter((method, collection) for method, collection, *_ in actions[system])
     assert set(counts) == expected
     assert counts["POST", "policies"] < 0.03 * ACTION_COUNT
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
-async def test_planted_records_are_not_changed(system: str) -> None:
+def test_planted_records_are_not_changed(actions: dict[str, list[Action]], system: str) -> None:
     planted = build_world(120, 4, TODAY).planted[system]
     planted_ids = {
         ref
@@ -120,10 +131,10 @@ async def test_planted_records_are_not_changed(system: str) -> None:
         if isinstance(ids, list)
         for ref in ids
     }
-    assert not planted_ids & {ref for _, _, ref, _, _ in (await simulate(system)).actions}
+    assert not planted_ids & {ref for _, _, ref, _, _ in actions[system]}
 
 
-async def test_only_verified_citizens_book_and_only_free_slots() -> None:
+def test_only_verified_citizens_book_and_only_free_slots(actions: dict[str, list[Action]]) -> None:
     world = build_world(120, 4, TODAY)
     trusted = {citizen.policy_number for citizen in world.citizens if citizen.trusted}
     free = {
@@ -131,9 +142,10 @@ async def test_only_verified_citizens_book_and_only_free_slots() -> None:
         for slot in world.gosuslugi["slots"]
         if slot.body["Состояние"] == "Свободно"
     }
-    desk = await simulate("gosuslugi")
     booked = [
-        body for method, collection, _, body, _ in desk.actions if (method, collection) == ("POST", "visits")
+        body
+        for method, collection, _, body, _ in actions["gosuslugi"]
+        if (method, collection) == ("POST", "visits")
     ]
     assert booked
     for visit in booked:
@@ -142,18 +154,18 @@ async def test_only_verified_citizens_book_and_only_free_slots() -> None:
         assert visit["Номер полиса"] in trusted
     orders = [
         body
-        for method, collection, _, body, _ in desk.actions
+        for method, collection, _, body, _ in actions["gosuslugi"]
         if (method, collection) == ("POST", "requests")
     ]
     assert {order["policyNumber"] for order in orders if order} <= trusted
 
 
-async def test_visit_status_only_moves_forward() -> None:
+def test_visit_status_only_moves_forward(actions: dict[str, list[Action]]) -> None:
     transitions = {
         "BOOKED": {"BOOKED", "ARRIVED", "FULFILLED", "NOSHOW", "CANCELLED"},
         "ARRIVED": {"ARRIVED", "FULFILLED"},
     }
-    for method, collection, _, body, before in (await simulate("emias")).actions:
+    for method, collection, _, body, before in actions["emias"]:
         if (method, collection) == ("PUT", "visits"):
             assert body is not None
             assert before is not None
@@ -165,8 +177,8 @@ async def test_visit_status_only_moves_forward() -> None:
                 assert starts_at > NOON
 
 
-async def test_request_update_appends_one_history_row() -> None:
-    for method, collection, _, body, before in (await simulate("emias")).actions:
+def test_request_update_appends_one_history_row(actions: dict[str, list[Action]]) -> None:
+    for method, collection, _, body, before in actions["emias"]:
         if (method, collection) == ("PUT", "requests"):
             assert body is not None
             assert before is not None
@@ -181,22 +193,22 @@ async def test_request_update_appends_one_history_row() -> None:
             )
 
 
-async def test_edits_preserve_system_specific_fields() -> None:
+def test_edits_preserve_system_specific_fields(actions: dict[str, list[Action]]) -> None:
     for system in ("gosuslugi", "emias"):
-        for method, _, _, body, before in (await simulate(system)).actions:
+        for method, _, _, body, before in actions[system]:
             if method == "PUT":
                 assert body is not None
                 assert before is not None
                 assert before.keys() <= body.keys()
 
 
-async def test_users_of_the_two_systems_change_different_fields() -> None:
+def test_users_of_the_two_systems_change_different_fields(actions: dict[str, list[Action]]) -> None:
     changed: dict[str, set[str]] = {}
     names = {"Телефон": "phone", "Электронная почта": "email"}
     for system in ("gosuslugi", "emias"):
         changed[system] = {
             names.get(name, name)
-            for method, collection, _, body, before in (await simulate(system)).actions
+            for method, collection, _, body, before in actions[system]
             if (method, collection) == ("PUT", "policies") and body and before
             for name in body
             if body[name] != before.get(name)

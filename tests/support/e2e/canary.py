@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, fields
 from functools import cache
@@ -13,6 +14,8 @@ import orjson
 
 LAST_LETTERS = 3
 """The number of Base64 characters at each end of a value that depend on the adjacent bytes."""
+PADDING = re.compile(bytes(8) + rb"\0+")
+"""A run of zero bytes that is too long to be part of a value. Preallocated files consist mostly of these."""
 
 
 @dataclass(frozen=True)
@@ -95,6 +98,7 @@ def forms(text: str) -> Iterator[tuple[str, bytes]]:
 
 def traces(canary: Canary, content: bytes) -> list[str]:
     """Return the name and encoding of each canary value that occurs in `content`."""
+    content = PADDING.sub(bytes(8), content)
     lowercase = content.lower()
     leaks = {
         label

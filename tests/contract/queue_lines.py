@@ -361,7 +361,7 @@ LINES = {"embedded": QueueHarness, "rabbitmq": RabbitHarness, "kafka": KafkaHarn
 @asynccontextmanager
 async def line(name: str, folder: Path) -> AsyncIterator[QueueHarness]:
     clock = Shifted()
-    async with memory_env(folder, clock=clock) as env:
+    async with memory_env(folder, clock=clock, threads=True) as env:
         harness = LINES[name](env, clock)
         try:
             yield harness

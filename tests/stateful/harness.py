@@ -7,7 +7,6 @@ import sqlite3
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Executor, Future
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
@@ -30,6 +29,7 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.memory.app import InlineExecutor
 from support.memory.systems import MemorySystem, both_systems
 
 T = TypeVar("T")
@@ -41,18 +41,6 @@ HOUR = 3600.0
 
 class Killed(Exception):
     """A simulated process kill."""
-
-
-class InlineExecutor(Executor):
-    """An executor that runs work immediately in the caller's thread."""
-
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        done: Future[T] = Future()
-        try:
-            done.set_result(fn(*args, **kwargs))
-        except Exception as error:
-            done.set_exception(error)
-        return done
 
 
 class ManualClock(StoreClock):

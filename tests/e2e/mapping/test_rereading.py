@@ -173,7 +173,7 @@ async def test_mapping_change_during_remapping_remaps_all_records(tmp_path: Path
         systems = env.systems
     wider = SWAPPED + "  - {name: birth_date, required: false}\n"
     (tmp_path / "kinds" / "policy.yaml").write_text(wider)
-    async with memory_env(tmp_path, overlay=tmp_path / "kinds", systems=systems) as env:
+    async with memory_env(tmp_path, overlay=tmp_path / "kinds", systems=systems, threads=True) as env:
         assert await check_mapping_versions(env.context, env.database) == []
         assert await env.states("policy") == {"conflict": 5}
 

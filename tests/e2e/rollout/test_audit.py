@@ -47,7 +47,7 @@ E_VISIT: dict[str, Any] = {
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         yield env
 
 
@@ -269,7 +269,7 @@ async def test_constantly_changing_record_is_not_a_finding(here: MemoryEnv):
 
 
 async def test_no_false_positives_under_load(tmp_path: Path):
-    async with memory_env(tmp_path, poll_interval=PollInterval(0.1, 0.1)) as here:
+    async with memory_env(tmp_path, poll_interval=PollInterval(0.1, 0.1), threads=True) as here:
         world = here.populate(40, 5, TODAY)
         await here.link(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
         here.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import sqlite3
 import tempfile
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
+from concurrent.futures import Executor, Future
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
@@ -40,6 +41,19 @@ from medmost_stand.world import World, build_world
 from support.memory.systems import MemorySystem
 
 MASTER_KEY = bytes(range(32))
+T = TypeVar("T")
+
+
+class InlineExecutor(Executor):
+    """An executor that runs work immediately in the caller's thread."""
+
+    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+        done: Future[T] = Future()
+        try:
+            done.set_result(fn(*args, **kwargs))
+        except Exception as error:
+            done.set_exception(error)
+        return done
 
 
 class ManualClock(StoreClock):
@@ -192,6 +206,7 @@ async def memory_env(
     patient_keys: bool = False,
     channels: Mapping[str, Any] | None = None,
     database: Database | None = None,
+    threads: bool = False,
     **context_options: Any,
 ) -> AsyncIterator[MemoryEnv]:
     """Create a medmost with an empty database, or reopen the one in `folder`.
@@ -204,6 +219,8 @@ async def memory_env(
         patient_keys: Whether each patient has a separate encryption key, stored in a key file.
         channels: The Gosuslugi channel of each kind, as in `[gosuslugi.channels]`.
         database: An open database to use instead of a file. It is closed on exit.
+        threads: Whether the database file is accessed on separate threads, as in production. Tests of
+            concurrent tasks need this. For other tests, switching threads only adds a third to the CPU time.
         context_options: Keyword arguments for the engine's `Context`.
     """
     kind_mappings = load_mappings(overlay) if overlay is not None else dict(mappings())
@@ -215,7 +232,7 @@ async def memory_env(
     if database is None:
         if not path.exists():
             path.write_bytes(empty_database())
-        database = await SqliteDatabase(path).open()
+        database = await SqliteDatabase(path, None if threads else InlineExecutor()).open()
 
     def initialize(tx: Any) -> None:
         fresh = settings.check_key(tx, context.cipher)

@@ -97,7 +97,7 @@ def policies(env: MemoryEnv, number: int) -> None:
 
 
 async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         policies(env, 40)
         example = {rule.name: rule.example for rule in MAPPINGS["organization"].rule.fields}
         await env.engine.poll_once()

@@ -37,7 +37,7 @@ REJECTIONS = [
 # The engine.
 @pytest.mark.parametrize("error", REJECTIONS, ids=lambda error: type(error).__name__)
 async def test_rejected_list_ends_only_one_polling_cycle(tmp_path: Path, error: MedmostError) -> None:
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         env.emias.reject_list("policy", error)
         env.emias.put("organization", {"oid": "1.2.643.5.1.13.13.12.2.77.10425"})
         stop = asyncio.Event()
@@ -63,7 +63,7 @@ async def test_rejected_list_is_reported_until_readable(tmp_path: Path) -> None:
 
 async def test_one_failing_list_is_not_outage(tmp_path: Path) -> None:
     """Other requests succeed, so no outage is reported and the list is not polled in a loop."""
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         env.emias.reject_list("visit", Transient("MM-SYS-DOWN", "ошибка", "it failed"))
         stop = asyncio.Event()
         engine_task = asyncio.create_task(env.engine.run(stop))

@@ -366,7 +366,7 @@ async def test_second_rotation_retires_both_old_keys(tmp_path: Path) -> None:
 async def test_records_synchronize_during_rotation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(reencrypt, "PAGE", 1)  # gives a small database as many steps as a large one
     systems = await populate(tmp_path)
-    async with memory_env(tmp_path, systems=systems) as env:
+    async with memory_env(tmp_path, systems=systems, threads=True) as env:
         env.engine.running = True
         task = asyncio.create_task(operate(make_app(env, tmp_path), "key.rotate", {}))
         synced = 0

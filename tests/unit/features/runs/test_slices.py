@@ -221,7 +221,7 @@ async def test_slice_of_a_dead_worker_is_taken_over_and_its_late_result_is_rejec
         assert second is not None
         assert (slices.save(tx, first), slices.save(tx, second)) == (False, True)
 
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         await env.database.write(scenario)
 
 

@@ -181,7 +181,7 @@ async def test_records_that_cannot_be_held_are_skipped_only_if_they_are_few(
 async def test_exception_in_one_webhook_affects_no_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         refs = add(env)
         fail_ingestion(monkeypatch, refs[3])
         receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, SECRET)
@@ -278,7 +278,7 @@ async def test_endless_list_delays_neither_other_kinds_nor_the_shutdown(
 
     monkeypatch.setattr(engine, "READ_GRACE_SECONDS", 0.01)
     monkeypatch.setattr("medmost.sync.engine.lists.HEAD_START_SECONDS", 3600)
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         add(env, "policy", 1)
         replace_list(env, KIND, endless)
 
@@ -297,7 +297,7 @@ async def test_failed_housekeeping_is_restarted(tmp_path: Path, monkeypatch: pyt
 
     monkeypatch.setattr("medmost.failures.RESTART_SECONDS", 0.01)
     fail_if(monkeypatch, housekeeping, "run_housekeeping", lambda *call: not attempts.append(call))
-    async with memory_env(tmp_path) as env, running(env):
+    async with memory_env(tmp_path, threads=True) as env, running(env):
         await until(tried_twice)
         assert env.engine.running
 
@@ -307,7 +307,7 @@ async def test_shutdown_abandons_hanging_requests_without_duplicates(
 ) -> None:
     monkeypatch.setattr(engine, "READ_GRACE_SECONDS", 0.01)
     monkeypatch.setattr(deliver, "DRAIN_SECONDS", 0.01)
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         add(env)
         await env.engine.poll_once()
         write = env.gosuslugi.write

@@ -378,7 +378,11 @@ async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
     clock = HandClock(at("2026-11-23 02:30"))
     windows = {G: (Window(None, 120, 120),)}
     async with memory_env(
-        tmp_path, clock=clock, limits=Limits(windows=windows), poll_interval=PollInterval(3600, 3600)
+        tmp_path,
+        clock=clock,
+        limits=Limits(windows=windows),
+        poll_interval=PollInterval(3600, 3600),
+        threads=True,
     ) as env:
         example = {rule.name: rule.example for rule in mappings()["policy"].rule.fields}
         env.gosuslugi.start_outage()

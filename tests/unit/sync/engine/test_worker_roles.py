@@ -91,7 +91,7 @@ async def _run(env: Any, roles: frozenset[str], until: Any) -> None:
 
 
 async def test_poller_and_deliverer_share_the_work(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         fields = {**EXAMPLE, "oid": "1.2.643.5.1.13.13.12.2.77.10001", "parent_oid": None}
         env.emias.put("organization", env.context.mappings["organization"].write(Side.EMIAS, fields, None))
 

@@ -64,7 +64,7 @@ async def test_rereading_overlap_saves_nothing(tmp_path: Path) -> None:
 
 async def test_concurrent_webhooks_share_a_transaction(tmp_path: Path) -> None:
     """Each webhook retains its correlation ID, so the journal can trace every record."""
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         example = {rule.name: rule.example for rule in POLICY.rule.fields} | {"snils": None}
         for number in range(30):
             env.emias.put(

@@ -90,7 +90,7 @@ async def test_new_change_is_sent_while_another_request_is_in_flight(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(deliver, "IDLE_SECONDS", 60.0)  # rule out the periodic scan
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, threads=True) as env:
         mapping = env.context.mappings["policy"]
         refs = [
             env.emias.put(

@@ -94,7 +94,7 @@ def test_queued_requests_are_released_when_responses_slow_down() -> None:
 
 async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -> None:
     """Stop while one kind fills the slots. Queued requests become due again and need no read-back."""
-    async with memory_env(tmp_path, in_flight=5) as env:
+    async with memory_env(tmp_path, in_flight=5, threads=True) as env:
         mapping = env.context.mappings["policy"]
         patients = [
             {**POLICY, "policy_number": f"77564108341234{number}", "snils": None} for number in range(10, 40)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, Protocol, TypeGuard, TypeVar, runtime_checkable
 
 T = TypeVar("T")
 Deferred = Callable[[], T]
@@ -67,7 +67,7 @@ def query_in(
 
 
 @runtime_checkable
-class SharedTransaction(Protocol):
+class SharedTransaction(Transaction, Protocol):
     """A transaction on a database that may have concurrent writers."""
 
     def alone(self) -> None: ...
@@ -79,6 +79,14 @@ class SharedTransaction(Protocol):
     def exclude_old_releases(self) -> bool: ...
 
 
+def is_shared(tx: Transaction) -> TypeGuard[SharedTransaction]:
+    """Return whether the database may have concurrent writers.
+
+    Python 3.11 inspects the whole protocol in each `isinstance` call, which is too slow for every commit.
+    """
+    return hasattr(tx, "exclude_old_releases")
+
+
 def lock_exclusive(tx: Transaction) -> None:
     """Block all other writers until this transaction ends.
 
@@ -87,13 +95,13 @@ def lock_exclusive(tx: Transaction) -> None:
     transaction has read remains valid: if another writer is active or has committed in the meantime, the
     backend restarts the unit of work (see `store.backends.postgresql`).
     """
-    if isinstance(tx, SharedTransaction):
+    if is_shared(tx):
         tx.alone()
 
 
 def creates_by_key(tx: Transaction) -> bool:
     """Prepare for a create. Return False if this transaction is the only writer."""
-    return isinstance(tx, SharedTransaction) and tx.creates_by_key()
+    return is_shared(tx) and tx.creates_by_key()
 
 
 def lock_keys(tx: Transaction, keys: Iterable[bytes]) -> bool:
@@ -103,7 +111,7 @@ def lock_keys(tx: Transaction, keys: Iterable[bytes]) -> bool:
     uncommitted row in a unique index, because PostgreSQL has too few advisory locks for several pages of
     records.
     """
-    if not isinstance(tx, SharedTransaction) or not (ordered := sorted(set(keys))) or not tx.creates_by_key():
+    if not is_shared(tx) or not (ordered := sorted(set(keys))) or not tx.creates_by_key():
         return False
     tx.executemany("INSERT INTO key_lock (key) VALUES (?)", [(key,) for key in ordered])
     query_in(tx, "DELETE FROM key_lock WHERE key IN (?…)", (), ordered)

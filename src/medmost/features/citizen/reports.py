@@ -27,7 +27,7 @@ from medmost.store.channels.citizen_reports import Report, ReportContents, Repor
 from medmost.store.database import Database
 from medmost.store.records.pairs import PairRow
 from medmost.store.recovery_files import DisputeEntry
-from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive
+from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.policy_identity import POLICY
@@ -106,7 +106,7 @@ def submit(
             ),
         )
     # Releases 0.1.0 and 0.2.0 would send the record, and clear its block when they save the pair.
-    if topic is Topic.NOT_MINE and isinstance(tx, SharedTransaction) and not tx.exclude_old_releases():
+    if topic is Topic.NOT_MINE and is_shared(tx) and not tx.exclude_old_releases():
         raise Refused(
             "MM-REPORT-UPGRADE",
             _("the service is being upgraded, so your report was not accepted: try later or contact support"),

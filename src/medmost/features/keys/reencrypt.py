@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from medmost.crypto.cipher import Cipher
 from medmost.store.sizes import sizes
-from medmost.store.transaction import SharedTransaction, Transaction
+from medmost.store.transaction import Transaction, is_shared
 
 PAGE: Final = 250
 
@@ -68,7 +68,7 @@ TABLES: Final = (
 
 def count(tx: Transaction) -> int:
     """Return the number of rows that may contain encrypted values. On PostgreSQL, it is an estimate."""
-    if isinstance(tx, SharedTransaction):
+    if is_shared(tx):
         estimates = sizes(tx)
         return sum(estimates[spec.table].rows for spec in TABLES)
     return sum(int(tx.execute(f"SELECT COUNT(*) FROM {spec.table}").fetchone()[0]) for spec in TABLES)  # noqa: S608  # identifiers are constants

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from medmost.crypto.cipher import Cipher
 from medmost.store import key_ring, settings
-from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive
+from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 
 BATCH_SIZE = 500
 """The number of rows per column and kind in one batch. Rows with equal values always stay together."""
@@ -69,7 +69,7 @@ def _parts(tx: Transaction) -> Iterator[_IndexRange]:
                 yield _IndexRange(table, column)
                 continue
             # SQLite has separate indexes for live keys and the others.
-            split = table == "pair" and not isinstance(tx, SharedTransaction)
+            split = table == "pair" and not is_shared(tx)
             for kind in _kinds(tx, table):
                 for live in ("key_live = 1 AND ", "key_live = 0 AND ") if split else ("",):
                     yield _IndexRange(table, column, f"kind = ? AND {live}", (kind,))

@@ -25,7 +25,7 @@ from medmost.store.controls import bulk_proposals
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import pairs
-from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive
+from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 from medmost.translation import gettext as _
 
 PAUSE_FACTOR = 19.0
@@ -52,7 +52,7 @@ def start_rotation(
         Fatal: A process of a release that cannot follow the rotation is connected.
     """
     lock_exclusive(tx)
-    if isinstance(tx, SharedTransaction) and not tx.exclude_old_releases():
+    if is_shared(tx) and not tx.exclude_old_releases():
         raise Fatal(
             "MM-KEY-UPGRADE",
             _("a process of an earlier release is connected: upgrade all processes, then rotate the key"),

@@ -13,7 +13,7 @@ import msgspec
 from medmost.domain.states import DeliveryState
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, SharedTransaction, Transaction, query_in
+from medmost.store.transaction import MAX_IN_VALUES, Deferred, Rows, Transaction, is_shared, query_in
 
 MAX_WAIT_SECONDS = 7200.0
 """Upper bound for any wait, in seconds. Retry-After is capped at one hour.
@@ -262,7 +262,7 @@ def pending(tx: Transaction) -> dict[str, int]:
     PostgreSQL maintains the counts. On SQLite, the number of due deliveries is derived from the total,
     because they make up nearly all of a large backlog and counting an entire table is several times faster.
     """
-    if isinstance(tx, SharedTransaction):
+    if is_shared(tx):
         query = (
             "SELECT state, CAST(SUM(number) AS BIGINT) FROM tally_change WHERE what = 'outbox' GROUP BY state"
         )

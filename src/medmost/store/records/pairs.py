@@ -19,7 +19,7 @@ from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.records import compression, counts, patients
 from medmost.store.records.compression import PresetDictionary
-from medmost.store.transaction import Deferred, SharedTransaction, Transaction, lock_exclusive, query_in
+from medmost.store.transaction import Deferred, Transaction, is_shared, lock_exclusive, query_in
 
 TABLE = "pair"
 READ_BATCH_SIZE = 250
@@ -343,7 +343,7 @@ def next_id(tx: Transaction) -> int:
 
 def new_ids(tx: Transaction) -> Iterator[int]:
     """Yield IDs for new pairs. An ID is never reused, because origin IDs in remote records contain it."""
-    if not isinstance(tx, SharedTransaction):
+    if not is_shared(tx):
         yield from count(next_id(tx))
     size = 1
     while True:
@@ -373,7 +373,7 @@ def start_epoch(tx: Transaction, now: float) -> None:
     The lower bound is derived from the clock and allows about a million IDs per second since 1970.
     """
     reserve_ids(tx, max(next_id(tx), int(now * 2**20)))
-    if isinstance(tx, SharedTransaction):
+    if is_shared(tx):
         _advance_sequence(tx)
 
 
@@ -397,8 +397,8 @@ def save(
     rekeyed = sorted(released) if released is not None else [row.pair.id for row in ordered]
     if rekeyed and len(ordered) > 1:
         tx.executemany("UPDATE pair SET key_live = 0 WHERE id = ?", [(id_,) for id_ in rekeyed])
-    shared = isinstance(tx, SharedTransaction)
-    uncompacted = isinstance(tx, SharedTransaction) and tx.allows_old_releases()
+    shared = is_shared(tx)
+    uncompacted = is_shared(tx) and tx.allows_old_releases()
     if dictionaries and not uncompacted:
         compression.store(tx, cipher, chain.from_iterable(dictionaries.values()))
     encrypt = partial(

@@ -10,9 +10,9 @@ import orjson
 from medmost.domain.record import ListedVersions
 from medmost.store.transaction import (
     Deferred,
-    SharedTransaction,
     Transaction,
     creates_by_key,
+    is_shared,
     lock_exclusive,
     query_in,
 )
@@ -94,7 +94,7 @@ def unchanged_refs(
     at = side[0]
     times = versions.modified_ms if isinstance(versions, ListedVersions) else {}
     # A shared database has no covering index for this, because building it would block running writers.
-    if isinstance(tx, SharedTransaction):
+    if is_shared(tx):
         states = "'level', 'no_consent'" if unlinked else "'level'"
         query = (
             f"SELECT alias.ref, pair.{at}_version, pair.{at}_modified "  # noqa: S608  # one of two column prefixes

@@ -327,8 +327,8 @@ async def test_malformed_consent_lists_are_parsed_or_rejected(tmp_path: Path) ->
 
             parsed = await parse_or_reject(consent, data)
             if parsed is not None:
-                assert parsed.wish.account.isdigit(), data
-                assert any(map(str.isdigit, parsed.wish.policy_number)), data
+                assert parsed.link_request.account.isdigit(), data
+                assert any(map(str.isdigit, parsed.link_request.policy_number)), data
 
 
 async def test_malformed_dictionaries_are_parsed_or_rejected(tmp_path: Path) -> None:

@@ -139,8 +139,24 @@ DEDICATED_TESTS = {
     "patient_guard": ["unit/sync/guards/test_patient_guard.py", "unit/sync/guards/test_held_patients.py"],
     "quarantine": ["unit/sync/guards/test_held_patients.py"],
 }
-"""Sync modules whose own tests must cover every branch. No other tests run for them."""
-TESTS_BY_MODULE |= {module: DEDICATED_TESTS.get(module, SYNC_TESTS) for module in SYNC_MODULES}
+"""Sync modules whose own tests must cover every branch, except those of `FEATURE_TESTS`."""
+FEATURE_TESTS = {
+    "ingest": ("restored_systems", "isolation", "horizon"),
+    "find_pair": ("restored_systems", "swaps"),
+    "claim": ("create_search", "isolation", "swaps"),
+    "deliver": ("isolation",),
+    "send": ("create_search",),
+    "results": ("restored_systems", "isolation", "swaps"),
+    "slot_waits": ("swaps",),
+    "policy_changes": ("link_review",),
+    "replan": ("swaps", "link_review"),
+    "patient_guard": ("link_review",),
+}
+"""Additional tests for features that have branches in several modules."""
+TESTS_BY_MODULE |= {
+    module: [*DEDICATED_TESTS.get(module, SYNC_TESTS), *map(find_test_file, FEATURE_TESTS.get(module, ()))]
+    for module in SYNC_MODULES
+}
 OWN_TESTS = {
     "ingest": "ingesting",
     "find_pair": "finding_pairs",

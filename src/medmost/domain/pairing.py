@@ -325,7 +325,7 @@ def apply_write_response(
         ):
             # The system accepted the rows but does not return them. Request a review instead of retrying.
             pair.unsure.append(name)
-    pair.unsure += [name for name in not_cleared if name not in pair.unsure]
+    pair.unsure += not_cleared
     state.sent = None
 
 

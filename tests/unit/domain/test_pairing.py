@@ -532,3 +532,62 @@ def test_empty_baseline_opposite_a_value_means_never_stored() -> None:
     )
     pair.gosuslugi = SideState()
     assert not any(pairing.was_never_stored(pair, side, "f") for side in BOTH)
+
+
+def pair_with_update(value: Any, before: Any = "a") -> Pair:
+    sent = msgspec.structs.replace(put(value, value), before={"f": before}, at=1_000)
+    return Pair(id=1, kind="thing", gosuslugi=side(value, before), emias=side(before, before, sent=sent))
+
+
+@pytest.mark.parametrize("read_back", [False, True])
+@pytest.mark.parametrize(
+    ("before", "value", "remote_value", "unsure"),
+    [
+        ("a", None, "a", ["f"]),
+        (["a"], [], ["a"], ["f"]),
+        ("a", None, None, []),
+        ("a", "b", "a", []),
+        (None, None, None, []),
+        ([], [], [], []),
+    ],
+)
+def test_value_that_the_system_did_not_clear_needs_review(
+    before: Any, value: Any, remote_value: Any, unsure: list[str], read_back: bool
+) -> None:
+    pair = pair_with_update(value, before)
+    response, reading = make_observation(2, remote_value)
+    response = msgspec.structs.replace(response, read_back=read_back)
+    pairing.apply_write_response(pair, kind(), E, response, reading)
+    assert pair.unsure == unsure
+
+
+@pytest.mark.parametrize(("version", "unsure"), [(1, []), (2, ["f"])])
+def test_read_back_adds_no_review_if_unchanged_or_already_marked(version: int, unsure: list[str]) -> None:
+    pair = pair_with_update(None)
+    pair.unsure = list(unsure)
+    response, reading = make_observation(version, "a")
+    pairing.apply_write_response(pair, kind(), E, msgspec.structs.replace(response, read_back=True), reading)
+    assert pair.unsure == unsure
+
+
+def test_time_of_a_confirmed_write_is_stored() -> None:
+    by_response, by_poll = pair_with_update("b"), pair_with_update("b")
+    pairing.apply_write_response(by_response, kind(), E, *make_observation(2, "b"))
+    pairing.apply_version(by_poll, kind(), *make_observation(2, "b"))
+    assert by_response.emias.sent_at == by_poll.emias.sent_at == 1_000
+
+
+@pytest.mark.parametrize("marked", [False, True])
+@pytest.mark.parametrize("deleted", [False, True])
+def test_only_a_tombstone_retains_the_mark_for_recreation(marked: bool, deleted: bool) -> None:
+    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("a", makes_way=marked))
+    observation, reading = (tombstone(2), None) if deleted else make_observation(2)
+    pairing.apply_version(pair, kind(), observation, reading)
+    assert pair.emias.makes_way is (marked and deleted)
+
+
+def test_successful_update_clears_the_mark_for_recreation() -> None:
+    pair = pair_with_update("b")
+    pair.emias.makes_way = True
+    pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
+    assert pair.emias.makes_way is False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
 import pytest
 
 from medmost.domain import decisions, pairing
@@ -40,8 +41,8 @@ def in_sync() -> Pair:
     return pair
 
 
-def outcome(pair: Pair) -> tuple[dict[str, Any], list[str]]:
-    merged = merge(pair, KIND)
+def outcome(pair: Pair, kind: Kind = KIND) -> tuple[dict[str, Any], list[str]]:
+    merged = merge(pair, kind)
     return {side.value: write.fields or write.op for side, write in merged.writes.items()}, [
         *merged.conflicts
     ]
@@ -119,7 +120,7 @@ def test_field_left_empty_is_not_a_lost_write() -> None:
     pair = in_sync()
     pair.emias.now = STORED | {"phone": None}
     decisions.accept_difference(pair, "phone")
-    assert not pairing.was_never_stored(pair, E, "phone")
+    assert pairing.was_never_stored(pair, E, "phone") is False
     pairing.set_baseline(pair.emias, "phone", None)  # a later write was not stored
     assert pairing.was_never_stored(pair, E, "phone")
 
@@ -130,3 +131,47 @@ def test_accepted_difference_marks_only_the_empty_side() -> None:
     decisions.accept_difference(pair, "phone")
     assert (pair.gosuslugi.left_empty, pair.emias.left_empty) == ((), ("phone",))
     assert pair.emias.unkept == ("room",)
+
+
+def test_copy_is_recreated_only_for_an_update_without_obstacles() -> None:
+    pair = in_sync()
+    pair.gosuslugi.makes_way = True
+    assert outcome(pair) == ({}, [])
+    pair.emias.now, pair.gosuslugi.now = STORED | {"room": "2"}, STORED | {"phone": "2"}
+    pair.unsure = ["phone"]
+    assert outcome(pair) == ({"gosuslugi": {"room": "2"}}, ["phone"])
+    pair.unsure = []
+    pairing.record_pending_write(
+        pair, E, op="put", fields={"phone": "2"}, doc={}, key="k", origin=None, until=0
+    )
+    assert outcome(pair) == ({}, [])
+
+
+def test_disputed_pair_without_records_is_closed() -> None:
+    pair = Pair(id=1, kind="visit", gosuslugi=SideState(ref="r", presence=Presence.GONE), disputed=True)
+    assert merge(pair, KIND).over
+
+
+@pytest.mark.parametrize(
+    ("emias_status", "has_baseline", "expected"),
+    [
+        ("arrived", True, ({}, ["status"])),
+        ("fulfilled", True, ({"gosuslugi": {"status": "fulfilled"}}, [])),
+        ("arrived", False, ({"gosuslugi": {"status": "arrived"}}, [])),
+    ],
+)
+def test_reversed_status_is_a_conflict_only_if_it_is_the_only_change(
+    emias_status: str, has_baseline: bool, expected: Any
+) -> None:
+    order = {"booked": ("arrived", "fulfilled"), "arrived": ("fulfilled",)}
+    status = Field(name="status", owner=Owner.GOSUSLUGI, style=Style.FORWARD, order=order)
+    pair = in_sync()
+    pair.gosuslugi.now, pair.emias.now = {"status": "booked"}, {"status": emias_status}
+    pair.gosuslugi.settled = {"status": "arrived"} if has_baseline else None
+    pair.emias.settled = {"status": "arrived"}
+    assert outcome(pair, msgspec.structs.replace(KIND, fields=(status,))) == expected
+
+
+def test_field_of_one_system_is_never_reported_as_in_sync() -> None:
+    fields = (Field(name="room", owner=Owner.EMIAS), Field(name="phone", owner=Owner.EMIAS, only=E))
+    assert merge(in_sync(), msgspec.structs.replace(KIND, fields=fields)).level == ["room"]

@@ -136,6 +136,7 @@ def maven_libraries(name: str, pom: Path, libraries: Path) -> Path:
     maven = program_path("mvn", f"Maven, which fetches {name},")
     shutil.rmtree(libraries, ignore_errors=True)
     command = [maven, "-B", "-q", "-f", str(pom), "dependency:copy-dependencies", "-DincludeScope=runtime"]
-    execute([*command, f"-DoutputDirectory={libraries}"], f"fetching {name}", FETCH_SECONDS)
+    environ = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", **os.environ}  # halves the CPU time
+    execute([*command, f"-DoutputDirectory={libraries}"], f"fetching {name}", FETCH_SECONDS, env=environ)
     shutil.copyfile(pom, fetched)  # written last, to mark this version as complete
     return libraries

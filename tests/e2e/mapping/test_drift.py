@@ -74,8 +74,7 @@ def partner(env: MemoryEnv, ref: str) -> Doc:
     """Return the Gosuslugi document of the policy that EMIAS stores under `ref`."""
     doc = env.emias.doc("policy", ref)
     number = next(doc[name] for name in ("policyNumber", "polisNumber", "omsNumber") if name in doc)
-    docs = [env.gosuslugi.doc("policy", policy_ref) for policy_ref in env.gosuslugi.refs("policy")]
-    return next(record for record in docs if record["Номер полиса"] == number)
+    return env.gosuslugi.doc_where("policy", "Номер полиса", number)
 
 
 async def test_renamed_key_holds_only_that_field(tmp_path: Path) -> None:

@@ -47,7 +47,7 @@ E_VISIT: dict[str, Any] = {
 
 @pytest.fixture
 async def here(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
-    async with memory_env(tmp_path, threads=True) as env:
+    async with memory_env(tmp_path) as env:
         yield env
 
 
@@ -232,12 +232,13 @@ async def test_foreign_record_is_listed_but_not_a_finding(here: MemoryEnv):
 
 
 # ---------------------------------------------------------------- concurrent changes
-async def test_edit_during_audit_is_not_a_finding(here: MemoryEnv):
-    _, emias_ref = await add_synced_policy(here)
-    here.emias.edit("policy", emias_ref, phone="+79990000000")
-    delivering = asyncio.create_task(_sync_repeatedly(here))
-    report = await run_audit(here, pauses=(0.0, 0.3, 1.0))
-    await delivering
+async def test_edit_during_audit_is_not_a_finding(tmp_path: Path):
+    async with memory_env(tmp_path, threads=True) as here:
+        _, emias_ref = await add_synced_policy(here)
+        here.emias.edit("policy", emias_ref, phone="+79990000000")
+        delivering = asyncio.create_task(_sync_repeatedly(here))
+        report = await run_audit(here, pauses=(0.0, 0.3, 1.0))
+        await delivering
     assert report.healthy
     assert report.kinds["policy"].level == 1
 

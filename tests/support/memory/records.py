@@ -111,6 +111,11 @@ class Records:
         assert doc is not None, f"{kind} {ref} is a tombstone"
         return copy.deepcopy(doc)
 
+    def doc_where(self, kind: str, name: str, value: object) -> Doc:
+        """Return a copy of the oldest document whose field `name` has this value."""
+        docs = (stored.doc for stored in self._of(kind).values() if stored.doc is not None)
+        return copy.deepcopy(next(doc for doc in docs if doc[name] == value))
+
     def refs(self, kind: str) -> list[str]:
         """Return the refs of the existing records, oldest first."""
         return [stored.ref for stored in self._of(kind).values() if stored.doc is not None]

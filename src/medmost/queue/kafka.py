@@ -62,6 +62,7 @@ class Kafka:
         self.use_address(url)
         self._producer: AIOKafkaProducer | None = None
         self._connect_lock = asyncio.Lock()
+        self._stop_tasks: set[asyncio.Task[None]] = set()
 
     @property
     def name(self) -> str:
@@ -100,9 +101,12 @@ class Kafka:
         try:
             await asyncio.wait_for(consumer.start(), self._timeout_seconds + SESSION_SECONDS)
         except CLIENT_ERRORS as error:
-            await _stop(consumer, self._timeout_seconds)
+            await self.stop_client(consumer)
             raise translate_error(error, "Read") from error
-        return KafkaConsumer(consumer, self, f"{self._prefix}.dead", self._timeout_seconds)
+        except asyncio.CancelledError:
+            await self.stop_client(consumer)
+            raise
+        return KafkaConsumer(consumer, self, f"{self._prefix}.dead")
 
     async def dead_letter(self, topic: str, body: bytes) -> None:
         """Store an invalid message in `topic` for manual review. Raise Transient if publishing fails."""
@@ -114,7 +118,19 @@ class Kafka:
             raise translate_error(error, "Write") from error
 
     async def close(self) -> None:
+        if self._stop_tasks:
+            await asyncio.wait(self._stop_tasks, timeout=self._timeout_seconds)
         await self._close_producer()
+
+    async def stop_client(self, client: AIOKafkaProducer | AIOKafkaConsumer) -> None:
+        """Stop a client. If the broker does not respond in time, let it finish in the background.
+
+        aiokafka closes a client's connections last, so canceling the stop would leave them open.
+        """
+        task = asyncio.create_task(_stop(client))
+        self._stop_tasks.add(task)
+        task.add_done_callback(self._stop_tasks.discard)
+        await asyncio.wait({task}, timeout=self._timeout_seconds)
 
     # ------------------------------------------------------------ connections
     def _topic(self, topic: str) -> str:
@@ -143,20 +159,17 @@ class Kafka:
         try:
             await asyncio.wait_for(producer.start(), self._timeout_seconds)
         except BaseException:
-            await _stop(producer, self._timeout_seconds)
+            await self.stop_client(producer)
             raise
 
     async def _close_producer(self) -> None:
         producer, self._producer = self._producer, None
         if producer is not None:
-            await _stop(producer, self._timeout_seconds)
+            await self.stop_client(producer)
 
 
 class KafkaConsumer:
-    def __init__(
-        self, consumer: AIOKafkaConsumer, queue: Kafka, dead_letter_topic: str, deadline: float
-    ) -> None:
-        self._timeout_seconds = deadline
+    def __init__(self, consumer: AIOKafkaConsumer, queue: Kafka, dead_letter_topic: str) -> None:
         self._consumer, self._queue, self._dead_letter_topic = consumer, queue, dead_letter_topic
 
     async def take(self, timeout: float) -> KafkaBatch | None:
@@ -197,7 +210,7 @@ class KafkaConsumer:
         return not self._consumer.partitions_for_topic(next(iter(self._consumer.subscription())))
 
     async def close(self) -> None:
-        await _stop(self._consumer, self._timeout_seconds)
+        await self._queue.stop_client(self._consumer)
 
 
 MAX_MESSAGES_PER_BATCH = 20
@@ -263,7 +276,7 @@ async def _send_all(producer: AIOKafkaProducer, topic: str, refs: Sequence[int])
     )
 
 
-async def _stop(client: AIOKafkaProducer | AIOKafkaConsumer, deadline: float) -> None:
-    """Stop a client, ignoring connection errors and timeouts."""
+async def _stop(client: AIOKafkaProducer | AIOKafkaConsumer) -> None:
+    """Stop a client, ignoring connection errors."""
     with suppress(*CLIENT_ERRORS):
-        await asyncio.wait_for(client.stop(), deadline)
+        await client.stop()

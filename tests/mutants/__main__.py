@@ -552,7 +552,8 @@ def report(runner: MutationRunner, seconds: float, *, print_all: bool) -> int:
         + f"; survivors {len(survivors)}, explained {len(survivors) - len(unexplained)}; "
         f"{seconds:.0f} s"
     )
-    return 1 if unexplained or stale or min(scores.values()) < MIN_SCORE else 0
+    too_low = not runner.only and min(scores.values()) < MIN_SCORE
+    return 1 if unexplained or stale or too_low else 0
 
 
 if __name__ == "__main__":

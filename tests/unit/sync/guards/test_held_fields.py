@@ -29,6 +29,7 @@ from medmost.sync.guards.held_fields import (
     restore_holds,
     with_held_values,
 )
+from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
 from unit.sync.test_exchange_rules import Bench, E, G
@@ -153,6 +154,20 @@ def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> Non
     state = bench.row.pair.emias
     assert (bench.row.state, state.problems) == ("level", ())
     assert stored_fields(bench)["phone"] == phone
+
+
+def test_invalid_record_that_must_be_read_again_is_not_mapped(bench: Bench) -> None:
+    _, e = bench.synced_policy()
+    bench.edit(E, e, "phone", "not a number")
+    bench.poll_policies(E)
+
+    def discard_document(work: UnitOfWork) -> None:
+        work.rows[1].pair.emias.doc = None
+        replan(work, work.rows[1])
+
+    in_unit_of_work(bench, discard_document)
+    record_findings(bench, LOST)
+    assert (bench.row.state, bench.row.pair.emias.doc) == ("invalid", None)
 
 
 def test_side_without_record_is_not_mapped_again(bench: Bench) -> None:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
 import pytest
 
+from medmost.domain.identity import person_of
 from medmost.domain.record import Observation, Problem, Reading, Side
 from medmost.domain.states import Hold, Presence
+from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.sync.guards.patient import (
     check_same_person,
@@ -265,3 +268,48 @@ def test_incident_is_reported_once(work: UnitOfWork) -> None:
     work.journal_fields.clear()
     quarantine(work, row, E)
     assert work.journal_fields == {}
+
+
+def test_write_of_a_kind_without_patients_is_allowed(work: UnitOfWork) -> None:
+    assert is_for(work, synced_pair(work, "organization"), document(work, "organization"))
+
+
+def test_personal_kind_without_a_patient_field_is_never_written(work: UnitOfWork) -> None:
+    kind = msgspec.structs.replace(work.context.kind("visit"), patient=None)
+    assert not is_for_this_patient(work, pair(work, "visit", plan=False), kind, G, None)
+
+
+def test_patient_of_a_kind_that_is_not_personal_may_change(work: UnitOfWork) -> None:
+    kind = msgspec.structs.replace(work.context.kind("visit"), personal=False)
+    doc = document(work, "visit", policy_number=BORIS)
+    assert is_for_this_patient(work, synced_pair(work, "visit"), kind, G, doc)
+
+
+def test_identity_hold_of_a_visit_is_not_released_by_comparing_its_records(work: UnitOfWork) -> None:
+    row = synced_pair(work, "visit", **OTHER_PERSON | {"policy_number": ANNA})
+    row.pair.hold = Hold.IDENTITY
+    release_identity_hold(row)
+    assert row.pair.hold == Hold.IDENTITY
+
+
+# ---------------------------------------------------------------- the person who consented
+@pytest.mark.parametrize(
+    ("earlier_edits", "confirmed", "expected"),
+    [
+        (("last_name", "first_name"), False, True),
+        (("last_name", "first_name"), True, False),
+        (("last_name", "first_name", "birth_date"), False, False),
+    ],
+    ids=["last edit", "confirmed by an operator", "replaced before"],
+)
+def test_series_of_small_edits_is_reported_once_it_replaces_the_consenter(
+    work: UnitOfWork, earlier_edits: tuple[str, ...], confirmed: bool, expected: bool
+) -> None:
+    edits = {name: OTHER_PERSON[name] for name in earlier_edits}
+    row = synced_pair(work, **edits)
+    (link,) = links.list_all(work.tx, work.context.cipher)
+    confirmations = {row.pair.id: person_of(example("policy", **edits))} if confirmed else {}
+    link = msgspec.structs.replace(link, holder=person_of(example("policy")), confirmed=confirmations)
+    links.save(work.tx, work.context.cipher, [link])
+    version = next_version(work, "policy", **edits | {"birth_date": "1990-07-02"})
+    assert refers_to_other_patient(work, row, version) is expected

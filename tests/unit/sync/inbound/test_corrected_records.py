@@ -233,6 +233,19 @@ def test_unsynchronized_record_is_not_counted_as_delete(bench: Bench) -> None:
     assert (previous, right.emias.ref, deletes) == (None, record.observation.ref, 0)
 
 
+def test_record_reassigned_to_an_erased_patient_gets_no_pair(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    record = next_version(bench, synchronize(bench, "result"))
+    observation, cipher = record.observation, bench.context.cipher
+    assert record.patient_index is not None
+    patient = record.patient_index
+    bench.database.write_sync(lambda tx: tx.execute("DELETE FROM link WHERE policy_index = ?", (patient,)))
+    monkeypatch.setattr(cipher, "erased", frozenset({cipher.erasure_marker(patient)}))
+    assert in_work(bench, lambda work: reassign_record(work, work.rows[1], record), keep=True) is None
+    assert in_work(bench, lambda work: work.alias("result", E, observation.ref)[0]) is None
+
+
 def test_altered_copy_is_deleted_and_recreated(bench: Bench) -> None:
     """The authoritative side still has the record. Only its copy was reassigned."""
     fields = synchronize(bench, "result")

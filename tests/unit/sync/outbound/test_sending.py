@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
@@ -289,6 +291,57 @@ async def test_schema_is_not_checked_without_base_document(with_form: bool, base
     schema = SchemaCheck(system, lambda: system.now) if with_form else None  # type: ignore[arg-type]  # partial stub
     await send_request(system, request("put", base=base), schema_check=schema)
     assert system.calls == ["write"]
+
+
+async def test_read_is_skipped_only_for_a_verified_schema_without_read_first() -> None:
+    system = Scripted(read=observed())
+    schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
+    for read_first, calls in ((False, ["read", "write"]), (False, ["write"]), (True, ["read", "write"])):
+        system.calls.clear()
+        await send_request(system, request("put", base={"a": 1}, read_first=read_first), schema_check=schema)
+        assert system.calls == calls
+
+
+# ---------------------------------------------------------------- restored systems
+def modified(second: int, **changes: Any) -> Observation:
+    """Return the expected version of the record, with this modification time."""
+    return msgspec.structs.replace(observed(), stamp=datetime.fromtimestamp(second, UTC), **changes)
+
+
+def has_other_patient(doc: Any) -> bool:
+    return "other patient" in doc
+
+
+@pytest.mark.parametrize(
+    ("current", "more", "what"),
+    [
+        (modified(100), {}, SendResult.OK),
+        (modified(100), {"names_other_patient": has_other_patient}, SendResult.OK),
+        (
+            modified(100, doc={"other patient": 1}),
+            {"names_other_patient": has_other_patient},
+            SendResult.SEEN,
+        ),
+        (modified(100, doc=None), {"names_other_patient": has_other_patient}, SendResult.OUTDATED),
+        (modified(50), {}, SendResult.SEEN),
+        (modified(200), {}, SendResult.SEEN),
+        (modified(100, ref="another"), {}, SendResult.OTHER),
+        (modified(200, version=1), {}, SendResult.SEEN),
+        (modified(50, version=1), {"base": {"renamed": 1}}, SendResult.OK),  # a lagging replica
+        (modified(200, version=3), {}, SendResult.OK),  # the system's version check decides
+        (None, {}, SendResult.NOTHING),
+        (None, {"op": "delete"}, SendResult.OK),
+    ],
+)
+async def test_record_that_reuses_the_expected_version_is_not_overwritten(
+    current: Observation | None, more: dict[str, Any], what: SendResult
+) -> None:
+    """rule: restored-system"""
+    system = Scripted(read=current, delete=deleted())
+    schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
+    outbound = request(**{"op": "put", "read_first": True, "modified_ms": 100_000} | more)
+    outcome = await send_request(system, outbound, schema_check=schema)
+    assert (outcome.what, system.calls[0], len(system.calls)) == (what, "read", 1 + (what == SendResult.OK))
 
 
 # ---------------------------------------------------------------- deferred results and errors

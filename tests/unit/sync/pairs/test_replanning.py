@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.horizon import Horizon
+from medmost.domain.merge import MergeResult, PlannedWrite
 from medmost.domain.record import BOTH, Fields, Pair, Problem, Sent, Side, SideState, packed
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
 from medmost.domain.wait_reasons import WaitReason
@@ -19,8 +21,10 @@ from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import (
     _competing_pairs,
+    drop_past_creates,
     identifying_fields,
     merge_halves,
+    plan_new_pair,
     release_key_duplicates,
     replan,
 )
@@ -594,3 +598,56 @@ def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
     row.pair.emias.now = row.pair.gosuslugi.now
     replan(work, row)
     assert not work.open_conflicts.get(row.pair.id)
+
+
+# ---------------------------------------------------------------- disputed, past and recreated records
+def test_disputed_half_is_not_merged(work: UnitOfWork) -> None:
+    first = half(work, E, "visit", plan=False)
+    first.pair.disputed = True
+    assert not merge_halves(work, first, half(work, G, "visit", plan=False))
+
+
+@pytest.mark.parametrize(("disputed", "targets"), [(False, [G]), (True, [])])
+def test_new_pair_is_sent_unless_it_is_disputed(
+    work: UnitOfWork, disputed: bool, targets: list[Side]
+) -> None:
+    row = pair(work, "result", plan=False, emias=here("e", example("result")), disputed=disputed)
+    plan_new_pair(work, row, work.context.kind("result"), E, readable=True)
+    assert behind(work, row) == targets
+
+
+@pytest.mark.parametrize(("readable", "expires_at"), [(True, 86400.0), (False, None)])
+def test_new_slot_expires_at_its_end_time(work: UnitOfWork, readable: bool, expires_at: float | None) -> None:
+    fields = example("slot", ends_at="1970-01-02T00:00:00+00:00") if readable else None
+    row = pair(work, "slot", plan=False, emias=here("e", fields))
+    plan_new_pair(work, row, work.context.kind("slot"), E, readable=readable)
+    assert row.expires_at == expires_at
+
+
+@pytest.mark.parametrize(
+    ("kind", "op", "incarnation", "dropped"),
+    [
+        ("visit", "create", 0, True),
+        ("visit", "create", 1, False),
+        ("visit", "put", 0, False),
+        ("slot", "create", 1, True),
+    ],
+)
+def test_past_record_is_created_only_to_replace_a_deleted_copy(
+    kind: str, op: Any, incarnation: int, dropped: bool
+) -> None:
+    horizons = {"visit": Horizon(days=1, fields=("starts_at",))}
+    context = Context(dict(mappings()), Cipher(MASTER_KEY), ManualClock(), horizons=horizons)
+    merged = MergeResult(writes={G: PlannedWrite(op, example(kind))})
+    past_pair = Pair(id=1, kind=kind, gosuslugi=SideState(incarnation=incarnation))
+    drop_past_creates(context, past_pair, merged, now=4e9)
+    assert (G not in merged.writes) is dropped
+
+
+@pytest.mark.parametrize(("unconfirmed", "presence"), [(False, Presence.NEVER), (True, Presence.GONE)])
+def test_late_delete_of_a_copy_that_makes_way_recreates_it(
+    work: UnitOfWork, unconfirmed: bool, presence: Presence
+) -> None:
+    copy = here("g", None, presence=Presence.GONE, makes_way=True, sent=sent("put") if unconfirmed else None)
+    row = pair(work, "visit", gosuslugi=copy, emias=here("e", example("visit")))
+    assert (row.pair.gosuslugi.presence, behind(work, row)) == (presence, [G])

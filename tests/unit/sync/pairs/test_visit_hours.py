@@ -18,6 +18,7 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
+from medmost.sync.pairs.slot_waits import refresh_affected_slots, waiting_for_slot_of
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import UNLINKED_PATIENT
@@ -99,6 +100,31 @@ def test_slot_is_free_once_its_holder_leaves(
     bench.receive(later if change else msgspec.structs.replace(later, doc=None))
     known = patient == OTHER or change == {"status": "cancelled"}
     assert deliveries(bench) == [("due", "slot", 0) if free and known else ("waiting", "slot", 1)]
+
+
+@pytest.mark.parametrize(
+    ("holder_change", "waiting_change", "expected"),
+    [
+        ({}, {}, 2),
+        ({"status": "cancelled"}, {}, None),
+        ({}, {"status": "cancelled"}, None),
+        ({}, {"starts_at": "2026-12-24T07:00:00+03:00"}, None),
+    ],
+)
+def test_visit_waits_for_a_slot_only_while_both_visits_need_it(
+    bench: Bench, holder_change: dict[str, str], waiting_change: dict[str, str], expected: int | None
+) -> None:
+    reject(bench, contested(bench))
+
+    def waiting_pair(tx: Transaction) -> int | None:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([1, 2])
+        holder, waiting = work.rows[1].pair.gosuslugi, work.rows[2].pair.emias
+        holder.now, waiting.now = (holder.now or {}) | holder_change, (waiting.now or {}) | waiting_change
+        row = waiting_for_slot_of(work, work.rows[1], G)
+        return None if row is None else row.pair.id
+
+    assert bench.database.read_sync(waiting_pair) == expected
 
 
 def test_deleting_ended_visit_frees_nothing(bench: Bench) -> None:
@@ -326,3 +352,17 @@ def test_deleted_slot_is_not_read(slots: Bench) -> None:
     slots.receive(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
     slots.receive(visit(slots, E, "v"))
     assert E not in slots.context.watch.to_read
+
+
+def test_write_of_another_kind_affects_no_slot(slots: Bench) -> None:
+    slot(slots, "free")
+    (row,) = slots.rows()
+
+    def refresh(tx: Transaction) -> None:
+        work = UnitOfWork(tx, slots.context, "test")
+        work.load([row.pair.id])
+        refresh_affected_slots(work, slots.context.kind("slot"), E, None, row.pair.emias.now)
+        work.commit()
+
+    slots.database.write_sync(refresh)
+    assert not is_read_again(slots)

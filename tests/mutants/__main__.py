@@ -149,7 +149,6 @@ FEATURE_TESTS = {
     "results": ("restored_systems", "isolation", "swaps"),
     "slot_waits": ("swaps",),
     "policy_changes": ("link_review",),
-    "replan": ("swaps", "link_review"),
     "patient_guard": ("link_review",),
 }
 """Additional tests for features that have branches in several modules."""

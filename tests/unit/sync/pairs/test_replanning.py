@@ -651,3 +651,26 @@ def test_late_delete_of_a_copy_that_makes_way_recreates_it(
     copy = here("g", None, presence=Presence.GONE, makes_way=True, sent=sent("put") if unconfirmed else None)
     row = pair(work, "visit", gosuslugi=copy, emias=here("e", example("visit")))
     assert (row.pair.gosuslugi.presence, behind(work, row)) == (presence, [G])
+
+
+def test_disputed_pair_needs_review(work: UnitOfWork) -> None:
+    row = synced_pair(work, "visit")
+    row.pair.disputed = True
+    replan(work, row)
+    assert row.state == PairState.AMBIGUOUS
+
+
+@pytest.mark.parametrize("fields", [example("policy", phone="+79990000001"), None], ids=["changed", "unread"])
+def test_changed_or_unread_record_at_gosuslugi_makes_the_pair_behind(
+    work: UnitOfWork, fields: Fields | None
+) -> None:
+    row = synced_pair(work)
+    row.pair.gosuslugi.now = fields
+    replan(work, row)
+    assert row.state == PairState.BEHIND
+
+
+def test_copy_that_makes_way_is_not_recreated_before_it_is_deleted(work: UnitOfWork) -> None:
+    fields = example("visit")
+    row = pair(work, "visit", gosuslugi=here("g", fields, makes_way=True), emias=here("e", fields))
+    assert (row.pair.gosuslugi.ref, row.state) == ("g", PairState.LEVEL)

@@ -39,10 +39,11 @@ def execute(command: list[str], description: str, timeout: float = 120.0, **opti
 def free_port() -> int:
     """Return a free port below the ephemeral range.
 
-    An outgoing connection could take an ephemeral port before the server starts.
+    An outgoing connection could take an ephemeral port before the server starts. So could a test, which
+    chooses its ports from 20,000 upward.
     """
     while True:
-        port = secrets.choice(range(20_000, 32_000))
+        port = secrets.choice(range(10_000, 20_000))
         with socket.socket() as probe:
             if probe.connect_ex(("127.0.0.1", port)):
                 return port

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
 import pytest
 
+from medmost.domain.consent import Suspension
+from medmost.domain.identity import person_of
 from medmost.domain.record import Pair
 from medmost.domain.states import Hold, PairState
 from medmost.store import settings
@@ -419,3 +422,72 @@ def test_patient_lookup_uses_index(work: UnitOfWork, lookup: Any) -> None:
     assert [step for step in plans if " pair " in step] == [
         "SEARCH pair USING INDEX pair_patient (patient_index=?)"
     ]
+
+
+# ---------------------------------------------------------------- the person who consented
+def change_link(work: UnitOfWork, **changes: Any) -> int:
+    """Change attributes of the only link, and return its ID."""
+    (stored,) = links.list_all(work.tx, work.context.cipher)
+    links.save(work.tx, work.context.cipher, [msgspec.structs.replace(stored, **changes)])
+    return stored.id
+
+
+@pytest.mark.parametrize(
+    ("changes", "needs_review"),
+    [({"holder": person_of(PERSON | OTHER_PERSON)}, True), ({"suspension": Suspension.UNDERAGE}, False)],
+    ids=["another consenter", "suspended"],
+)
+def test_link_of_another_consenter_or_suspended_link_is_not_extended(
+    work: UnitOfWork, changes: dict[str, Any], needs_review: bool
+) -> None:
+    old, new = policy(work, ANNA), policy(work, NEW)
+    change_link(work, **changes)
+    compare(work, new)
+    assert (linked(work, NEW), asked(work, new)) == (False, old if needs_review else None)
+
+
+def test_confirmed_holder_is_stored_in_the_link(work: UnitOfWork) -> None:
+    old, new = policy(work, ANNA), policy(work, NEW, **SURNAME)
+    own = UnitOfWork(work.tx, work.context, "test")
+    own.load([old, new])
+    policy_changes._extend_confirmed(own, own.rows[new], own.rows[old])
+    (stored,) = links.list_all(work.tx, work.context.cipher)
+    assert stored.confirmed[new].last_name == SURNAME["last_name"]
+
+
+@pytest.mark.parametrize("suspension", [None, Suspension.UNDERAGE])
+def test_link_that_moved_to_a_number_covers_it_unless_suspended(
+    work: UnitOfWork, suspension: Suspension | None
+) -> None:
+    link_id = change_link(work, previous_numbers=[THIRD], suspension=suspension)
+    covering = policy_changes._covering_link(work.tx, work.context, "anna", ANNA)
+    assert covering == (None if suspension else link_id)
+
+
+@pytest.mark.parametrize(("hold", "reason"), [(None, "disputed"), (Hold.SURPLUS, Hold.SURPLUS)])
+def test_hold_takes_precedence_over_a_dispute(hold: Hold | None, reason: str) -> None:
+    assert review_reason(Pair(id=1, kind="result", disputed=True, hold=hold)) == reason
+
+
+@pytest.mark.parametrize(
+    ("closed", "reused", "extensible"), [(False, True, True), (True, False, True), (True, True, False)]
+)
+def test_link_of_a_deleted_policy_ends_when_its_number_is_reused(
+    work: UnitOfWork, closed: bool, reused: bool, extensible: bool
+) -> None:
+    old, other = policy(work, ANNA), policy(work, NEW, **OTHER_PERSON)
+    if reused:
+        patients.relate(work.tx, other, old, "reused")
+    linked_row = row(work, old)
+    linked_row.pair.closed = closed
+    assert policy_changes._is_extensible(WorkingSet(work.tx, work.context), linked_row) is extensible
+
+
+def test_policy_that_must_be_read_again_can_be_confirmed(work: UnitOfWork) -> None:
+    old, new = policy(work, ANNA), policy(work, NEW, **SURNAME)
+    own = UnitOfWork(work.tx, work.context, "test")
+    own.load([old, new])
+    for side in (own.rows[new].pair.gosuslugi, own.rows[new].pair.emias):
+        side.now = side.settled = None
+    policy_changes._extend_confirmed(own, own.rows[new], own.rows[old])
+    assert linked(work, NEW)

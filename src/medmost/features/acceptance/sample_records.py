@@ -75,23 +75,38 @@ class TestRecords:
 
     def organization(self) -> Fields:
         return {
-            "oid": self.oid, "full_name": f"Испытательная поликлиника {self.tag}",
+            "oid": self.oid,
+            "full_name": f"Испытательная поликлиника {self.tag}",
             "short_name": "Испытательная",
-            "parent_oid": None, "type": "Поликлиника", "inn": "7707083893", "ogrn": "1027700132195",
+            "parent_oid": None,
+            "type": "Поликлиника",
+            "inn": "7707083893",
+            "ogrn": "1027700132195",
             "kpp": "773601001",
-            "address": "г. Москва, ул. Испытателей, д. 1", "phone": "+74956120000",
+            "address": "г. Москва, ул. Испытателей, д. 1",
+            "phone": "+74956120000",
             "hours": "пн–пт 08:00–20:00",
-            "latitude": "55.8027", "longitude": "37.5459", "active": True,
-        }  # fmt: skip
+            "latitude": "55.8027",
+            "longitude": "37.5459",
+            "active": True,
+        }
 
     def schedule(self) -> Fields:
         first, last = self._day - timedelta(days=1), self._day + timedelta(days=13)
         return {
-            "schedule_id": self.schedule_id, "doctor_snils": self.doctor, "doctor_last_name": SURNAME,
-            "doctor_first_name": "Артём", "doctor_patronymic": "Дмитриевич", "speciality_code": 602,
-            "speciality_name": "Терапевт участковый", "organization_oid": self.oid, "room": "304",
-            "from_date": first.date().isoformat(), "to_date": last.date().isoformat(), "self_booking": True,
-        }  # fmt: skip
+            "schedule_id": self.schedule_id,
+            "doctor_snils": self.doctor,
+            "doctor_last_name": SURNAME,
+            "doctor_first_name": "Артём",
+            "doctor_patronymic": "Дмитриевич",
+            "speciality_code": 602,
+            "speciality_name": "Терапевт участковый",
+            "organization_oid": self.oid,
+            "room": "304",
+            "from_date": first.date().isoformat(),
+            "to_date": last.date().isoformat(),
+            "self_booking": True,
+        }
 
     def slot(self, number: int) -> Fields:
         return {
@@ -104,21 +119,40 @@ class TestRecords:
 
     def policy(self, number: str) -> Fields:
         return {
-            "policy_number": number, "policy_type": "single", "last_name": SURNAME, "first_name": "Алёна",
-            "patronymic": "Игоревна", "birth_date": "1985-03-15", "sex": "female",
+            "policy_number": number,
+            "policy_type": "single",
+            "last_name": SURNAME,
+            "first_name": "Алёна",
+            "patronymic": "Игоревна",
+            "birth_date": "1985-03-15",
+            "sex": "female",
             "snils": self._snils_by_policy[number],
-            "phone": "+79102206415", "email": f"acpt-{self.tag}@example.ru", "insurer_code": "77013",
-            "insurer_name": "АО «Страховая компания»", "valid_from": "2012-05-01", "valid_to": "2040-12-31",
-            "clinic_oid": self.oid, "status": "active",
-        }  # fmt: skip
+            "phone": "+79102206415",
+            "email": f"acpt-{self.tag}@example.ru",
+            "insurer_code": "77013",
+            "insurer_name": "АО «Страховая компания»",
+            "valid_from": "2012-05-01",
+            "valid_to": "2040-12-31",
+            "clinic_oid": self.oid,
+            "status": "active",
+        }
 
     def visit(self, patient: str, number: int) -> Fields:
         return {
-            "policy_number": patient, "organization_oid": self.oid, "doctor_snils": self.doctor,
-            "starts_at": self._at(number), "ends_at": self._at(number, 12), "schedule_id": self.schedule_id,
-            "room": "304", "doctor_name": f"{SURNAME} А. Д.", "speciality_name": "Терапевт участковый",
-            "status": "booked", "cancel_reason": None, "comment": "Первичный приём", "booked_by": "patient",
-        }  # fmt: skip
+            "policy_number": patient,
+            "organization_oid": self.oid,
+            "doctor_snils": self.doctor,
+            "starts_at": self._at(number),
+            "ends_at": self._at(number, 12),
+            "schedule_id": self.schedule_id,
+            "room": "304",
+            "doctor_name": f"{SURNAME} А. Д.",
+            "speciality_name": "Терапевт участковый",
+            "status": "booked",
+            "cancel_reason": None,
+            "comment": "Первичный приём",
+            "booked_by": "patient",
+        }
 
     def result(self) -> Fields:
         taken = self._day - timedelta(days=20)
@@ -131,14 +165,20 @@ class TestRecords:
             "high": "160",
         }
         return {
-            "document_id": f"acpt-{self.tag}", "policy_number": self.patient, "category": "laboratory",
-            "title": "Общий (клинический) анализ крови", "code": "B03.016.002", "status": "preliminary",
-            "taken_at": taken.isoformat(), "issued_at": (taken + timedelta(days=1)).isoformat(),
-            "organization_oid": self.oid, "doctor_name": f"{SURNAME} А. Д.",
+            "document_id": f"acpt-{self.tag}",
+            "policy_number": self.patient,
+            "category": "laboratory",
+            "title": "Общий (клинический) анализ крови",
+            "code": "B03.016.002",
+            "status": "preliminary",
+            "taken_at": taken.isoformat(),
+            "issued_at": (taken + timedelta(days=1)).isoformat(),
+            "organization_oid": self.oid,
+            "doctor_name": f"{SURNAME} А. Д.",
             "conclusion": "Показатели в норме",
             "document_url": "https://lk.emias.example/document/acpt",
             "observations": [row | {"flag": "normal"}],
-        }  # fmt: skip
+        }
 
     def vaccination(self) -> Fields:
         return {

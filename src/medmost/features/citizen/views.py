@@ -258,9 +258,21 @@ async def leave(request: CitizenRequest, ports: Ports) -> Response[Any]:
 
 
 HANDLERS: Final[list[ControllerRouterHandler]] = [
-    home, login, esia, consent, agree, withdraw, policy, paper, export, leave,
-    report_form, report, receipt, readable_copy,
-]  # fmt: skip
+    home,
+    login,
+    esia,
+    consent,
+    agree,
+    withdraw,
+    policy,
+    paper,
+    export,
+    leave,
+    report_form,
+    report,
+    receipt,
+    readable_copy,
+]
 
 
 def router() -> Router:

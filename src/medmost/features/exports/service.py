@@ -54,9 +54,21 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
 }
 """The request type, handler and columns of each list."""
 FILTERS: Final = (
-    "kind", "state", "act", "actor", "way", "organization", "field", "clinic", "older", "assigned_to",
-    "since", "before", "by_people", "patient",
-)  # fmt: skip
+    "kind",
+    "state",
+    "act",
+    "actor",
+    "way",
+    "organization",
+    "field",
+    "clinic",
+    "older",
+    "assigned_to",
+    "since",
+    "before",
+    "by_people",
+    "patient",
+)
 _TIMES: Final = ("since", "at", "created_at")
 _CURSOR: Final = {
     "conflicts": ("after", "id"),

@@ -62,9 +62,14 @@ class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     patient: Annotated[int, msgspec.Meta(ge=0, le=2**53)] | None = None
 
 
-@post("/api/v1/exports/{what:str}", tags=["exports"], opt={"right": Right.STATE}, status_code=200,
-      summary="Export conflicts, waiting, dead, corrections, journal, links or users",
-      responses=_FILE | PROBLEMS)  # fmt: skip
+@post(
+    "/api/v1/exports/{what:str}",
+    tags=["exports"],
+    opt={"right": Right.STATE},
+    status_code=200,
+    summary="Export conflicts, waiting, dead, corrections, journal, links or users",
+    responses=_FILE | PROBLEMS,
+)
 async def export(
     request: WebRequest, ports: Ports, what: FromPath[str], data: JSONBody[ExportRequest]
 ) -> Response[bytes]:

@@ -49,11 +49,17 @@ _LABELS: Final[dict[str, Message]] = {
 }
 _NAMES_FIELDS: Final = ("leader", "row_key")
 _VALUES: Final = {
-    "True": _("yes"), "False": _("no"), "None": _("none"), "person": _("an operator decides"),
-    "latest": _("the latest"), "keep": _("are kept"),
-    "replace": _("is replaced"), "forward": _("forward only"),
-    "follows": _("after another field"), "grow": _("rows are added"),
-}  # fmt: skip
+    "True": _("yes"),
+    "False": _("no"),
+    "None": _("none"),
+    "person": _("an operator decides"),
+    "latest": _("the latest"),
+    "keep": _("are kept"),
+    "replace": _("is replaced"),
+    "forward": _("forward only"),
+    "follows": _("after another field"),
+    "grow": _("rows are added"),
+}
 OUTCOMES: Final = {
     "unreadable": _("becomes unreadable"),
     "readable": _("becomes readable"),

@@ -17,7 +17,7 @@ from medmost.features.mappings.schemas import (
     EndDrift,
     ListCrosswalks,
     ShowCrosswalk,
-    ShowDrift,  # fmt: skip
+    ShowDrift,
 )
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule, RowField

@@ -48,7 +48,7 @@ from medmost.store.backends.postgresql_connection import (
     end_silent,
     name_lost,
     rolled_back,
-    unknown_commit,  # fmt: skip
+    unknown_commit,
 )
 from medmost.store.backends.postgresql_sql import PostgresqlTransaction
 from medmost.store.backends.sqlite_errors import by_its_own_means

@@ -21,7 +21,7 @@ from medmost.store.recovery_files import (
     WithdrawalEntry,
     find_evidence,
 )
-from medmost.store.transaction import SharedTransaction, Transaction, lock_exclusive, query_in
+from medmost.store.transaction import Transaction, is_shared, lock_exclusive, query_in
 from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs import lost_reports
@@ -105,7 +105,7 @@ def _dispute_again(tx: Transaction, context: Context, entries: Sequence[DisputeE
         for side, ref in entry.refs.items():
             lost_reports.set_waiting(tx, (entry.kind, side, ref), entry.created_at, waits=entry.blocks)
     waiting = lost_reports.waiting(tx)
-    if waiting and isinstance(tx, SharedTransaction):
+    if waiting and is_shared(tx):
         tx.exclude_old_releases()  # they ignore the block; recovery must proceed even if one is connected
     work = UnitOfWork(tx, context, "report.restore")
     for key in sorted(waiting):
@@ -135,9 +135,12 @@ def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None
     )
     key_ring.increment_version(tx)
     journal.append(
-        tx, context.writer, context.clock.now(),
-        {"act": "person.erase", "actor": "restore", "erasure": entry.id}, [],
-    )  # fmt: skip
+        tx,
+        context.writer,
+        context.clock.now(),
+        {"act": "person.erase", "actor": "restore", "erasure": entry.id},
+        [],
+    )
 
 
 async def withdraw_durably(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -16,7 +17,7 @@ from medmost.sync.outbound.broker_consumer import ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import OutboundRequest, Outcome
-from support.memory.app import mappings
+from support.memory.app import mappings, memory_env
 from unit.sync.outbound.test_sending import Scripted, request
 
 BOOKED = {"status": "booked"}
@@ -194,6 +195,24 @@ async def test_broker_with_more_messages_is_polled_again(more: bool, room: int, 
     assert (await deliverer._commit(room)).more is polls_again
 
 
+async def test_commit_without_filter_claims_nothing(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        mapping = mappings()["organization"]
+        fields = {rule.name: rule.example for rule in mapping.rule.fields}
+        env.emias.put("organization", mapping.write(Side.EMIAS, fields, None))
+        await env.engine.poll_once()
+        deliverer = Deliverer(env.context, env.database, env.gosuslugi, env.engine.wakeup)
+
+        async def claimed(claim_filter: ClaimFilter | None) -> int:
+            slots = deliverer._slots.wire()
+            _, result = await env.database.write(
+                lambda tx: deliverer._apply_and_claim(tx, [], 5, claim_filter, slots, {})
+            )
+            return len(result.requests)
+
+        assert (await claimed(None), await claimed(ClaimFilter())) == (0, 1)
+
+
 # ---------------------------------------------------------------- when to continue
 async def test_iteration_continues_while_work_remains() -> None:
     deliverer = make_deliverer()
@@ -287,6 +306,28 @@ async def test_single_run_waits_for_delivery_due_soon() -> None:
     assert next(turns, None) is None
 
 
+@pytest.mark.parametrize(("patience", "quiet"), [(None, True), (0.0, False)])
+async def test_single_run_uses_default_timeout_unless_given(patience: float | None, quiet: bool) -> None:
+    deliverer, wakes = make_deliverer(patience=60.0), iter((0.01, None))
+
+    async def read(_: Any) -> float | None:
+        return next(wakes)
+
+    deliverer.database.read = read
+    assert await deliverer.run_until_idle(patience) is quiet
+
+
+async def test_repeated_postponement_does_not_extend_single_run() -> None:
+    deliverer, wakes = make_deliverer(), iter((50.0, 100.0, None))
+
+    async def read(_: Any) -> float | None:
+        deliverer.context.clock.now = lambda: 50.0
+        return next(wakes)
+
+    deliverer.database.read = read
+    assert not await deliverer.run_until_idle(60.0)
+
+
 async def test_iteration_waits_for_requests_in_flight() -> None:
     deliverer = make_deliverer()
     assert not await deliverer._run_once()
@@ -353,3 +394,47 @@ async def test_shutdown_releases_unsent_requests() -> None:
     await deliverer.drain()
     (entry,) = deliverer.database.writes
     assert [(result.flight.pair, result.what) for result in entry["results"]] == [(7, SendResult.WAIT)]
+
+
+async def test_shutdown_waits_until_canceled_requests_have_ended(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("medmost.sync.outbound.deliver.DRAIN_SECONDS", 0.0)
+    deliverer, hanging = make_deliverer(), asyncio.create_task(asyncio.Event().wait())
+    deliverer._in_flight.add(hanging)
+    async with asyncio.timeout(10):
+        await deliverer.drain()
+    assert hanging.cancelled()
+
+
+# ---------------------------------------------------------------- unexpected exceptions in a claim
+@pytest.mark.parametrize(
+    ("selections", "capacities"),
+    [([[1], [2], [3], [4]], [5, 1, 1, 1, 5]), ([[1], [], [4]], [5, 1, 1, 5])],
+    ids=["all are still due", "the rest is no longer due"],
+)
+async def test_deliveries_of_failed_claim_are_claimed_one_by_one(
+    selections: list[list[int]], capacities: list[int]
+) -> None:
+    deliverer, remaining = make_deliverer(), iter([[1, 2, 3], *selections])
+    write = deliverer.database.write
+
+    async def select(work: Any) -> Any:
+        result, pair_ids = await write(work), next(remaining)
+        deliverer._on_taken(pair_ids)
+        if len(pair_ids) > 1:
+            raise ZeroDivisionError
+        return result
+
+    deliverer.database.write = select
+    for _ in capacities:
+        await deliverer._commit(5)
+    assert [entry["capacity"] for entry in deliverer.database.writes] == capacities
+
+
+async def test_exception_that_involves_no_delivery_is_raised() -> None:
+    async def fail(_: Any) -> None:
+        raise ZeroDivisionError
+
+    deliverer = make_deliverer()
+    deliverer.database.write = fail
+    with pytest.raises(ZeroDivisionError):
+        await deliverer._commit(5)

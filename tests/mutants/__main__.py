@@ -141,7 +141,7 @@ DEDICATED_TESTS = {
 }
 """Sync modules whose own tests must cover every branch, except those of `FEATURE_TESTS`."""
 FEATURE_TESTS = {
-    "ingest": ("restored_systems", "isolation", "horizon"),
+    "ingest": ("restored_systems", "isolation", "horizon", "unchanged_records"),
     "find_pair": ("restored_systems", "swaps"),
     "claim": ("create_search", "isolation", "swaps"),
     "deliver": ("isolation",),

@@ -12,8 +12,11 @@ import pytest
 
 from medmost.domain.errors import Transient
 from medmost.domain.reassignment import detach_record
-from medmost.domain.record import BOTH, Observation, Side
+from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
+from medmost.store import rollback, settings
+from medmost.store.controls import brakes
 from medmost.store.records.links import patient_index
+from medmost.sync.inbound.find_pair import _is_same_occurrence, is_for_other_patient
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
@@ -68,6 +71,13 @@ def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int) -> 
     bench.synced_policy()
     bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(pair, 0)))
     assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", None)]
+
+
+def test_origin_id_of_a_lost_pair_stops_sending(bench: Bench) -> None:
+    """rule: rollback-stops-sending"""
+    bench.database.write_sync(lambda tx: settings.set_setting(tx, rollback.SKIPPED_IDS, "[[99, 99]]"))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(99, 0)))
+    assert [stop.detail for stop in bench.database.read_sync(brakes.active)] == ["origin:unknown"]
 
 
 def test_copy_edited_before_it_is_read_is_matched_by_origin_id(bench: Bench) -> None:
@@ -213,6 +223,36 @@ def test_only_a_version_newer_than_the_latest_tombstone_revives_a_record(bench: 
         bench.receive(msgspec.structs.replace(alive, version=version, doc=doc))
         pair_counts.append(len(bench.rows()))
     assert pair_counts == [0, 0, 0, 1]
+
+
+# ---------------------------------------------------------------- records of different patients
+def test_result_with_the_number_of_another_patients_result_is_a_duplicate(bench: Bench) -> None:
+    """The first result releases its number only when it is deleted (rule: swaps-make-way)."""
+    fields = bench.users.new_fields("result", NUMBER)
+    for ref, patient in (("1", NUMBER), ("2", OTHER_NUMBERS[0])):
+        doc = bench.users.document("result", E, fields | {"policy_number": patient})
+        bench.receive(Observation(side=E, kind="result", ref=ref, version=1, doc=doc))
+    assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None), ("2", "duplicate")]
+
+
+@pytest.mark.parametrize(
+    ("kind", "number", "is_other"),
+    [("visit", OTHER_NUMBERS[0], True), ("visit", None, False), ("policy", OTHER_NUMBERS[0], False)],
+)
+def test_only_personal_record_with_a_known_patient_can_belong_to_another(
+    bench: Bench, kind: str, number: str | None, is_other: bool
+) -> None:
+    """A policy with a different number may only have been renumbered."""
+    fields = bench.users.new_fields(kind, NUMBER)
+    stored, observed = (
+        Observation(side=E, kind=kind, ref="1", version=1, doc=bench.users.document(kind, E, values))
+        for values in (fields, fields | {"policy_number": number})
+    )
+    bench.receive(stored)
+    row, record = bench.row, bench.context.map_observation(observed)
+    assert is_other is bench.database.write_sync(
+        lambda tx: is_for_other_patient(UnitOfWork(tx, bench.context, "test"), row, record)
+    )
 
 
 # ---------------------------------------------------------------- previous policy numbers
@@ -363,6 +403,28 @@ def test_booking_after_a_cancellation_is_a_separate_visit(
     assert len(bench.rows()) == visits
 
 
+@pytest.mark.parametrize(
+    ("observed", "stored", "has_baseline", "previous_ref", "same"),
+    [
+        ("cancelled", "cancelled", False, None, True),
+        ("cancelled", "rejected", False, None, False),
+        ("arrived", "rejected", True, None, False),  # medmost wrote the rejection back
+        ("arrived", "rejected", False, None, True),
+        ("arrived", "rejected", True, "deleted", True),  # the baseline may come from the deleted record
+        ("rejected", "arrived", True, None, True),
+    ],
+)
+def test_visit_that_this_system_rejected_matches_none_of_its_records(
+    bench: Bench, observed: str, stored: str, has_baseline: bool, previous_ref: str | None, same: bool
+) -> None:
+    pair = Pair(id=1, kind="visit")
+    pair.gosuslugi.now = {"status": stored}
+    pair.gosuslugi.settled = {"status": stored} if has_baseline else None
+    pair.emias.ref = previous_ref
+    observation, reading = visit(bench, E, "e", status=observed), Reading({"status": observed})
+    assert _is_same_occurrence(bench.context.kind("visit"), pair, observation, reading) is same
+
+
 @pytest.mark.parametrize("copy", [None, "booked", "arrived"])
 def test_canceled_visit_is_not_a_duplicate_of_the_next_booking(bench: Bench, copy: str | None) -> None:
     """One system has both visits and reports the new one first. The patient may already have arrived."""
@@ -410,6 +472,15 @@ def test_moved_visit_and_its_copy_are_paired_in_any_order(bench: Bench, order: s
     for ref in order:
         bench.receive(observations[ref])
     assert refs(bench) == [("a", "2")]
+
+
+@pytest.mark.parametrize("order", ["a12", "12a"])
+def test_successor_with_the_same_key_is_no_longer_a_duplicate(bench: Bench, order: str) -> None:
+    for ref in order:
+        bench.receive(visit(bench, G if ref == "a" else E, ref))
+    assert bench.rows()[1].pair.hold == "duplicate"
+    bench.receive(moved_away(bench))
+    assert (refs(bench), bench.row.pair.hold) == ([("a", "2")], None)
 
 
 def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) -> None:

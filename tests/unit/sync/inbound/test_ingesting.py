@@ -19,10 +19,18 @@ from medmost.store.history import journal
 from medmost.store.records import cursors
 from medmost.store.records.cursors import CycleCounters
 from medmost.store.records.links import patient_index
-from medmost.sync.inbound.ingest import CITIZEN_REQUEST, REPAIR, WEBHOOK, ingest_list_page, ingest_mapped
+from medmost.sync.inbound.ingest import (
+    CITIZEN_REQUEST,
+    REPAIR,
+    WEBHOOK,
+    _mark_unknown_keys,
+    ingest_list_page,
+    ingest_mapped,
+)
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import Outcome
+from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import UNLINKED_PATIENT
 from simulation.stepped_world import CIPHER
@@ -236,6 +244,46 @@ def test_list_may_contain_deleted_records(bench: Bench) -> None:
     )
 
 
+def test_tombstone_with_stored_version_is_sampled_like_any_unchanged_record(bench: Bench) -> None:
+    g, _ = bench.synced_policy()
+    page = [msgspec.structs.replace(bench.systems[G].observation("policy", g), doc=None)]
+    result = bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll"))
+    assert (result.number, bench.row.state) == (0, "level")
+
+
+@pytest.mark.parametrize(
+    ("fields", "marked"),
+    [({}, False), ({"status": None}, False), ({"starts_at": None}, True)],
+    ids=["valid", "invalid with a key", "invalid without a key"],
+)
+def test_list_is_marked_if_the_key_of_a_record_is_unreadable(
+    bench: Bench, fields: dict[str, None], marked: bool
+) -> None:
+    """Any create could duplicate such a record (rule: look-before-repeat)."""
+    bench.receive(visit(bench, E, "1", **fields))
+    assert (bench.row.state == "invalid") is bool(fields)
+    assert bench.database.read_sync(lambda tx: cursors.has_unknown_keys(tx, "emias", "visit")) is marked
+
+
+def test_valid_record_without_a_key_does_not_mark_its_list(bench: Bench) -> None:
+    """The key of a custom kind can include an optional field."""
+    record = bench.context.map_observation(visit(bench, E, "1"))
+    record.key_index = None
+    bench.database.write_sync(lambda tx: _mark_unknown_keys(UnitOfWork(tx, bench.context, "test"), [record]))
+    assert not bench.database.read_sync(lambda tx: cursors.has_unknown_keys(tx, "emias", "visit"))
+
+
+@pytest.mark.parametrize(("version", "state"), [(1, "behind"), (2, "quarantined")])
+def test_other_person_is_a_mix_up_unless_the_version_is_older(bench: Bench, version: int, state: str) -> None:
+    """rule: patient-stays"""
+    doc = bench.users.document("policy", E, bench.users.new_fields("policy", NUMBER))
+    person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
+    other = doc | person | {"policyNumber": "7756410834100001"}
+    bench.receive(Observation(side=E, kind="policy", ref="e", version=2, doc=doc))
+    bench.receive(Observation(side=E, kind="policy", ref="e", version=version, doc=other))
+    assert bench.row.state == state
+
+
 def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None:
     """rule: patient-stays"""
     for version, patient in ((1, NUMBER), (2, "7756410834100001"), (3, NUMBER)):
@@ -263,6 +311,23 @@ def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
     assert bench.row.state == "behind"
     bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
     assert (bench.row.pair.emias.now or {})["room"] == "7"
+
+
+def test_known_visit_needs_no_link_once_patient_changes_it(bench: Bench) -> None:
+    bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
+    changed = msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2)
+    ingest_record(bench, changed, CITIZEN_REQUEST, asked=True)
+    assert (bench.row.pair.emias.now or {}).get("room") == "7"
+
+
+@pytest.mark.parametrize("patient", [NUMBER, UNLINKED_PATIENT])
+def test_new_visit_that_was_moved_is_indexed_and_stored_only_with_link(bench: Bench, patient: str) -> None:
+    """A reference to another visit excludes the record from the fast path."""
+    moved = visit(bench, E, "2", patient)
+    bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
+    assert (bench.row.pair.emias.now is not None) is (patient == NUMBER)
+    assert bench.row.patient_index == patient_index(CIPHER, patient)
+    assert bench.row.key_index == bench.context.map_observation(moved).key_index
 
 
 def test_visit_with_invalid_policy_number_is_reported_as_invalid(bench: Bench) -> None:

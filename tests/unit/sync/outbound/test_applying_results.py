@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -16,11 +17,13 @@ from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
+from medmost.store import settings
 from medmost.store.controls import stages
 from medmost.store.records import cursors
 from medmost.store.records.deliveries import Delivery, of_pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.inbound.restored_records import rescan_setting
 from medmost.sync.outbound.claim import claim
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.send import OutboundRequest, Outcome
@@ -297,6 +300,14 @@ def test_dropped_field_is_recorded_if_the_new_version_arrives_without_a_response
     assert bench.row.pair.emias.unkept == dropped_fields
 
 
+def test_field_dropped_from_create_is_not_an_edit(bench: Bench) -> None:
+    request = created(bench)
+    doc = {name: value for name, value in (request.doc or {}).items() if name != "email"}
+    returned = msgspec.structs.replace(response(bench, request), doc=doc)
+    apply_result(bench, request, SendResult.OK, seen=returned)
+    assert bench.row.pair.emias.unkept == ("email",)
+
+
 def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
     """A user may have cleared the field since the write (rule: unanswered-until-seen)."""
     request, returned = changed(bench, email=None)
@@ -569,6 +580,104 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
 
+# ---------------------------------------------------------------- restored systems
+BEFORE_RESTORE = datetime(2026, 1, 1, tzinfo=UTC)
+AFTER_RESTORE = BEFORE_RESTORE + timedelta(hours=1)
+
+
+def confirm_create(bench: Bench, request: OutboundRequest, stamp: datetime, version: int = 1) -> Observation:
+    """Apply a response with this modification time and return it."""
+    returned = msgspec.structs.replace(response(bench, request), version=version, stamp=stamp)
+    apply_result(bench, request, SendResult.OK, seen=returned)
+    return returned
+
+
+def phone_update(bench: Bench) -> OutboundRequest:
+    bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)1111111")
+    bench.poll_policies(G)
+    return claimed(bench)
+
+
+def test_created_record_may_reuse_id_of_lost_record(bench: Bench) -> None:
+    """rule: restored-system"""
+    confirm_create(bench, created(bench), BEFORE_RESTORE)
+    bench.enter(G, "7756410834100001")
+    bench.poll_policies(G)
+    confirm_create(bench, claimed(bench), AFTER_RESTORE)
+    assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [(None, None), ("made", None)]
+
+
+def test_update_response_without_new_version_is_not_a_restore(bench: Bench) -> None:
+    stored = confirm_create(bench, created(bench), BEFORE_RESTORE)
+    request = phone_update(bench)
+    returned = msgspec.structs.replace(stored, doc=request.doc, stamp=AFTER_RESTORE)
+    apply_result(bench, request, SendResult.OK, seen=returned)
+    assert not bench.database.read_sync(lambda tx: settings.setting(tx, rescan_setting(E)))
+    assert counter(bench, "delivered") == 2
+
+
+def test_tombstone_from_before_restore_does_not_apply_to_update(bench: Bench) -> None:
+    """rule: restored-system"""
+    request = created(bench)
+    bench.receive(Observation(side=E, kind="policy", ref="made", version=5, doc=None))
+    stored = confirm_create(bench, request, BEFORE_RESTORE, version=6)
+    apply_result(bench, phone_update(bench), SendResult.SEEN, seen=msgspec.structs.replace(stored, version=1))
+    request = claimed(bench)
+    returned = msgspec.structs.replace(stored, version=2, doc=request.doc, stamp=AFTER_RESTORE)
+    apply_result(bench, request, SendResult.OK, seen=returned)
+    assert (bench.row.pair.emias.presence, bench.row.pair.emias.version) == (Presence.HERE, 2)
+
+
+@pytest.mark.parametrize(
+    ("again", "polled", "version"), [(False, False, 1), (True, False, 2), (False, True, 3)]
+)
+def test_older_version_is_a_restore_only_if_read_after_stored_version(
+    bench: Bench, again: bool, polled: bool, version: int
+) -> None:
+    """Otherwise, it may be a delayed response (rule: restored-system)."""
+    stored = confirm_create(bench, created(bench), BEFORE_RESTORE, version=2)
+    request = msgspec.structs.replace(phone_update(bench), again=again)
+    if polled:
+        bench.receive(msgspec.structs.replace(stored, version=3))
+    apply_result(bench, request, SendResult.SEEN, seen=msgspec.structs.replace(stored, version=1))
+    assert bench.row.pair.emias.version == version
+
+
+@pytest.mark.parametrize(
+    ("difference", "retained"),
+    [
+        ({}, False),
+        ({"op": "delete"}, True),
+        ({"again": False}, True),
+        ({"ended": False}, True),
+        ({"read_first": False}, True),
+    ],
+)
+def test_expired_update_of_lost_record_is_discarded(
+    bench: Bench, difference: dict[str, Any], retained: bool
+) -> None:
+    """A pending write would prevent a repair from creating the record again (rule: restored-system)."""
+    expired = {"again": True, "ended": True, "read_first": True}
+    apply_result(bench, msgspec.structs.replace(changed(bench)[0], **expired | difference), SendResult.SEEN)
+    assert waiting(bench) == (DeliveryState.WAITING, WaitReason.MISSING)
+    assert (bench.row.pair.emias.sent is not None) is retained
+
+
+@pytest.mark.parametrize(("again", "reason"), [(False, WaitReason.MISSING), (True, WaitReason.UNANSWERED)])
+def test_update_of_missing_record_is_retried(bench: Bench, again: bool, reason: WaitReason) -> None:
+    """The update stays unconfirmed only if an earlier attempt may have arrived."""
+    apply_result(bench, msgspec.structs.replace(changed(bench)[0], again=again), SendResult.NOTHING)
+    assert waiting(bench) == (DeliveryState.WAITING, reason)
+    assert (bench.row.pair.emias.sent is not None) is again
+
+
+def test_persistently_missing_record_requires_review(bench: Bench) -> None:
+    request, _ = changed(bench)
+    set_attempts(bench, 8, WaitReason.MISSING)
+    apply_result(bench, request, SendResult.NOTHING)
+    assert (bench.row.pair.refused, waiting(bench)) == ("emias not_found", None)
+
+
 # ---------------------------------------------------------------- waits
 @pytest.mark.parametrize("again", [False, True])
 @pytest.mark.parametrize("what", ["unready", "unreachable"])
@@ -580,6 +689,14 @@ def test_unsent_first_attempt_is_discarded(bench: Bench, what: str, again: bool)
     else:
         apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
     assert (bench.row.pair.emias.sent is not None) is again
+
+
+@pytest.mark.parametrize("search_first", [False, True])
+def test_unsent_create_needs_search_only_if_it_did_before(bench: Bench, search_first: bool) -> None:
+    """rule: look-before-repeat"""
+    request = msgspec.structs.replace(created(bench), search_first=search_first)
+    apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
+    assert bench.row.pair.emias.create_sent is search_first
 
 
 @pytest.mark.parametrize(("arrived", "seconds"), [(False, 10.0), (True, 320.0)])
@@ -753,6 +870,39 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
     ended = visit(bench, G, "h", "7756410834100001", status="cancelled")
     bench.receive(msgspec.structs.replace(ended, version=2))
     assert ("gosuslugi", "due") in bench.due()
+
+
+@pytest.mark.parametrize(
+    ("target", "op", "state"), [(G, "put", "behind"), (G, "create", "refused"), (E, "put", "refused")]
+)
+def test_only_move_in_portal_treats_duplicate_as_taken_slot(
+    bench: Bench, target: Side, op: str, state: str
+) -> None:
+    """Another visit of the same patient may be about to leave the slot (rule: swaps-make-way)."""
+    bench.poll_both("visit")
+    if op == "put":
+        for side in (G, E):
+            bench.receive(visit(bench, side, "a"))
+    moved = visit(bench, target.other, "a", **bench.users.time_slot())
+    bench.receive(msgspec.structs.replace(moved, version=2))
+    (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, target, 1)).requests
+    apply_result(bench, request, SendResult.REFUSED, error=rejection("duplicate"))
+    assert (request.op, bench.row.state) == (op, state)
+
+
+@pytest.mark.parametrize(("tries", "state"), [(1, "behind"), (10, "refused")])
+def test_wait_for_key_of_moving_record_is_limited(bench: Bench, tries: int, state: str) -> None:
+    """rule: swaps-make-way"""
+    bench.poll_both("visit")
+    for side in (G, E):
+        bench.receive(visit(bench, side, "a"))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "a", **bench.users.time_slot()), version=2))
+    bench.receive(visit(bench, E, "b"))
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+    set_attempts(bench, tries, WaitReason.TWIN)
+    create = next(request for request in requests if request.op == "create")
+    apply_result(bench, create, SendResult.REFUSED, error=rejection("duplicate"))
+    assert bench.rows()[1].state == state
 
 
 # ---------------------------------------------------------------- children of missing records

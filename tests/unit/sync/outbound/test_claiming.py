@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +17,7 @@ from medmost.domain.states import Hold, SendResult
 from medmost.domain.traffic.bulkheads import Bulkheads, SlotsSnapshot
 from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
-from medmost.store import settings
+from medmost.store import rollback, settings
 from medmost.store.controls import brakes, held_changes, stages
 from medmost.store.controls.brakes import BrakeRow
 from medmost.store.history import journal
@@ -343,7 +344,9 @@ def lose_request(bench: Bench) -> None:
     bench.commit_results()
 
 
-@pytest.mark.parametrize("meanwhile", ["nothing", "source deleted", "pair held", "visit cancelled"])
+@pytest.mark.parametrize(
+    "meanwhile", ["nothing", "source deleted", "pair held", "visit cancelled", "disputed"]
+)
 def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile: str) -> None:
     """rule: look-before-repeat"""
     visits(bench, 1)
@@ -355,6 +358,8 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
         bench.systems[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
     elif meanwhile == "pair held":
         edit_pair(bench, lambda row: setattr(row.pair, "hold", Hold.QUARANTINED))
+    elif meanwhile == "disputed":
+        edit_pair(bench, lambda row: setattr(row.pair, "disputed", True))
     bench.poll_both("visit")
     bench.clock.at += 60.0
     (claimed,) = claims(bench)
@@ -362,6 +367,44 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
     sent = bench.row.pair.emias.sent
     assert sent is not None
     assert (sent.until > bench.clock.at) is (meanwhile == "nothing")  # the retry extends the deadline
+
+
+@pytest.mark.parametrize(("seconds", "read_only"), [(60.0, True), (61.0, False)])
+def test_lost_create_is_not_retried_after_record_expires(
+    bench: Bench, seconds: float, read_only: bool
+) -> None:
+    visits(bench, 1)
+    lose_request(bench)
+    edit_pair(bench, lambda row: setattr(row, "expires_at", bench.clock.at + seconds))
+    bench.clock.at += 60.0
+    assert [claimed.only_look for claimed in claims(bench)] == [read_only]
+
+
+@pytest.mark.parametrize("personal", [False, True])
+def test_time_of_each_attempt_is_recorded_only_for_personal_records(bench: Bench, personal: bool) -> None:
+    if personal:
+        visits(bench, 1)
+    else:
+        bench.enter(G)
+        bench.poll_policies()
+    for _ in range(2):
+        assert len(claims(bench)) == 1
+        sent = bench.row.pair.emias.sent
+        assert sent is not None
+        assert sent.at == (int(bench.clock.at) if personal else 0)
+        bench.clock.at += bench.context.lease + 1.0
+
+
+@pytest.mark.parametrize("op", ["create", "put"])
+def test_only_create_skips_incarnations_lost_in_rollback(bench: Bench, op: str) -> None:
+    if op == "create":
+        bench.enter(G)
+    else:
+        bench.edit(G, bench.synced_policy()[0], "phone", "+7(910)1111111")
+    bench.poll_policies()
+    bench.database.write_sync(lambda tx: settings.set_setting(tx, rollback.MIN_INCARNATION, "100"))
+    assert [claimed.op for claimed in claims(bench)] == [op]
+    assert bench.row.pair.emias.incarnation == (100 if op == "create" else 1)
 
 
 def test_lost_create_never_overwrites_user_record(due: Bench) -> None:
@@ -450,6 +493,88 @@ def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
         )
         due.clock.at += 600.0
     assert keys[0] == keys[1]
+
+
+# ---------------------------------------------------------------- reads before a write
+MODIFIED_AT = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+def portal_claims(bench: Bench) -> list[OutboundRequest]:
+    return bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
+
+
+def new_result(bench: Bench) -> None:
+    """Create one EMIAS result that is missing from Gosuslugi."""
+    bench.systems[E].put(
+        "result", bench.users.document("result", E, bench.users.new_fields("result", NUMBER))
+    )
+    bench.poll_both("result")
+
+
+@pytest.mark.parametrize("tries", [0, 1])
+def test_only_first_attempt_of_create_skips_search(bench: Bench, tries: int) -> None:
+    """rule: look-before-repeat"""
+    new_result(bench)
+    query = "UPDATE delivery SET attempts = ?, reason = ?"
+    bench.database.write_sync(lambda tx: tx.execute(query, (tries, WaitReason.AT_WORK.value)))
+    assert [claimed.search_first for claimed in portal_claims(bench)] == [bool(tries)]
+
+
+def test_create_without_search_is_checked_for_another_patient(bench: Bench) -> None:
+    """rule: patient-stays"""
+    new_result(bench)
+    edit_pair(bench, lambda row: (row.pair.emias.now or {}).update(policy_number="7756410834100001"))
+    assert (portal_claims(bench), bench.row.state) == ([], "quarantined")
+
+
+def portal_update(bench: Bench, kind: str, ref: str, field: str) -> OutboundRequest:
+    """Change a field of a synchronized record in EMIAS, and return the update for Gosuslugi."""
+    mapping = bench.context.mappings[kind]
+    fields = {rule.name: rule.example for rule in mapping.rule.fields} | {"policy_number": NUMBER}
+    for side, version, changes in ((G, 1, {}), (E, 1, {}), (E, 2, {field: "Новое"})):
+        doc = mapping.write(side, fields | changes, None)
+        bench.receive(Observation(side=side, kind=kind, ref=ref, version=version, doc=doc, stamp=MODIFIED_AT))
+    (claimed,) = portal_claims(bench)
+    assert claimed.op == "put"
+    return claimed
+
+
+@pytest.mark.parametrize(
+    ("kind", "field", "ref", "read_first"),
+    [
+        ("visit", "room", "a", True),
+        ("policy", "insurer_name", "7", True),
+        ("policy", "insurer_name", "a", False),
+        ("organization", "short_name", "7", False),
+    ],
+)
+def test_record_is_read_first_if_its_id_may_belong_to_another_patient(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, kind: str, field: str, ref: str, read_first: bool
+) -> None:
+    """rule: restored-system"""
+    monkeypatch.setitem(bench.context.mappings, "organization", load_mappings()["organization"])
+    bench.database.write_sync(lambda tx: stages.set_stage(tx, "organization", "full"))
+    claimed = portal_update(bench, kind, ref, field)
+    assert (claimed.read_first, claimed.modified_ms) == (read_first, MODIFIED_AT.timestamp() * 1000)
+
+
+def test_record_emulated_by_channel_is_not_read_first(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(bench.context.mappings, "visit", load_mappings()["visit"].with_kind(channel="fer"))
+    claimed = portal_update(bench, "visit", "a", "room")
+    assert (claimed.read_first, claimed.modified_ms, claimed.names_other_patient) == (False, None, None)
+
+
+def test_update_can_detect_document_of_another_patient(bench: Bench) -> None:
+    """rule: patient-stays"""
+    claimed = portal_update(bench, "visit", "a", "room")
+    other = bench.users.document("visit", G, bench.users.new_fields("visit", "7756410834100001"))
+    assert claimed.names_other_patient is not None
+    assert [claimed.names_other_patient(doc) for doc in (claimed.base or {}, other)] == [False, True]
+
+
+def test_create_has_no_stored_patient_to_compare(bench: Bench) -> None:
+    visits(bench, 1)
+    assert [claimed.names_other_patient for claimed in claims(bench)] == [None]
 
 
 # ---------------------------------------------------------------- history rows

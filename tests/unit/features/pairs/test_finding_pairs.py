@@ -17,6 +17,7 @@ from medmost.store import rollback, settings
 from medmost.store.controls import brakes
 from medmost.store.records.links import patient_index
 from medmost.sync.inbound.find_pair import _is_same_occurrence, is_for_other_patient
+from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
@@ -481,6 +482,18 @@ def test_successor_with_the_same_key_is_no_longer_a_duplicate(bench: Bench, orde
     assert bench.rows()[1].pair.hold == "duplicate"
     bench.receive(moved_away(bench))
     assert (refs(bench), bench.row.pair.hold) == ([("a", "2")], None)
+
+
+def test_surviving_policy_of_a_merged_patient_is_no_longer_a_duplicate(bench: Bench) -> None:
+    """A FHIR server links the replaced record to the survivor, which has the same number."""
+    g, e = bench.synced_policy()
+    replaced = bench.systems[E].observation("policy", e)
+    bench.receive(msgspec.structs.replace(replaced, ref="survivor", origin=None))
+    assert bench.rows()[1].pair.hold == "duplicate"
+    record = bench.context.map_observation(msgspec.structs.replace(replaced, version=2))
+    record.moved_to = "survivor"
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], act="poll"))
+    assert (refs(bench), bench.row.pair.hold) == ([(g, "survivor")], None)
 
 
 def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) -> None:

@@ -516,6 +516,16 @@ def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
     assert sorted(booked) == [("emias", "invalid", 1), ("emias", "unchanged", 1), ("gosuslugi", "behind", 1)]
 
 
+def test_records_left_out_of_a_page_are_counted_as_unchanged(bench: Bench) -> None:
+    left_out = {(E, "policy"): 3, (E, "visit"): 0}
+    bench.database.write_sync(
+        lambda tx: ingest_list_page(tx, bench.context, [], act="poll", unchanged=left_out)
+    )
+    query = "SELECT kind, account, count FROM books"
+    counters = bench.database.read_sync(lambda tx: tx.execute(query).fetchall())
+    assert sorted(counters) == [("policy", "detected", 3), ("policy", "unchanged", 3)]
+
+
 def test_observed_create_needs_no_read_back_after_lost_response(bench: Bench) -> None:
     """The record is observed both before and after the response is lost (rule: unanswered-until-seen)."""
     bench.enter(G)

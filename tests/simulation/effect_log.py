@@ -85,6 +85,7 @@ class EffectLog:
     """(ref, field) -> the number of submitted decisions that medmost has not rejected."""
     renamed: dict[str, str] = field(default_factory=dict)  # old policy number -> new number
     released_at: float = float("inf")  # when a release renamed a field
+    old_schema_read_at: float = float("-inf")  # the last read of a policy that had the field's old name
     # Policies that lost the renamed field before medmost could detect the rename.
     lost_in_release: set[str] = field(default_factory=set)
     keys: dict[tuple[str, str, str], set[Any]] = field(default_factory=lambda: defaultdict(set))
@@ -345,7 +346,10 @@ class EffectLog:
             and (effect.before or {}).get(RARE_FIELD[side])
             and not (effect.after or {}).get(RARE_FIELD[side])
         ):
-            if side == "emias" and 0 <= effect.requested_at - self.released_at <= RELEASE_GRACE_SECONDS:
+            just_released = 0 <= effect.requested_at - self.released_at <= RELEASE_GRACE_SECONDS
+            # The response to that read can be delayed too.
+            was_checked = effect.requested_at - self.old_schema_read_at <= RELEASE_GRACE_SECONDS + MAX_LATENCY
+            if side == "emias" and just_released and was_checked:
                 self.lost_in_release.add(effect.ref)
             else:
                 self.problems.append(

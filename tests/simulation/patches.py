@@ -168,7 +168,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "sync/outbound/send.py",
         "    if schema_check is not None and (request.base is not None or request.read_first):\n",
         "    if False:\n",
-        forced_faults=("rare field renamed",),
+        forced_faults=("field renamed during a write",),
     ),
     Mistake(
         "deliver",

@@ -170,6 +170,8 @@ class SimTransport:
             writes_field = request.method == "PUT" and RARE_FIELD["emias"].encode() in (request.body or b"")
             if writes_field and not system.renames_field and triggers(RENAMED_DURING_WRITE, 1.0):
                 self.simulation.release()
+            if classify_request(request)[:2] == ("read", "policies") and not system.renames_field:
+                self.simulation.log.old_schema_read_at = self.loop.now
 
     def _error_response(self, request: HttpRequest, fault: str | None) -> Reply | None:
         """Return an error response for a fault that prevents the system from handling the request."""

@@ -338,7 +338,9 @@ class ConditionCoverage:
                 self.seconds[test],
             )
 
-        for test in sorted(candidates, key=priority):
+        # Ignore the tests of other modules, so that the result does not depend on which modules are run.
+        files = {Path(name).stem.removeprefix("test_") for name in TESTS_BY_MODULE[module]}
+        for test in sorted((test for test in candidates if self.files[test] in files), key=priority):
             if total_seconds < seconds:
                 selected.append(test)
                 total_seconds += self.seconds[test]

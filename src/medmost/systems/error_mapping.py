@@ -112,6 +112,17 @@ def unreachable_error(side: Side, cause: str) -> Transient:
     )
 
 
+def missing_api_error(side: Side, status: int) -> Transient:
+    """Return the error for a request that a gateway rejected because the system's API is not behind it."""
+    return Transient(
+        "MM-SYS-UNREACHABLE",
+        _("the API of {system} is not available at the configured address (status {status})").format(
+            system=system_title(side), status=status
+        ),
+        arrived=False,
+    )
+
+
 def lost_response_error(side: Side, cause: str) -> Transient:
     """Return the error for a request that was sent but got no complete response. It may have taken effect."""
     return Transient(

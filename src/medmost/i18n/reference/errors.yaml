@@ -1463,10 +1463,10 @@ systems:
   codes:
     MM-SYS-UNREACHABLE:
       en:
-        - The connection failed. The request was not sent.
+        - The connection failed, or a gateway responded instead of the API. The request did not reach the system.
         - medmost retries automatically. See [System outages](recovery.md#a-system-is-down).
       ru:
-        - Не удалось установить соединение. Запрос не отправлен.
+        - Не удалось установить соединение, или вместо API ответил шлюз. Запрос не дошёл до системы.
         - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#система-недоступна).
     MM-SYS-CERTIFICATE:
       en:

@@ -34,6 +34,7 @@ from medmost.systems.error_mapping import (
 )
 from medmost.systems.health import HealthView
 from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.gateway import health_check
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.settings import SystemSettings
 from medmost.systems.signing.signer import Signer
@@ -83,6 +84,7 @@ class DeclarativeSystem:
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
         self._health_view = HealthView(http, tokens, lists.their_time, signer)
+        http.set_health_check(self._probe_request)
 
     def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
         clock = self._http.clock
@@ -331,7 +333,8 @@ class DeclarativeSystem:
         await self._http.call(call)
 
     async def probe(self) -> Health:
-        return await self._health_view.after(self._probe_request())
+        with health_check():
+            return await self._health_view.after(self._probe_request())
 
     async def _probe_request(self) -> None:
         """Make one authenticated request, which also records the server time."""

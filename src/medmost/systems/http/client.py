@@ -6,7 +6,7 @@ import asyncio
 import codecs
 import logging
 import secrets
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from datetime import datetime
 from string import punctuation
 from typing import Any, Protocol
@@ -21,6 +21,7 @@ from medmost.domain.traffic.rate_limits import Breaker
 from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError
+from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, may_be_from_gateway
 from medmost.systems.http.limits import TASK_DEADLINE, CallLimits, Operation
 from medmost.systems.http.record_filter import parse_records
 from medmost.systems.http.tokens import TokenManager
@@ -148,6 +149,12 @@ class HttpClient:
         self._tokens: TokenManager | None = None
         self._token_header: str | None = None
         self._uses_token_placeholder = False
+        self._api_check: ApiCheck | None = None
+        self._api_missing = False  # since the last success, a gateway has responded instead of the system
+
+    def set_health_check(self, probe: Callable[[], Awaitable[None]]) -> None:
+        """Use `probe` to verify that the API is available whenever a rejection may come from a gateway."""
+        self._api_check = ApiCheck(probe)
 
     def set_headers(self, headers: Mapping[str, str]) -> None:
         """Set the headers that are sent with every request."""
@@ -180,14 +187,34 @@ class HttpClient:
         """
         if call.until > (task_deadline := TASK_DEADLINE.get()):
             call = msgspec.structs.replace(call, until=task_deadline)
+        response = await self._send_authenticated(call)
+        if response.status in GATEWAY_STATUSES and await self._is_from_gateway(call, response):
+            self._api_missing, self.reachable = True, False
+            raise error_mapping.missing_api_error(self.side, response.status)
+        return self.check_response(call, response)
+
+    async def _send_authenticated(self, call: Call) -> SystemResponse:
         if call.operation == "auth" or self._tokens is None:
-            return self.check_response(call, await self._send(call, None))
+            return await self._send(call, None)
         token = self._tokens.ready() or await self._await_token(self._tokens.token(), call.until)
         response = await self._send(call, token)
         if response.status == 401 or self._is_session_expired(response):
             new_token = await self._await_token(self._tokens.replace(token), call.until)
             response = await self._send(call, new_token)
-        return self.check_response(call, response)
+        return response
+
+    async def _is_from_gateway(self, call: Call, response: SystemResponse) -> bool:
+        """Return whether a rejection cannot be attributed to the system, because its API is unavailable."""
+        if self._api_check is None:
+            return False
+        body, status = _decode_json(response.body), response.status
+        if not may_be_from_gateway(status, body, self._parse_error(status, body).code):
+            return False
+        if call.operation == "auth":  # the endpoint must exist, but status 400 rejects the credentials
+            return status != 400
+        if IN_HEALTH_CHECK.get():
+            return status not in call.ok
+        return not await self._api_check.responds(call.until)
 
     def _is_session_expired(self, response: SystemResponse) -> bool:
         return self._response_rules is not None and self._response_rules.session_over(
@@ -270,6 +297,9 @@ class HttpClient:
         healthy = response is not None and (
             response.status < 500 or (response.status == 500 and call.reads_one_record)
         )
+        if response is not None and self._api_missing:
+            self._api_missing = response.status >= 300
+            healthy = healthy and response.status not in GATEWAY_STATUSES
         was_closed = breaker.state(now) == "closed"
         breaker.record(healthy, now)
         self.gate.ended(call.operation, response is not None and healthy and response.status != 429)

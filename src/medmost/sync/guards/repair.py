@@ -14,8 +14,8 @@ import msgspec
 
 from medmost.domain.merge import merge
 from medmost.domain.pairing import reset_side
-from medmost.domain.record import BOTH, Pair, Side
-from medmost.domain.states import Presence
+from medmost.domain.record import BOTH, Pair, Side, SideState
+from medmost.domain.states import DeliveryState, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
@@ -93,22 +93,27 @@ def repair_pairs(
 
 def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
     pair, kind = row.pair, work.context.kind(row.pair.kind)
-    lost = [
-        side
-        for side in task.lost
-        if pair.side(side).presence == Presence.HERE and pair.side(side).sent is None
-    ]
+    lost = [side for side in task.lost if _can_reset(pair.side(side), work.now)]
     for side in lost:
         if pair.side(side.other).presence == Presence.HERE:
             if (ref := pair.side(side).ref) is not None:  # a restored system can give this ID to a new record
                 work.bind(pair.kind, side, ref, None)
             reset_side(pair, side)
+            delivery = work.delivery(pair.id, side)
+            if delivery is not None and delivery.state != DeliveryState.IN_FLIGHT:
+                work.drop_delivery(pair.id, side)  # the create must not inherit a backoff or a dead letter
     merged = merge(pair, kind)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:
         discard_baseline(pair, unresolved)
     if unresolved or lost:
         replan(work, row)
+
+
+def _can_reset(state: SideState, now: float) -> bool:
+    """Return whether a side has a record and no write that could still be applied."""
+    sent = state.sent
+    return state.presence == Presence.HERE and (sent is None or (sent.op != "create" and now >= sent.until))
 
 
 def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:

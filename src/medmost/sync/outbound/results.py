@@ -294,8 +294,9 @@ def _handle_read_back(
     kind = work.context.kind(request.kind)
     state = pair.side(side)
     if observed is None:  # the record may still exist (rule: absence-is-no-delete)
-        if request.op == "put" and request.again and request.ended and request.read_first:
-            # A restore may have lost the record. A repair can create it again only if no write is pending.
+        if request.op == "put" and request.again and request.ended:
+            # A restore may have lost the record. A delete stays unconfirmed, because its tombstone would
+            # otherwise count as a user's deletion (rule: own-delete-is-nobodys).
             assert state.sent is not None
             pairing.record_late_values(state, state.sent.fields)
             _handle_missing_target(work, row, request, delivery)

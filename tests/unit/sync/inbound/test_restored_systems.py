@@ -243,11 +243,8 @@ async def test_new_visit_of_the_same_patient_is_not_taken_for_a_move(env: Memory
     assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked"), (ANNA, 10, "booked")]
 
 
-@pytest.mark.parametrize("status", ["booked", "cancelled"])
-async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, status: str) -> None:
-    ref = env.emias.put("visit", visit(E, ANNA, 9))
-    await env.synchronize()
-    restore = env.gosuslugi.back_up()
+async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
+    """Move a visit in EMIAS, and plan to delete and recreate its copy as in a swap."""
 
     def make_way(tx) -> None:
         work = UnitOfWork(tx, env.context, "test")
@@ -259,6 +256,14 @@ async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, sta
     env.emias.put("visit", visit(E, ANNA, 10), ref)
     await env.engine.pollers[E].poll_once("visit")
     await env.database.write(make_way)
+
+
+@pytest.mark.parametrize("status", ["booked", "cancelled"])
+async def test_replaced_copy_is_held_if_a_restore_revives_it(env: MemoryEnv, status: str) -> None:
+    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    await env.synchronize()
+    restore = env.gosuslugi.back_up()
+    await move_and_replace_copy(env, ref)
     await env.synchronize()
     assert [write.op for write in env.gosuslugi.written("visit")] == ["create", "delete", "create"]
     restore()
@@ -288,6 +293,26 @@ async def test_lost_record_is_repaired_despite_an_unconfirmed_update(tmp_path: P
         clock.at += 60
         await env.engine.deliverers[G].run_until_idle(0.0)
         assert [fields["room"] for fields in records(env, G, "visit")] == ["12"]
+
+
+@pytest.mark.parametrize("expired", [True, False])
+async def test_lost_record_is_repaired_once_its_unconfirmed_delete_expires(tmp_path: Path, expired) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, systems=both_systems(), clock=clock) as env:
+        await register_patients(env)
+        restore = env.gosuslugi.back_up()
+        ref = env.emias.put("visit", visit(E, ANNA, 9))
+        await env.synchronize()
+        await move_and_replace_copy(env, ref)
+        env.gosuslugi.drop_responses()
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        restore()
+        clock.at += env.context.lease + 1 if expired else 1
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        await audit_and_repair(env)
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        assert visits(env, G) == ([(ANNA, 10, "booked")] if expired else [])
+        assert visits(env, E) == [(ANNA, 10, "booked")]
 
 
 async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryEnv) -> None:

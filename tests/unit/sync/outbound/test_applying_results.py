@@ -650,7 +650,7 @@ def test_older_version_is_a_restore_only_if_read_after_stored_version(
         ({"op": "delete"}, True),
         ({"again": False}, True),
         ({"ended": False}, True),
-        ({"read_first": False}, True),
+        ({"read_first": False}, False),
     ],
 )
 def test_expired_update_of_lost_record_is_discarded(

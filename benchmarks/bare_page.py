@@ -110,14 +110,14 @@ class BarePage:
                 "ge", (row[COLUMN_INDEX["g_body"]], row[COLUMN_INDEX["e_body"]]), strict=True
             )
         )
-        e.now = {
-            **(e.now or {}),
-            **{name: value for name, value in remote_fields.items() if value != e.now[name]},
+        e.current = {
+            **(e.current or {}),
+            **{name: value for name, value in remote_fields.items() if value != e.current[name]},
         }
         pending = {
             name: value
-            for name, value in e.now.items()
-            if value != g.now.get(name) and value != e.settled.get(name)
+            for name, value in e.current.items()
+            if value != g.current.get(name) and value != e.baseline.get(name)
         }
         changes = {
             "state": "behind" if pending else "level",

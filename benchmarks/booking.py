@@ -55,7 +55,7 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
     with tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder:
         channels = dict.fromkeys(("organization", "schedule", "slot", "visit"), "fer")
         mappings = with_channels(load_mappings(), channels)  # type: ignore[arg-type]  # str, not the channel type
-        context = Context(mappings, Cipher(os.urandom(32)), books=True)
+        context = Context(mappings, Cipher(os.urandom(32)), booking_enabled=True)
         database = await SqliteDatabase(Path(folder) / "state.db").open()
         await database.write(lambda tx: stages.set_stage(tx, "visit", "full"))
         doctors = await _fill(context, database, size.state)
@@ -104,7 +104,7 @@ async def _fill(context: Context, database: SqliteDatabase, slots: int) -> list[
     for kind, records in records_by_kind.items():
         for start in range(0, len(records), 1000):
             page = context.map_page(_observations(context, kind, records[start : start + 1000], start))
-            await database.write(lambda tx, page=page: ingest_mapped(tx, context, page, act="bench"))  # type: ignore[misc]  # lambda defaults are untyped
+            await database.write(lambda tx, page=page: ingest_mapped(tx, context, page, action="bench"))  # type: ignore[misc]  # lambda defaults are untyped
     return doctors
 
 

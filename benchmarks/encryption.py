@@ -22,7 +22,12 @@ def encryption(size: Size, wanted: Wanted) -> Iterator[Row]:
     for number, fields in enumerate(policies(size.records)):
         doc = mapping.write(Side.EMIAS, fields, None)
         state = SideState(
-            ref=str(number), version=1, presence="here", packed_doc=packed(doc), now=fields, settled=fields
+            ref=str(number),
+            version=1,
+            presence="here",
+            packed_doc=packed(doc),
+            current=fields,
+            baseline=fields,
         )
         bodies.append(msgspec.msgpack.encode(state))
     cipher, patient, aes = Cipher(os.urandom(32)), os.urandom(16), AESGCM(os.urandom(32))

@@ -149,7 +149,7 @@ def changed(doc: Doc, round_number: int) -> Observation:
 async def delivered(app: App, changes: Sequence[Observation]) -> float:
     """Ingest and deliver the changes. Return the seconds spent on delivery, up to the last commit."""
     mapped = [app.context.map_observation(change) for change in changes]
-    await app.database.write(lambda tx: ingest_mapped(tx, app.context, mapped, act="bench"))
+    await app.database.write(lambda tx: ingest_mapped(tx, app.context, mapped, action="bench"))
     started = time.perf_counter()
     await app.engine.deliverers[Side.EMIAS].run_until_idle()
     elapsed = time.perf_counter() - started

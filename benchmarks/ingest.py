@@ -58,7 +58,7 @@ async def _ingest(context: Context, database: SqliteDatabase, page: Sequence[Obs
         side_page = [observation for observation in page if observation.side is side]
         if side_page:
             await database.write(
-                lambda tx, side_page=side_page: ingest_list_page(tx, context, side_page, act="bench")
+                lambda tx, side_page=side_page: ingest_list_page(tx, context, side_page, action="bench")
             )  # type: ignore[misc]  # untyped lambda default
     return time.perf_counter() - started
 

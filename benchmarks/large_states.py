@@ -116,7 +116,7 @@ class _State:
                     self.context.mappings["policy"], side, records[start : start + batch_size]
                 )
                 await self.database.write(
-                    lambda tx, page=page: ingest_list_page(tx, self.context, page, act="bench")  # type: ignore[misc]  # untyped lambda default
+                    lambda tx, page=page: ingest_list_page(tx, self.context, page, action="bench")  # type: ignore[misc]  # untyped lambda default
                 )
             if copies:
                 await self.database.write(partial(_copy, count=batch_size, copies=copies))
@@ -125,7 +125,7 @@ class _State:
         """Ingest a page of changes and return the CPU seconds per record."""
         changes = changed_at_emias(self.context, page, version)
         started = time.process_time()
-        await self.database.write(lambda tx: ingest_list_page(tx, self.context, changes, act="bench"))
+        await self.database.write(lambda tx: ingest_list_page(tx, self.context, changes, action="bench"))
         return (time.process_time() - started) / len(page)
 
     async def claim(self, _: list[Fields], __: int) -> float:

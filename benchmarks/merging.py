@@ -18,15 +18,15 @@ def merging(size: Size, wanted: Wanted) -> Iterator[Row]:
     in_sync = [_pair(number, fields) for number, fields in enumerate(policies(size.records), 1)]
     changed = deepcopy(in_sync)
     for pair in changed:
-        assert pair.emias.now is not None
-        pair.emias.now["insurer_name"] = "АО «Другая»"
+        assert pair.emias.current is not None
+        pair.emias.current["insurer_name"] = "АО «Другая»"
     for name, pairs in (("merge.level", in_sync), ("merge.changed", changed)):
         if not wanted(name):
             continue
         medians = in_turns(
             size.rounds,
             lambda pairs=pairs: [merge(pair, kind) for pair in pairs],  # type: ignore[misc]  # lambda defaults are untyped
-            lambda pairs=pairs: [pair.gosuslugi.now == pair.emias.now for pair in pairs],  # type: ignore[misc]  # as above
+            lambda pairs=pairs: [pair.gosuslugi.current == pair.emias.current for pair in pairs],  # type: ignore[misc]  # as above
         )
         yield rates(name, "records/s", len(pairs), *medians)
 
@@ -37,8 +37,8 @@ def _pair(number: int, fields: dict[str, object]) -> Pair:
             ref=str(number),
             version=1,
             presence="here",
-            now=deepcopy(fields),
-            settled=deepcopy(fields),
+            current=deepcopy(fields),
+            baseline=deepcopy(fields),
         )
 
     return Pair(id=number, kind="policy", gosuslugi=side(), emias=side())

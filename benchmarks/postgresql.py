@@ -89,7 +89,7 @@ async def _measure_ingest(url: str, size: Size) -> list[Row]:
                 context.map_observation(observation)
                 for observation in observations(context.mappings["policy"], side, batch)
             ]
-            await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, act="bench"))  # type: ignore[misc]  # untyped lambda default
+            await database.write(lambda tx, mapped=mapped: ingest_mapped(tx, context, mapped, action="bench"))  # type: ignore[misc]  # untyped lambda default
     bare.fill()
     ids = dict(await database.read(lambda tx: tx.execute("SELECT e_ref, id FROM pair").fetchall()))
     rng, versions = Random(1), iter(range(2, 1000))
@@ -101,7 +101,7 @@ async def _measure_ingest(url: str, size: Size) -> list[Row]:
         changes = page()
         started = time.perf_counter()
         mapped = [context.map_observation(observation) for observation in changes]
-        await database.write(lambda tx: ingest_mapped(tx, context, mapped, act="bench"))
+        await database.write(lambda tx: ingest_mapped(tx, context, mapped, action="bench"))
         return time.perf_counter() - started
 
     async def minimal() -> float:
@@ -222,7 +222,7 @@ async def _change_all(app: App, docs: Sequence[Doc], round_number: int, page_siz
     mapped = [app.context.map_observation(changed(doc, round_number)) for doc in docs]
     pages = [mapped[start : start + page_size] for start in range(0, len(mapped), page_size)]
     await app.database.write(
-        lambda tx: [ingest_mapped(tx, app.context, batch, act="bench") for batch in pages]
+        lambda tx: [ingest_mapped(tx, app.context, batch, action="bench") for batch in pages]
     )
 
 

@@ -99,7 +99,7 @@ def wait_for_port(port: int, process: subprocess.Popen[bytes]) -> None:
 class _MemoryVault(dict[str, bytes | None]):
     """An in-memory secret store."""
 
-    def turn(self, name: str) -> None:
+    def renewal_lease(self, name: str) -> None:
         """Return no lock, because no other process renews these secrets."""
 
     async def load(self, name: str) -> bytes | None:

@@ -137,17 +137,19 @@ class System:
         records = root + "/{collection:[a-z]+}"
         token = {"accessTkn": "city", "expiresIn": 86400, "access_token": "city", "expires_in": 86400}
         application = web.Application(client_max_size=2**24)
-        application.add_routes([
-            web.get("/esia-rs/{rest:.*}", _constant(token)),
-            web.post("/oauth/token", _constant(token | {"token_type": "Bearer"})),
-            web.post(f"{root}/subscriptions", _constant({})),
-            web.post(f"{records}{separator}search", self._search),
-            web.post(f"{records}{separator}batch", self._write_batch),
-            web.get(records, self._list),
-            web.post(records, self._write),
-            web.get(records + r"/r{id:\d+}", self._read),
-            web.put(records + r"/r{id:\d+}", self._write),
-        ])  # fmt: skip
+        application.add_routes(
+            [
+                web.get("/esia-rs/{rest:.*}", _constant(token)),
+                web.post("/oauth/token", _constant(token | {"token_type": "Bearer"})),
+                web.post(f"{root}/subscriptions", _constant({})),
+                web.post(f"{records}{separator}search", self._search),
+                web.post(f"{records}{separator}batch", self._write_batch),
+                web.get(records, self._list),
+                web.post(records, self._write),
+                web.get(records + r"/r{id:\d+}", self._read),
+                web.put(records + r"/r{id:\d+}", self._write),
+            ]
+        )
         return application
 
     def _collection(self, request: web.Request) -> Collection:

@@ -67,7 +67,7 @@ class App:
     notifier: Notifier
     wakeup: Wakeup
     metrics: Metrics
-    pulse: Throughput
+    throughput: Throughput
     mapping_hash: str
     subscribe: Subscribe
     drafts: DraftBuilder
@@ -78,12 +78,12 @@ class App:
     conflict_signatures: dict[int, str] = field(default_factory=dict)
     """The cached grouping key of each open conflict (see `features.conflicts.grouping`)."""
     key_rotation_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
-    agreed: LiveSettings = field(init=False)
-    amended: AmendedMappings = field(init=False)
+    live_settings: LiveSettings = field(init=False)
+    amended_mappings: AmendedMappings = field(init=False)
 
     def __post_init__(self) -> None:
-        self.amended = AmendedMappings(self.context, self.database)
-        self.agreed = LiveSettings(self.config, self.engine, self.amended)
+        self.amended_mappings = AmendedMappings(self.context, self.database)
+        self.live_settings = LiveSettings(self.config, self.engine, self.amended_mappings)
 
     def renew_secrets(self, config: Config) -> None:
         """Switch all components to the secrets in `config`."""
@@ -129,7 +129,7 @@ async def connect_exchanges(
         msgspec.structs.replace(gosuslugi, **changes),
         msgspec.structs.replace(emias, **changes),
         TokenStore(database, context.cipher, leaders),
-        among=lambda: leaders.delivering,
+        process_count=lambda: leaders.delivery_process_count,
         files=systems_of(config),
         known=partial(up_to_date_refs, database, Side.GOSUSLUGI),
         events=status_events(config, context, database),

@@ -165,8 +165,8 @@ async def _build(config: Config, clock: StoreClock | None) -> App:
 async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     """Apply the changes to limit overrides, stages, mappings and rules since the last start."""
     config, context, database = app.config, app.context, app.database
-    await app.agreed.check()
-    await app.amended.check()
+    await app.live_settings.check()
+    await app.amended_mappings.check()
     await _set_initial_stages(app)
     await database.write(lambda tx: apply_horizons(tx, context))
     await check_mapping_versions(context, database, reads=rereads)
@@ -185,7 +185,7 @@ def _build_context(
         deadline=config.deliver.deadline,
         lease=config.deliver.deadline * LEASE_IN_DEADLINES,
         limits=limits_of(config),
-        keep=RetentionPeriods(
+        retention=RetentionPeriods(
             journal=config.keep.journal,
             decided=config.keep.decided,
             proposals=config.keep.proposals,
@@ -194,10 +194,10 @@ def _build_context(
         ),
         horizons=horizons_of(config.horizon, mappings),
         ages=AgeLimits(config.legal.own_consent_age, config.legal.representation_end_age),
-        grace=config.gate.grace,
-        set_aside=frozenset(config.gate.set_aside),
+        entry_grace_seconds=config.gate.grace,
+        ignored_entry_fields=frozenset(config.gate.set_aside),
         writer=database.writer,
-        books=config.systems.gosuslugi.channels.get("visit") == "fer",
+        booking_enabled=config.systems.gosuslugi.channels.get("visit") == "fer",
         own_members={side: own_members(system.record) for side, system in systems_of(config).items()},
     )
 
@@ -250,12 +250,12 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
             config.deliver.in_flight, system_settings.gosuslugi.in_flight, system_settings.emias.in_flight
         ),
         subscribe=subscribe,
-        told=write_metrics_callback(metrics, throughput, context.clock),
-        count_pass=poll_metrics_callback(metrics, throughput),
-        lookout=EnvironmentGuard(
+        on_results=write_metrics_callback(metrics, throughput, context.clock),
+        on_poll=poll_metrics_callback(metrics, throughput),
+        environment_guard=EnvironmentGuard(
             context, database, systems, canaries_of(config, context.mappings), config.environment.name
         ),
-        alarm=config.poll.alarm,
+        stale_grace_seconds=config.poll.alarm,
         queue=queue,
         leaders=leaders,
     )
@@ -274,7 +274,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
             if secrets[side] != side_settings.webhook_secret:
                 secrets[side] = side_settings.webhook_secret
                 receivers[side].renew_secret(side_settings.webhook_secret)
-                engine.presence.subscribe_again(side)
+                engine.outage_monitor.subscribe_again(side)
 
     return App(
         config=config,
@@ -287,7 +287,7 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
         notifier=create_notifier(config, database, context),
         wakeup=wakeup,
         metrics=metrics,
-        pulse=throughput,
+        throughput=throughput,
         mapping_hash=mappings_digest,
         subscribe=subscribe,
         drafts=drafts,
@@ -312,7 +312,9 @@ async def _connect(
         signer = signer_from_settings(settings)
         registration = None
         if settings.remd.url:
-            registration = Registration(context, database, drafts.shelf, remd_client(config), apply_result)
+            registration = Registration(
+                context, database, drafts.dictionary_cache, remd_client(config), apply_result
+            )
         emias = systems[Side.EMIAS] if settings.remd.documents == "emias" else None
         if emias is not None and not isinstance(emias, HandsOverDocuments):
             raise Fatal(
@@ -382,9 +384,9 @@ def write_metrics_callback(
     def count(outcomes: list[Outcome]) -> None:
         now = clock.now()
         for outcome in outcomes:
-            request = outcome.flight
-            metrics.written(request.side.value, request.kind, outcome.what)
-            if outcome.what == "ok":
+            request = outcome.request
+            metrics.written(request.side.value, request.kind, outcome.result)
+            if outcome.result == "ok":
                 metrics.delivered(request.side.value, request.kind, now - request.first_at)
                 throughput.record_write(request.side.value, now, now - request.first_at)
             elif outcome.error is not None:

@@ -143,8 +143,8 @@ def _reason(row: PairRow) -> str:
             for problem in pair.emias.problems
         )
         return "; ".join(dict.fromkeys(reasons))
-    if pair.refused:
-        return localized(_("rejected by Gosuslugi: ")) + pair.refused.partition(": ")[2]
+    if pair.rejection:
+        return localized(_("rejected by Gosuslugi: ")) + pair.rejection.partition(": ")[2]
     if row.state == PairState.NO_CONSENT:
         return localized(_("no patient with a linked policy"))
     if row.state == PairState.BEHIND:

@@ -383,10 +383,10 @@ def run_checks(gosuslugi: str, emias: str, linked: Collection[str], edits: Itera
     checked, missing = find_lost(portal, clinic, edits)
     writes = sum(effect["client"] != "person" for snapshot in (portal, clinic) for effect in snapshot.effects)
     return {
-        "apart": find_differences(portal, clinic, linked),
-        "doubled": find_duplicates(portal) + find_duplicates(clinic),
+        "differences": find_differences(portal, clinic, linked),
+        "duplicates": find_duplicates(portal) + find_duplicates(clinic),
         "lost": missing,
-        "followed": checked,
+        "verified_actions": checked,
         "writes": writes,
     }
 
@@ -403,7 +403,7 @@ def main() -> int:
     edits = [json.loads(line) for line in args.acts.read_text().splitlines()] if args.acts else []
     report = run_checks(args.gosuslugi, args.emias, set(args.linked.read_text().split()), edits)
     sys.stdout.write(json.dumps(report, ensure_ascii=False, indent=1) + "\n")
-    return 1 if report["apart"] or report["doubled"] or report["lost"] else 0
+    return 1 if report["differences"] or report["duplicates"] or report["lost"] else 0
 
 
 if __name__ == "__main__":

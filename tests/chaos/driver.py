@@ -14,8 +14,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from chaos.blows import FaultCounts, Workers, inject_fault
 from chaos.checker import run_checks
+from chaos.faults import FaultCounts, Workers, inject_fault
 from chaos.servers import Engines
 from support.e2e.every_fault import cancel_visits
 from support.e2e.kills import TrackedChange, inject_faults, make_tracked_changes
@@ -40,15 +40,22 @@ class Verdict:
 
     @property
     def errors(self) -> list[str]:
-        return [*self.faults.errors, *self.report["lost"], *self.report["doubled"], *self.report["apart"]]
+        return [
+            *self.faults.errors,
+            *self.report["lost"],
+            *self.report["duplicates"],
+            *self.report["differences"],
+        ]
 
     def __str__(self) -> str:
-        lost, doubled, differing = (len(self.report[name]) for name in ("lost", "doubled", "apart"))
+        lost, duplicates, differences = (
+            len(self.report[name]) for name in ("lost", "duplicates", "differences")
+        )
         return (
-            f"{self.faults}; {self.report['writes']} writes, {self.report['followed']} acts followed by "
-            f"value; {lost} lost, "
-            f"{doubled} doubled, {differing} apart {self.sync_seconds:.0f} s after calm; "
-            f"{self.seconds:.0f} s in all"
+            f"{self.faults}; {self.report['writes']} writes, "
+            f"{self.report['verified_actions']} user actions verified; "
+            f"{lost} lost, {duplicates} duplicated, {differences} out of sync "
+            f"{self.sync_seconds:.0f} s after the last fault; {self.seconds:.0f} s in total"
         )
 
 
@@ -124,8 +131,8 @@ async def _wait_until_in_sync(
         urls = (systems.urls["gosuslugi"], systems.urls["emias"])
         verdict.report = await asyncio.to_thread(run_checks, *urls, set(linked), checker_edits)
         verdict.sync_seconds = time.monotonic() - started
-        remaining = len(verdict.report["apart"]) + len(verdict.report["lost"])
-        if not remaining or verdict.report["doubled"] or timeout.expired(remaining):
+        remaining = len(verdict.report["differences"]) + len(verdict.report["lost"])
+        if not remaining or verdict.report["duplicates"] or timeout.expired(remaining):
             if remaining:
                 verdict.waiting = await _diagnostics(systems)
             return

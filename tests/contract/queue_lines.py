@@ -109,12 +109,12 @@ class QueueHarness:
     async def relays_once(self) -> None:
         """Publish the due deliveries to the broker without consuming them."""
         if self.queue is not None:
-            await self.relay(self.queue).turn(SIDE)
+            await self.relay(self.queue).publish_due(SIDE)
 
     async def relay_dies(self, *, sent: bool) -> None:
         if self.queue is not None:
             with pytest.raises(Killed):
-                await self.relay(Dying(self.queue, sent=sent)).turn(SIDE)
+                await self.relay(Dying(self.queue, sent=sent)).publish_due(SIDE)
 
     @asynccontextmanager
     async def works(self, *, relays: bool = True) -> AsyncIterator[None]:

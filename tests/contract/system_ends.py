@@ -39,7 +39,7 @@ class MemoryVault:
     def __init__(self) -> None:
         self.secrets: dict[str, bytes | None] = {}
 
-    def turn(self, name: str) -> None:
+    def renewal_lease(self, name: str) -> None:
         """Return no lease, because no other process renews these tokens."""
 
     async def load(self, name: str) -> bytes | None:

@@ -60,7 +60,7 @@ async def app(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[A
         CONFIG, journal=JournalSettings(key=key.decode()), references={"journal.key": "file:journal.pem"}
     )
     async with memory_env(
-        tmp_path, database=database, clock=clock, keep=RetentionPeriods(journal=30)
+        tmp_path, database=database, clock=clock, retention=RetentionPeriods(journal=30)
     ) as here:
         application = app_of(here, tmp_path, config)
         await write_months(application, clock)

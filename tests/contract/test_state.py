@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
-from medmost.domain.record import Pair, Sent, Side, SideState, Wanted, packed
+from medmost.domain.record import Pair, PendingDecision, Sent, Side, SideState, packed
 from medmost.domain.states import PairState, Presence
 from medmost.features.assignments import store as assignments
 from medmost.store import retention, settings
@@ -68,8 +68,18 @@ def row(id_: int, key: bytes | None, **overrides: object) -> PairRow:
 
 
 def due(pair: int, side: Side = Side.EMIAS, rank: int = 0, **overrides: object) -> Delivery:
-    defaults = {"kind": "policy", "rank": rank, "state": "due", "token": 0, "attempts": 0, "first_at": 0.0,
-            "not_before": 0.0, "lease_until": None, "reason": "", "correlation": ""}  # fmt: skip
+    defaults = {
+        "kind": "policy",
+        "rank": rank,
+        "state": "due",
+        "token": 0,
+        "attempts": 0,
+        "first_at": 0.0,
+        "not_before": 0.0,
+        "lease_until": None,
+        "reason": "",
+        "correlation": "",
+    }
     return Delivery(pair=pair, side=side.value, **{**defaults, **overrides})  # type: ignore[arg-type]  # test data
 
 
@@ -141,19 +151,19 @@ async def test_pair_round_trips(state: Database) -> None:
         id=7,
         kind="policy",
         hold="duplicate",
-        refused="no",
-        unsure=["f"],
-        wanted={"g": Wanted("z", [Side.EMIAS])},
+        rejection="no",
+        review_fields=["f"],
+        pending_decisions={"g": PendingDecision("z", [Side.EMIAS])},
         gosuslugi=SideState(
             ref="g1",
             version=3,
             presence="here",
             packed_doc=packed({"F": ["a", 1, None]}),
-            now={"f": "a"},
-            settled={"f": "a"},
+            current={"f": "a"},
+            baseline={"f": "a"},
             sent=sent,
             incarnation=2,
-            late={"f": ["c"]},
+            late_values={"f": ["c"]},
         ),
         emias=SideState(ref="e1", version=9, presence="gone"),
     )
@@ -168,7 +178,9 @@ async def test_postgresql_stores_full_bodies_for_previous_release(state: Databas
     if isinstance(state, PostgresqlDatabase):
         state._writing.connection().execute("COMMENT ON TABLE alembic_version IS '0016'")
     saved = row(1, b"a")
-    saved.pair.emias = SideState(ref="e1", version=1, presence="here", now={"f": "a"}, settled={"f": "a"})
+    saved.pair.emias = SideState(
+        ref="e1", version=1, presence="here", current={"f": "a"}, baseline={"f": "a"}
+    )
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
 
     def read_baseline(tx: Transaction) -> Any:
@@ -178,12 +190,12 @@ async def test_postgresql_stores_full_bodies_for_previous_release(state: Databas
     on_server = isinstance(state, PostgresqlDatabase)
     assert await state.read(read_baseline) == ({"f": "a"} if on_server else None)
     loaded = await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])[1])
-    assert loaded.pair.emias.settled == {"f": "a"}
+    assert loaded.pair.emias.baseline == {"f": "a"}
 
 
 async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
     saved = row(1, b"a", patient_index=b"patient")
-    saved.pair.gosuslugi.now, saved.pair.emias.now = {"f": "a"}, {"f": "a"}
+    saved.pair.gosuslugi.current, saved.pair.emias.current = {"f": "a"}, {"f": "a"}
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
 
     async def change(value: str, patient: bytes) -> set[str]:
@@ -191,13 +203,13 @@ async def test_unchanged_body_is_not_rewritten(state: Database) -> None:
 
         def update(tx: Transaction) -> None:
             loaded = pairs.by_ids(tx, CIPHER, [1])[1]
-            loaded.pair.emias.now, loaded.patient_index = {"f": value}, patient
+            loaded.pair.emias.current, loaded.patient_index = {"f": value}, patient
             pairs.save(tx, CIPHER, [loaded])
 
         before = await state.read(_bodies)
         await state.write(update)
         loaded = (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair
-        assert (loaded.gosuslugi.now, loaded.emias.now) == ({"f": "a"}, {"f": value})
+        assert (loaded.gosuslugi.current, loaded.emias.current) == ({"f": "a"}, {"f": value})
         return {name for name, blob in (await state.read(_bodies)).items() if blob != before[name]}
 
     assert await change("b", b"patient") == {"e"}
@@ -214,14 +226,14 @@ async def test_reverted_change_is_written(state: Database) -> None:
     def change_and_revert(tx: Transaction) -> None:
         loaded = pairs.by_ids(tx, CIPHER, [1])[1]
         for value in ("b", "a"):
-            loaded.pair.emias.now = {"f": value}
+            loaded.pair.emias.current = {"f": value}
             pairs.save(tx, CIPHER, [loaded])
 
     saved = row(1, b"a")
-    saved.pair.emias.now = {"f": "a"}
+    saved.pair.emias.current = {"f": "a"}
     await state.write(lambda tx: pairs.save(tx, CIPHER, [saved]))
     await state.write(change_and_revert)
-    assert (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair.emias.now == {"f": "a"}
+    assert (await state.read(lambda tx: pairs.by_ids(tx, CIPHER, [1])))[1].pair.emias.current == {"f": "a"}
 
 
 def change(tx: Transaction, values: dict[int, dict[str, Any]]) -> None:
@@ -327,7 +339,7 @@ async def test_existing_pair_is_saved_after_any_change(state: Database, changes:
 
     def change(tx: Transaction) -> PairRow:
         known = pairs.by_ids(tx, CIPHER, [1, 2])
-        known[1].pair.emias = SideState(ref="e1", version=7, now={"last_name": "Иванова"})
+        known[1].pair.emias = SideState(ref="e1", version=7, current={"last_name": "Иванова"})
         for name, value in changes.items():
             setattr(known[1], name, value)
         pairs.save(tx, CIPHER, known.values(), [1] if "key_index" in changes else [])
@@ -408,7 +420,7 @@ async def test_clock_rollback_shifts_only_earlier_rows(state: Database) -> None:
 async def test_clock_rollback_does_not_delay_republishing(state: Database) -> None:
     await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
     await state.write(lambda tx: deliveries.save(tx, [due(1)]))
-    await state.write(lambda tx: broker_marks.mark_published(tx, "emias", ["policy"], now=4000.0, most=1))
+    await state.write(lambda tx: broker_marks.mark_published(tx, "emias", ["policy"], now=4000.0, limit=1))
     await state.write(lambda tx: deliveries.clock_set_back(tx, 3000.0, now=1000.0, lease=60.0))
     assert await state.read(lambda tx: broker_marks.count_published(tx, "emias", 1029.0)) == 1
     assert await state.read(lambda tx: broker_marks.count_published(tx, "emias", 1031.0)) == 0
@@ -551,10 +563,19 @@ async def test_policies_of_one_person_share_their_numbers(state: Database) -> No
 
 
 def make_comparison(pair: int, verdict: str, **overrides: object) -> EntryComparison:
-    defaults = {"kind": "policy", "round": 1, "source": Side.EMIAS, "operation": "create", "fields": ("phone",
-            "sex"),
-            "organization": "1.2.643", "patient_index": b"p%d" % pair, "opened_at": 1.0, "due_at": 5.0,
-            "closed_at": None if verdict == "waiting" else 86400.0, "lag": float(pair)}  # fmt: skip
+    defaults = {
+        "kind": "policy",
+        "round": 1,
+        "source": Side.EMIAS,
+        "operation": "create",
+        "fields": ("phone", "sex"),
+        "organization": "1.2.643",
+        "patient_index": b"p%d" % pair,
+        "opened_at": 1.0,
+        "due_at": 5.0,
+        "closed_at": None if verdict == "waiting" else 86400.0,
+        "lag": float(pair),
+    }
     return EntryComparison(pair=pair, verdict=verdict, **{**defaults, **overrides})  # type: ignore[arg-type]  # test data
 
 

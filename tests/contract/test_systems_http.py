@@ -297,7 +297,7 @@ async def test_breaker_pauses_a_dead_system(side) -> None:
     assert isinstance(error, Transient)
     assert (error.code, error.arrived, error.retry_after) == ("MM-SYS-BREAKER", False, 5)
     assert len(script.requests) == 10
-    assert http.gate.state() == "open"
+    assert http.limits.state() == "open"
 
 
 async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
@@ -312,7 +312,7 @@ async def test_recovered_reads_let_writes_probe_immediately(side) -> None:
     assert (await capture_error(http, operation="write")).code == "MM-SYS-BREAKER"
     await http.call(call(operation="read", until=99))
     await http.call(call(operation="write", until=99))
-    assert http.gate.state() == "closed"
+    assert http.limits.state() == "closed"
 
 
 async def test_rejections_leave_breaker_closed(side) -> None:
@@ -320,7 +320,7 @@ async def test_rejections_leave_breaker_closed(side) -> None:
     http = system(side, script)
     for _ in range(50):
         assert isinstance(await capture_error(http), Refused)
-    assert http.gate.state() == "closed"
+    assert http.limits.state() == "closed"
 
 
 async def test_limit_waits_within_the_deadline(side) -> None:
@@ -400,7 +400,7 @@ async def test_retries_stay_within_budget_during_failures(side) -> None:
                 sent[purpose] += len(script.requests) - before
     assert sent["retry"] <= 0.1 * sum(sent.values()) + 10
     assert sent["sync"] > 200
-    assert http.gate.traffic.held_back > 0
+    assert http.limits.traffic.denied_retries > 0
 
 
 async def test_rate_limit_without_retry_after_doubles_delay(side) -> None:
@@ -453,9 +453,16 @@ async def test_a_shorter_wait_does_not_cut_a_longer_one(side) -> None:
 
 @pytest.mark.parametrize(
     ("header", "seconds"),
-    [("30", 30), ("0", 0), ("999999999999", 3600), ("Fri, 01 Jan 2100 00:00:00 GMT", 3600),
-     ("Mon, 01 Jan 2001 00:00:00 GMT", 0), ("soon", None), ("-5", None)],
-)  # fmt: skip
+    [
+        ("30", 30),
+        ("0", 0),
+        ("999999999999", 3600),
+        ("Fri, 01 Jan 2100 00:00:00 GMT", 3600),
+        ("Mon, 01 Jan 2001 00:00:00 GMT", 0),
+        ("soon", None),
+        ("-5", None),
+    ],
+)
 async def test_retry_after_is_validated_and_clamped(side, header: str, seconds: float | None) -> None:
     error = await capture_error(system(side, Script(make_response(503, Retry_After=header))))
     assert isinstance(error, Transient)

@@ -94,7 +94,7 @@ async def server(context: ssl.SSLContext | None) -> AsyncIterator[int]:
 
 
 async def fetch_status(port: int, *, proxy: str = "", password: str = "", ca: str = "") -> int:
-    transport = AiohttpTransport(connections=1, connect=3, way=connection_options(proxy, password, ca))
+    transport = AiohttpTransport(connections=1, connect=3, options=connection_options(proxy, password, ca))
     request = HttpRequest(method="GET", url=f"https://127.0.0.1:{port}/", headers={}, body=None, timeout=5)
     try:
         return (await transport(request)).status

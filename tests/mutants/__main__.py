@@ -60,11 +60,11 @@ ORACLE_TESTS = [
 RESTORE_TESTS = "unit/domain/test_restore_rules.py"
 TESTS_BY_MODULE = {
     "merge": ["unit/domain/test_merge.py", RESTORE_TESTS, *ORACLE_TESTS, "unit/domain/test_merge_laws.py"],
-    "pairing": [RESTORE_TESTS, "unit/domain/test_pairing_doubt.py", "unit/domain/test_pairing.py"],
+    "pairing": [RESTORE_TESTS, "unit/domain/test_unconfirmed_writes.py", "unit/domain/test_pairing.py"],
     "decisions": [
         "unit/features/conflicts/test_taking_back.py",
         RESTORE_TESTS,
-        "unit/domain/test_pairing_doubt.py",
+        "unit/domain/test_unconfirmed_writes.py",
         "unit/domain/test_pairing.py",
     ],
     "identity": ["unit/domain/test_consent_rules.py", "unit/domain/test_identity.py"],

@@ -65,7 +65,7 @@ def ingest(
         record = worker.context.map_observation(
             Observation(side=side, kind=kind, ref=ref, version=1, doc=doc)
         )
-        ingest_mapped(tx, worker.context, [record], act=WEBHOOK)
+        ingest_mapped(tx, worker.context, [record], action=WEBHOOK)
         return creates_by_key(tx)
 
     return work

@@ -201,9 +201,9 @@ async def test_migration_shares_the_rate_limit_with_workers(
     working = asyncio.create_task(worker.engine.leaders.run_until(stop, delivers=True))
     async with hold_run_lease(migrating, "migration", Migrate()):
         deadline = time.monotonic() + 30
-        while migrating.engine.leaders.delivering != 2 and time.monotonic() < deadline:
+        while migrating.engine.leaders.delivery_process_count != 2 and time.monotonic() < deadline:
             await asyncio.sleep(0.05)
-        assert migrating.engine.leaders.delivering == 2
+        assert migrating.engine.leaders.delivery_process_count == 2
     count = partial(leader.count_leases, beginning=leader.DELIVERY_LEASE_PREFIX, now=time.time())
     assert await two[0].read(count) == 1, "the worker gets the full rate limit back"
     stop.set()

@@ -283,7 +283,7 @@ class Process:
         """Handle an incoming webhook and pass the result to `callback`."""
 
         async def receive() -> None:
-            result = await self.receivers[side].take(headers, body)
+            result = await self.receivers[side].receive(headers, body)
             self.simulation.loop.schedule(0.0, callback, result)
 
         self.start_task(receive())
@@ -620,7 +620,13 @@ def _bodies(tx: sqlite3.Connection) -> dict[int, dict[str, Any]]:
 def _body(state: SideState) -> dict[str, Any]:
     """Return everything that is stored for one side of a pair."""
     sent = state.sent and [state.sent.doc, state.sent.fields, state.sent.source, state.sent.before]
-    return {"doc": state.doc, "now": state.now, "settled": state.settled, "late": state.late, "sent": sent}
+    return {
+        "doc": state.doc,
+        "now": state.current,
+        "settled": state.baseline,
+        "late": state.late_values,
+        "sent": sent,
+    }
 
 
 def _journal_states(tx: sqlite3.Connection) -> dict[int, list[str]]:

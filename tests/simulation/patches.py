@@ -54,8 +54,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "merge",
         "a field without a baseline counts as unchanged",
         "domain/merge.py",
-        "    if state.settled is None or name not in state.settled:\n        return True\n",
-        "    if state.settled is None or name not in state.settled:\n        return False\n",
+        "    if state.baseline is None or name not in state.baseline:\n        return True\n",
+        "    if state.baseline is None or name not in state.baseline:\n        return False\n",
     ),
     Mistake(
         "merge",
@@ -85,22 +85,22 @@ MISTAKES: tuple[Mistake, ...] = (
         "merge",
         "the read-only side is authoritative",
         "domain/merge.py",
-        "        result.add_write(authority.other, name, (pair.side(authority).now or {}).get(name))\n",
-        "        result.add_write(authority, name, (pair.side(authority.other).now or {}).get(name))\n",
+        "        result.add_write(authority.other, name, (pair.side(authority).current or {}).get(name))\n",
+        "        result.add_write(authority, name, (pair.side(authority.other).current or {}).get(name))\n",
         "results",
     ),
     Mistake(
         "merge",
         "matching fields get no baseline",
         "domain/merge.py",
-        "            baseline.update(zip(merged.level, map(current.get, merged.level), strict=True))\n",
-        "            baseline.update({name: current.get(name) for name in merged.level[:1]})\n",
+        "            baseline.update(zip(merged.in_sync, map(current.get, merged.in_sync), strict=True))\n",
+        "            baseline.update({name: current.get(name) for name in merged.in_sync[:1]})\n",
     ),
     Mistake(
         "merge",
         "a field missing from the schema counts as cleared",
         "sync/guards/schema_drift.py",
-        "    lost = _page_losses(work, where, profile, previous)\n",
+        "    lost = _page_losses(work, side_kind, profile, previous)\n",
         "    lost: list[tuple[MappedObservation, Loss]] = []\n",
         forced_faults=("rare field renamed",),
     ),
@@ -109,8 +109,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "deliver",
         "a create is retried without a search",
         "sync/outbound/send.py",
-        "    existing = await _find_existing(request, system, classify) if request.search_first else None\n    if existing is not None:\n        return existing\n    if request.only_look",
-        "    existing = None\n    if request.only_look",
+        "    existing = await _find_existing(request, system, classify) if request.search_first else None\n    if existing is not None:\n        return existing\n    if request.read_only",
+        "    existing = None\n    if request.read_only",
         forced_faults=("doubles", *3 * ("webhook lost",), *5 * ("no connection",), *20 * ("entered twice",)),
     ),
     Mistake(
@@ -134,7 +134,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "a response updates the baseline of all fields",
         "domain/pairing.py",
         "    for name in sent.fields:\n        set_baseline(state, name, reading.fields.get(name))\n",
-        "    other.settled = dict(other.now or {})\n    state.settled = dict(reading.fields)\n"
+        "    other.baseline = dict(other.current or {})\n    state.baseline = dict(reading.fields)\n"
         "    for name in sent.fields:\n        set_baseline(state, name, reading.fields.get(name))\n",
     ),
     Mistake(
@@ -151,7 +151,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "sync/outbound/claim.py",
         "        sent.until = work.now + work.context.lease\n",
         '        sent.until = work.now + work.context.lease\n        sent.key = f"{sent.key}-{claimed.token}"\n'
-        "        sent.origin = work.context.cipher.mark(pair.id, claimed.token)\n",
+        "        sent.origin = work.context.cipher.origin_id(pair.id, claimed.token)\n",
         "visits",
         ("doubles", "request arrives late", "request lost"),
     ),
@@ -174,16 +174,16 @@ MISTAKES: tuple[Mistake, ...] = (
         "deliver",
         "a field dropped by a write counts as cleared",
         "domain/pairing.py",
-        "    state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))\n",
-        "    return\n",
+        "        *(name for name in lost if name not in state.dropped_fields),\n",
+        "",
         forced_faults=("field renamed during a write",),
     ),
     Mistake(
         "deliver",
         "an accepted write counts as not sent",
         "sync/outbound/send.py",
-        "    if isinstance(response, Accepted):\n        return Outcome(flight=request, what=SendResult.ACCEPTED, accepted=response)\n",
-        "    if isinstance(response, Accepted):\n        return Outcome(flight=request, what=SendResult.NOTHING)\n",
+        "    if isinstance(response, Accepted):\n        return Outcome(request=request, result=SendResult.ACCEPTED, accepted=response)\n",
+        "    if isinstance(response, Accepted):\n        return Outcome(request=request, result=SendResult.NOTHING)\n",
         forced_faults=("accepts later",),
     ),
     Mistake(
@@ -199,13 +199,13 @@ MISTAKES: tuple[Mistake, ...] = (
         "deliver",
         "a timeout counts as success",
         "sync/outbound/results.py",
-        "    if not error.arrived and not request.again:\n        state = row.pair.side(request.side)\n",
+        "    if not error.arrived and not request.unconfirmed:\n        state = row.pair.side(request.side)\n",
         "    state, other = row.pair.side(request.side), row.pair.side(request.side.other)\n"
         '    if error.arrived and request.op == "put" and state.sent is not None:\n'
-        "        state.settled = {**(state.settled or {}), **state.sent.fields}\n"
-        "        other.settled = {**(other.settled or {}), **state.sent.source}\n"
+        "        state.baseline = {**(state.baseline or {}), **state.sent.fields}\n"
+        "        other.baseline = {**(other.baseline or {}), **state.sent.source}\n"
         "        state.sent = None\n"
-        "    if not error.arrived and not request.again:\n        state = row.pair.side(request.side)\n",
+        "    if not error.arrived and not request.unconfirmed:\n        state = row.pair.side(request.side)\n",
     ),
     Mistake(
         "deliver",
@@ -222,7 +222,7 @@ MISTAKES: tuple[Mistake, ...] = (
         "deliver",
         "Retry-After is ignored",
         "systems/http/client.py",
-        "            self.gate.back_off(call.operation, wait)\n",
+        "            self.limits.back_off(call.operation, wait)\n",
         "            pass\n",
         forced_faults=("429 with seconds", "429 with a date"),
     ),
@@ -662,15 +662,15 @@ MISTAKES: tuple[Mistake, ...] = (
         "store",
         "the journal contains policy numbers",
         "sync/pairs/unit_of_work.py",
-        '        line = {"act": self.act, **entry}\n',
-        '        line = {"act": self.act, "of": [(row.pair.emias.now or {}).get("policy_number") for row in changed], **entry}\n',
+        '        line = {"act": self.action, **entry}\n',
+        '        line = {"act": self.action, "of": [(row.pair.emias.current or {}).get("policy_number") for row in changed], **entry}\n',
     ),
     Mistake(
         "store",
         "the log contains record contents",
         "sync/pairs/unit_of_work.py",
         "        entry |= self.journal_fields\n",
-        '        entry |= self.journal_fields\n        __import__("structlog").get_logger().warning("written", of=[row.pair.emias.now for row in changed])\n',
+        '        entry |= self.journal_fields\n        __import__("structlog").get_logger().warning("written", of=[row.pair.emias.current for row in changed])\n',
     ),
     Mistake(
         "store",
@@ -683,8 +683,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "store",
         "deliveries are not counted",
         "sync/outbound/results.py",
-        '    row.seen[side.value] = work.now\n    work.count(side, request.kind, "delivered")\n',
-        "    row.seen[side.value] = work.now\n",
+        '    row.observed_at[side.value] = work.now\n    work.count(side, request.kind, "delivered")\n',
+        "    row.observed_at[side.value] = work.now\n",
     ),
     Mistake(
         "store",

@@ -49,7 +49,7 @@ def baseline_updated_for_all_fields(patch: Patch) -> None:
         original(pair, kind, target, response, reading)
         for side in BOTH:
             state = pair.side(side)
-            state.settled = dict(state.now or {})
+            state.baseline = dict(state.current or {})
 
     patch(pairing, "apply_write_response", faulty)
 
@@ -58,10 +58,10 @@ def baseline_not_updated_after_write(patch: Patch) -> None:
     original = pairing.apply_write_response
 
     def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
-        baselines = {side: dict(pair.side(side).settled or {}) for side in BOTH}
+        baselines = {side: dict(pair.side(side).baseline or {}) for side in BOTH}
         original(pair, kind, target, response, reading)
         for side in BOTH:
-            pair.side(side).settled = baselines[side]
+            pair.side(side).baseline = baselines[side]
 
     patch(pairing, "apply_write_response", faulty)
 
@@ -84,9 +84,9 @@ def result_applied_after_lease_lost(patch: Patch) -> None:
     original = results._apply_result
 
     def faulty(work: unit_of_work.UnitOfWork, outcome: Any, *extra: Any) -> None:
-        row = work.delivery(outcome.flight.pair, outcome.flight.side)
+        row = work.delivery(outcome.request.pair, outcome.request.side)
         if row is not None:
-            row.token, row.state = outcome.flight.token, DeliveryState.IN_FLIGHT
+            row.token, row.state = outcome.request.token, DeliveryState.IN_FLIGHT
         original(work, outcome, *extra)
 
     patch(results, "_apply_result", faulty)
@@ -102,7 +102,7 @@ def cursor_saved_before_page(patch: Patch) -> None:
             )
             await PausePoint("page", before=False)
             await self.database.write(
-                lambda tx, page=page: ingest.ingest_list_page(tx, self.context, page.observations, act=act)
+                lambda tx, page=page: ingest.ingest_list_page(tx, self.context, page.observations, action=act)
             )
 
     patch(poll.Poller, "_ingest_pages", faulty)
@@ -115,7 +115,7 @@ def own_write_treated_as_change(patch: Patch) -> None:
         names = list(pair.side(target).sent.fields)  # type: ignore[union-attr]  # set until the response is applied
         original(pair, kind, target, response, reading)
         for name in names:
-            pair.side(target).settled.pop(name, None)  # type: ignore[union-attr]  # set by the call above
+            pair.side(target).baseline.pop(name, None)  # type: ignore[union-attr]  # set by the call above
 
     patch(pairing, "apply_write_response", faulty)
 
@@ -238,8 +238,8 @@ def timeout_treated_as_success(patch: Patch) -> None:
     def faulty(work: unit_of_work.UnitOfWork, row: Any, request: Any, *extra: Any) -> None:
         state, other = row.pair.side(request.side), row.pair.side(request.side.other)
         if request.op == "put":
-            state.settled = {**(state.settled or {}), **state.sent.fields}
-            other.settled = {**(other.settled or {}), **state.sent.source}
+            state.baseline = {**(state.baseline or {}), **state.sent.fields}
+            other.baseline = {**(other.baseline or {}), **state.sent.source}
             state.sent = None
         original(work, row, request, *extra)
 
@@ -286,8 +286,8 @@ def synced_fields_written_again(patch: Patch) -> None:
 
     def faulty(pair: Pair, kind: Any) -> MergeResult:
         result = original(pair, kind)
-        for name in result.level:
-            result.add_write(Side.EMIAS, name, (pair.emias.now or {}).get(name))
+        for name in result.in_sync:
+            result.add_write(Side.EMIAS, name, (pair.emias.current or {}).get(name))
         return result
 
     patch(claim, "merge", faulty)

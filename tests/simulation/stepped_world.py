@@ -106,12 +106,12 @@ class SpacedClock(TickingClock):
 class SteppedPoller(Poller):
     """A poller that fetches records sequentially, because only a single coroutine can be stepped."""
 
-    async def backlog(self, refs: list[tuple[str, str]]) -> int:
+    async def read_records(self, refs: list[tuple[str, str]]) -> int:
         read = [await self.system.read(kind, ref) for kind, ref in refs]
         observations = [self.context.map_observation(record) for record in read if record is not None]
         return (
-            await self.database.write(lambda tx: ingest_mapped(tx, self.context, observations, act="read"))
-        ).number
+            await self.database.write(lambda tx: ingest_mapped(tx, self.context, observations, action="read"))
+        ).new_count
 
 
 @dataclass(eq=False)
@@ -239,8 +239,8 @@ class World:
         if not outcomes:
             return
         self.ledger.trace += [
-            f"    pair {outcome.flight.pair} {outcome.flight.op}→{outcome.flight.side}: "
-            f"{outcome.what} {getattr(outcome.error, 'code', '')}"
+            f"    pair {outcome.request.pair} {outcome.request.op}→{outcome.request.side}: "
+            f"{outcome.result} {getattr(outcome.error, 'code', '')}"
             for outcome in outcomes
         ]
         self.database.write_sync(lambda tx: results.apply_results(tx, self.context, outcomes, lambda: 0.5))

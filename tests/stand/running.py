@@ -38,14 +38,34 @@ class Names:
 
 NAMES: dict[SystemName, Names] = {
     "emias": Names(
-        "/api/v1", "items", "version", "updatedAt", "originId", "deletedAt", "updatedSince", "pageSize",
-        ":search", ":batch", "Idempotency-Key", "policyNumber",
+        "/api/v1",
+        "items",
+        "version",
+        "updatedAt",
+        "originId",
+        "deletedAt",
+        "updatedSince",
+        "pageSize",
+        ":search",
+        ":batch",
+        "Idempotency-Key",
+        "policyNumber",
     ),
     "gosuslugi": Names(
-        "/api/exchange/v1", "content", "редакция", "изменено", "внешнийИд", "удалено", "changedAfter", "size",
-        "/search", "/batch", "X-Request-Id", "Номер полиса",
+        "/api/exchange/v1",
+        "content",
+        "редакция",
+        "изменено",
+        "внешнийИд",
+        "удалено",
+        "changedAfter",
+        "size",
+        "/search",
+        "/batch",
+        "X-Request-Id",
+        "Номер полиса",
     ),
-}  # fmt: skip
+}
 
 
 @dataclass(slots=True)

@@ -129,7 +129,7 @@ class Harness:
             if observation is not None:
                 observations = [self.context.map_observation(observation)]
                 await self.database.write(
-                    lambda tx: ingest_mapped(tx, self.context, observations, act="webhook")
+                    lambda tx: ingest_mapped(tx, self.context, observations, action="webhook")
                 )
 
         self.run(_ignore_system_errors(ingest()))
@@ -185,7 +185,7 @@ class Harness:
         held = "SELECT kind, id FROM pair WHERE state IN ('ambiguous', 'quarantined')"
         for kind, id_ in self.query(lambda tx: tx.execute(held).fetchall()):
             row = self.query(lambda tx, id_=id_: pairs.by_ids(tx, CIPHER, [id_]))[id_]  # type: ignore[misc]  # lambda defaults are untyped
-            fields = row.pair.emias.now or row.pair.gosuslugi.now or {}
+            fields = row.pair.emias.current or row.pair.gosuslugi.current or {}
             key = [str(fields.get(name)) for name in MAPPINGS[kind].kind.key]
             try:
                 self.run(operate(self.app, "pairs.release", {"kind": kind, "key": "|".join(key)}))  # type: ignore[arg-type]  # as above

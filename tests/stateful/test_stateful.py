@@ -484,7 +484,7 @@ class SyncStateMachine(RuleBasedStateMachine):
         keys = set()
         for row in self.harness.query(lambda tx: pairs.by_ids(tx, CIPHER, ids)).values():
             for side in BOTH:
-                key = MAPPINGS[kind].kind.key_of(row.pair.side(side).now or {})
+                key = MAPPINGS[kind].kind.key_of(row.pair.side(side).current or {})
                 keys.add(key)
         return {key for key in keys if key is not None}
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import BOTH, Pair, Sent, Side, Wanted
+from medmost.domain.record import BOTH, Pair, PendingDecision, Sent, Side
 from support import merge_oracle as oracle
 from support.merge_oracle import UNSET, E, FieldResult, FieldState, G, Spec
 
@@ -221,9 +221,10 @@ class Bench:
                 plan.op == "put" and plan.fields == puts.get(side) for side, plan in merged.writes.items()
             )
             and merged.conflicts == conflicts
-            and [(decision.field, decision.winner, decision.lost) for decision in merged.decided] == decided
-            and (merged.overtaken, merged.foreign, merged.over) == (void, False, False)
-            and sorted(merged.level) == sorted(in_sync)
+            and [(decision.field, decision.winner, decision.losing_value) for decision in merged.decided]
+            == decided
+            and (merged.superseded, merged.foreign, merged.finished) == (void, False, False)
+            and sorted(merged.in_sync) == sorted(in_sync)
         ):
             expected = (puts, conflicts, decided, in_sync, void)
             raise AssertionError(f"{specs=} {states=} {later=} {source=} {clinical=}\n{merged}\n{expected}")
@@ -239,29 +240,38 @@ class Bench:
 
     def _prepare(self, fields: Sequence[tuple[Spec, FieldState]], later: str | None, marks: bool) -> None:
         pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
-        g.now, e.now, g.settled, e.settled = {}, {}, {}, {}
+        g.current, e.current, g.baseline, e.baseline = {}, {}, {}, {}
         for spec, state in fields:
             name = spec.name
-            g.now[name], e.now[name] = state.g, state.e
+            g.current[name], e.current[name] = state.g, state.e
             if state.baseline_g is not UNSET:
-                g.settled[name] = state.baseline_g
+                g.baseline[name] = state.baseline_g
             if state.baseline_e is not UNSET:
-                e.settled[name] = state.baseline_e
+                e.baseline[name] = state.baseline_e
         g.stamp, e.stamp = STAMPS[later]
         if marks:
             self._mark([(spec.name, state) for spec, state in fields])
         elif self.marked:
-            pair.unsure, pair.wanted, g.sent, e.sent, g.late, e.late = [], {}, None, None, {}, {}
+            pair.review_fields, pair.pending_decisions, g.sent, e.sent, g.late_values, e.late_values = (
+                [],
+                {},
+                None,
+                None,
+                {},
+                {},
+            )
         self.marked = marks
 
     def _mark(self, fields: Sequence[tuple[str, FieldState]]) -> None:
-        self.pair.unsure = [name for name, field_state in fields if field_state.unsure]
-        self.pair.wanted = {
-            name: Wanted(field_state.wanted, list(map(Side, field_state.todo)))
+        self.pair.review_fields = [name for name, field_state in fields if field_state.unsure]
+        self.pair.pending_decisions = {
+            name: PendingDecision(field_state.wanted, list(map(Side, field_state.todo)))
             for name, field_state in fields
             if field_state.todo
         }
         for side, state, late in ((G, self.pair.gosuslugi, 8), (E, self.pair.emias, 9)):
             sent = {name: field_state.g for name, field_state in fields if side in field_state.sent}
             state.sent = put(sent) if sent else None
-            state.late = {name: list(field_state[late]) for name, field_state in fields if field_state[late]}
+            state.late_values = {
+                name: list(field_state[late]) for name, field_state in fields if field_state[late]
+            }

@@ -314,11 +314,11 @@ class Cipher:
         return keys.layer.wrap(keys._stable_index(index))  # bypass the cache during a full scan
 
     # ---------------------------------------------------------------- origin IDs and signatures
-    def mark(self, pair: int, incarnation: int) -> str:
+    def origin_id(self, pair: int, incarnation: int) -> str:
         """Return an origin ID, which is opaque to other systems and which medmost can authenticate."""
         return _origin_id(self._keys.mark, pair, incarnation)
 
-    def marked(self, origin: str | None) -> tuple[int, int] | None:
+    def parse_origin_id(self, origin: str | None) -> tuple[int, int] | None:
         """Return the pair ID and incarnation in an origin ID, or None if this database did not issue it."""
         parts = (origin or "").split("-")
         if len(parts) != 4 or parts[0] != "mm":

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from medmost.domain.pairing import set_baseline
-from medmost.domain.record import BOTH, Fields, Pair, Sent, Side, SideState, Wanted
+from medmost.domain.record import BOTH, Fields, Pair, PendingDecision, Sent, Side, SideState
 from medmost.domain.states import Presence
 
 MAX_UNDO_SECONDS: Final = 60.0
@@ -27,37 +27,41 @@ class DecisionSnapshot(msgspec.Struct):
 
     settled: dict[Side, list[Any]] = {}
     unsure: bool = False
-    wanted: dict[str, Wanted] = {}
+    wanted: dict[str, PendingDecision] = {}
     sides: dict[Side, SideState] = {}
 
 
-def take_snapshot(pair: Pair, name: str, *, whole: bool) -> DecisionSnapshot:
-    """Return a snapshot for undoing a decision about one field or, if `whole`, the entire record."""
-    if whole:
-        return DecisionSnapshot(wanted=dict(pair.wanted), sides={side: pair.side(side) for side in BOTH})
-    baselines = {side: pair.side(side).settled or {} for side in BOTH}
+def take_snapshot(pair: Pair, name: str, *, entire_record: bool) -> DecisionSnapshot:
+    """Return a snapshot for undoing a decision about one field or, if `entire_record`, the entire record."""
+    if entire_record:
+        return DecisionSnapshot(
+            wanted=dict(pair.pending_decisions), sides={side: pair.side(side) for side in BOTH}
+        )
+    baselines = {side: pair.side(side).baseline or {} for side in BOTH}
     return DecisionSnapshot(
         settled={side: [fields[name]] if name in fields else [] for side, fields in baselines.items()},
-        unsure=name in pair.unsure,
-        wanted={name: pair.wanted[name]} if name in pair.wanted else {},
+        unsure=name in pair.review_fields,
+        wanted={name: pair.pending_decisions[name]} if name in pair.pending_decisions else {},
     )
 
 
 def restore_snapshot(pair: Pair, name: str, snapshot: DecisionSnapshot) -> None:
     """Undo a decision by restoring the snapshot. No write for the decision may have been sent."""
     if snapshot.sides:
-        pair.wanted = snapshot.wanted
+        pair.pending_decisions = snapshot.wanted
         for side, state in snapshot.sides.items():
             pair.put(side, state)
         return
     for side, value in snapshot.settled.items():
         state = pair.side(side)
-        other_fields = {field: baseline for field, baseline in (state.settled or {}).items() if field != name}
-        state.settled = other_fields | ({name: value[0]} if value else {})
-    if snapshot.unsure and name not in pair.unsure:
-        pair.unsure.append(name)
-    pair.wanted.pop(name, None)
-    pair.wanted |= snapshot.wanted
+        other_fields = {
+            field: baseline for field, baseline in (state.baseline or {}).items() if field != name
+        }
+        state.baseline = other_fields | ({name: value[0]} if value else {})
+    if snapshot.unsure and name not in pair.review_fields:
+        pair.review_fields.append(name)
+    pair.pending_decisions.pop(name, None)
+    pair.pending_decisions |= snapshot.wanted
 
 
 def decide(pair: Pair, name: str, value: Any) -> None:
@@ -69,29 +73,29 @@ def decide(pair: Pair, name: str, value: Any) -> None:
     pending_sides = []
     for side in BOTH:
         state = pair.side(side)
-        if state.now is None:
+        if state.current is None:
             continue
-        set_baseline(state, name, state.now.get(name))
-        if state.now.get(name) != value:
+        set_baseline(state, name, state.current.get(name))
+        if state.current.get(name) != value:
             pending_sides.append(side)
-    if name in pair.unsure:
-        pair.unsure.remove(name)
+    if name in pair.review_fields:
+        pair.review_fields.remove(name)
     if pending_sides:
-        pair.wanted[name] = Wanted(value, pending_sides)
+        pair.pending_decisions[name] = PendingDecision(value, pending_sides)
 
 
 def accept_difference(pair: Pair, name: str) -> None:
     """Accept the current values as the baselines, so that nothing is written until either side changes."""
     for side in BOTH:
         state = pair.side(side)
-        if state.now is not None:
-            set_baseline(state, name, state.now.get(name))
-            if state.now.get(name) is None:
+        if state.current is not None:
+            set_baseline(state, name, state.current.get(name))
+            if state.current.get(name) is None:
                 state.left_empty = (*state.left_empty, name)
-                state.unkept = tuple(field for field in state.unkept if field != name)
-    if name in pair.unsure:
-        pair.unsure.remove(name)
-    pair.wanted.pop(name, None)
+                state.dropped_fields = tuple(field for field in state.dropped_fields if field != name)
+    if name in pair.review_fields:
+        pair.review_fields.remove(name)
+    pair.pending_decisions.pop(name, None)
 
 
 def source_has_changed(pair: Pair, source: Side, sent: Sent) -> bool:
@@ -99,7 +103,7 @@ def source_has_changed(pair: Pair, source: Side, sent: Sent) -> bool:
     state = pair.side(source)
     if state.presence == (Presence.HERE if sent.op == "delete" else Presence.GONE):
         return True
-    return any((state.now or {}).get(name) != value for name, value in sent.source.items())
+    return any((state.current or {}).get(name) != value for name, value in sent.source.items())
 
 
 def write_back(pair: Pair, source: Side, fields: Fields) -> None:
@@ -109,5 +113,5 @@ def write_back(pair: Pair, source: Side, fields: Fields) -> None:
     """
     state = pair.side(source)
     for name, value in fields.items():
-        set_baseline(state, name, (state.now or {}).get(name))
-        pair.wanted[name] = Wanted(value, [source])
+        set_baseline(state, name, (state.current or {}).get(name))
+        pair.pending_decisions[name] = PendingDecision(value, [source])

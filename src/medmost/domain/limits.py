@@ -35,7 +35,7 @@ MAX_ROW_CHARACTERS: Final = 10_000_000
 MAX_WORKBOOK_CELLS: Final = 20_000_000
 
 
-class Limit(NamedTuple):
+class InputLimit(NamedTuple):
     """One limit, with what it applies to (`subject`) and what happens if it is exceeded (`effect`)."""
 
     value: int
@@ -72,121 +72,121 @@ def is_too_deep(value: Any) -> bool:
 
 
 LIMITS: Final = (
-    Limit(
+    InputLimit(
         MAX_RECORD_BYTES,
         "bytes",
         _("Size of one record as JSON"),
         _("The record is held for review with the code `MM-RECORD-SIZE` and its size."),
     ),
-    Limit(
+    InputLimit(
         MAX_DEPTH,
         "count",
         _("Nesting depth of a record as JSON"),
         _("The record is held for review with the code `MM-RECORD-DEPTH`."),
     ),
-    Limit(
+    InputLimit(
         MAX_RESPONSE_BYTES,
         "bytes",
         _("Size of a decompressed response, not counting oversized records"),
         _("A page of a list is requested again at half the size. Otherwise, the error is `MM-SYS-SIZE`."),
     ),
-    Limit(
+    InputLimit(
         MAX_SCANNED_BYTES,
         "bytes",
         _("Size of a response including oversized records"),
         _("A page of a list is requested again at half the size. Otherwise, the error is `MM-SYS-SIZE`."),
     ),
-    Limit(
+    InputLimit(
         MAX_EMPTY_PAGES,
         "count",
         _("Consecutive empty pages of a list"),
         _("The polling cycle of that list ends with `MM-SYS-PAGE` and is retried later."),
     ),
-    Limit(
+    InputLimit(
         MAX_REQUEST_BYTES,
         "bytes",
         _("Size of an API request or a form with its uploads"),
         _("The request is rejected with status 413."),
     ),
-    Limit(
+    InputLimit(
         MAX_DEPTH,
         "count",
         _("Nesting depth of an API request, or of a JSON or TOML file"),
         _("The request or file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_MESSAGE_BYTES,
         "bytes",
         _("Size of a webhook or an incoming SOAP request"),
         _("The request is rejected with status 413."),
     ),
-    Limit(
+    InputLimit(
         MAX_SIGNATURE_BYTES,
         "bytes",
         _("Size of a signature file"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_XML_BYTES,
         "bytes",
         _("Size of a compressed SOAP message after decompression"),
         _("The message is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_XML_TAGS,
         "count",
         _("Tags in a SOAP message"),
         _("The message is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_XML_DEPTH,
         "count",
         _("Nesting depth of XML"),
         _("The message is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_FILE_BYTES,
         "bytes",
         _("Size of a YAML or TOML file, or of a file with one record"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_YAML_DEPTH,
         "count",
         _("Nesting depth of YAML"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_YAML_VALUES,
         "count",
         _("Values in a YAML file after aliases are expanded"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_TABLE_BYTES,
         "bytes",
         _("Size of a CSV file, a dictionary, a scanned consent or an unpacked workbook"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_TABLE_ROWS,
         "count",
         _("Lines in a CSV file, or rows on a sheet"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_TABLE_COLUMNS,
         "count",
         _("Columns in a table"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_ROW_CHARACTERS,
         "count",
         _("Characters in one line of a CSV file"),
         _("The file is rejected with the cause."),
     ),
-    Limit(
+    InputLimit(
         MAX_WORKBOOK_CELLS,
         "count",
         _("Cells in an XLSX or ODS workbook, including empty ones"),

@@ -3,7 +3,7 @@
 `merge` is the entry point. It calls `_merge_fields` if both sides have the record, and `_merge_presence`
 otherwise. docs/en/matching.md lists the rules as a table. Only `update_baselines` modifies the pair.
 
-The baseline of a field (`SideState.settled`) is the value that a side had when the field was last in sync.
+The baseline of a field (`SideState.baseline`) is the value that a side had when the field was last in sync.
 The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
 """
 
@@ -36,7 +36,7 @@ class AutoResolution(msgspec.Struct, frozen=True):
 
     field: str
     winner: Side
-    lost: Any
+    losing_value: Any
 
 
 class MergeResult(msgspec.Struct):
@@ -45,10 +45,10 @@ class MergeResult(msgspec.Struct):
     writes: dict[Side, PlannedWrite] = msgspec.field(default_factory=dict)
     conflicts: dict[str, tuple[Any, Any]] = msgspec.field(default_factory=dict)  # field -> (gosuslugi, emias)
     decided: list[AutoResolution] = msgspec.field(default_factory=list)
-    level: list[str] = msgspec.field(default_factory=list)
-    overtaken: list[str] = msgspec.field(default_factory=list)  # decisions superseded by newer changes
+    in_sync: list[str] = msgspec.field(default_factory=list)
+    superseded: list[str] = msgspec.field(default_factory=list)  # decisions superseded by newer changes
     foreign: bool = False
-    over: bool = False  # neither side has the record, and no write is unconfirmed
+    finished: bool = False  # neither side has the record, and no write is unconfirmed
 
     def add_write(self, side: Side, field: str, value: Any) -> None:
         """Add a field to the write that is planned for `side`."""
@@ -63,7 +63,7 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
     if (target := side_to_delete(pair, kind)) is not None:
         result.writes[target] = PlannedWrite("delete", {})
         return result
-    if pair.hold not in (None, Hold.REASSIGNED) or pair.refused or gosuslugi.problems or emias.problems:
+    if pair.hold not in (None, Hold.REASSIGNED) or pair.rejection or gosuslugi.problems or emias.problems:
         return result  # the pair needs manual review, or a record failed validation
     if (
         pair.disputed
@@ -79,7 +79,7 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
         if kind.clinical and result.conflicts:
             result.writes.clear()
             result.decided.clear()
-        if gosuslugi.makes_way and not result.conflicts and Side.GOSUSLUGI in result.writes:
+        if gosuslugi.must_recreate and not result.conflicts and Side.GOSUSLUGI in result.writes:
             # The copy is deleted only after EMIAS has confirmed the changes from it (rule: swaps-make-way).
             if Side.EMIAS in result.writes or emias.sent is not None:
                 del result.writes[Side.GOSUSLUGI]
@@ -93,26 +93,28 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
 def update_baselines(pair: Pair, merged: MergeResult) -> None:
     """Update both baselines for the fields that the merge found to be in sync.
 
-    These fields are also removed from `pair.unsure` and `pair.wanted`. Decisions that a newer change has
-    superseded are discarded.
+    These fields are also removed from `pair.review_fields` and `pair.pending_decisions`. Decisions that a
+    newer change has superseded are discarded.
     """
-    if merged.level:
+    if merged.in_sync:
         for state in (pair.gosuslugi, pair.emias):
-            current, baseline = state.now or {}, state.settled or {}
-            baseline.update(zip(merged.level, map(current.get, merged.level), strict=True))
-            state.settled = baseline
-        if pair.unsure or pair.wanted:
-            pair.unsure = [name for name in pair.unsure if name not in merged.level]
-            pair.wanted = {name: wanted for name, wanted in pair.wanted.items() if name not in merged.level}
-    for name in merged.overtaken:
-        pair.wanted.pop(name, None)
+            current, baseline = state.current or {}, state.baseline or {}
+            baseline.update(zip(merged.in_sync, map(current.get, merged.in_sync), strict=True))
+            state.baseline = baseline
+        if pair.review_fields or pair.pending_decisions:
+            pair.review_fields = [name for name in pair.review_fields if name not in merged.in_sync]
+            pair.pending_decisions = {
+                name: wanted for name, wanted in pair.pending_decisions.items() if name not in merged.in_sync
+            }
+    for name in merged.superseded:
+        pair.pending_decisions.pop(name, None)
 
 
 def changed(state: SideState, name: str) -> bool:
     """Return whether the field differs from its baseline on this side, or has no baseline."""
-    if state.settled is None or name not in state.settled:
+    if state.baseline is None or name not in state.baseline:
         return True
-    return bool((state.now or {}).get(name) != state.settled[name])
+    return bool((state.current or {}).get(name) != state.baseline[name])
 
 
 def is_rejected_record(kind: Kind, fields: Fields) -> bool:
@@ -140,7 +142,7 @@ def _merge_presence(pair: Pair, kind: Kind, result: MergeResult) -> None:
         else:
             _merge_delete(pair, kind, target.other, result)
     if Presence.HERE not in (gosuslugi.presence, emias.presence) and not (gosuslugi.sent or emias.sent):
-        result.over = True
+        result.finished = True
 
 
 def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> None:
@@ -151,20 +153,20 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
     `target`, `result.foreign` is set instead.
     """
     source = pair.side(target.other)
-    assert source.now is not None
+    assert source.current is not None
     pending_fields = {
         name: decision.value
-        for name, decision in pair.wanted.items()
-        if target.other in decision.todo and not changed(source, name)
+        for name, decision in pair.pending_decisions.items()
+        if target.other in decision.pending_sides and not changed(source, name)
     }
     if pending_fields:
         result.writes[target.other] = PlannedWrite("put", pending_fields)
-    elif target in kind.asks or is_rejected_record(kind, source.now):
+    elif target in kind.asks or is_rejected_record(kind, source.current):
         return
     elif target not in kind.creates or kind.source is target:
         result.foreign = True
     else:
-        result.writes[target] = PlannedWrite("create", dict(source.now))
+        result.writes[target] = PlannedWrite("create", dict(source.current))
 
 
 def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> None:
@@ -181,14 +183,14 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> 
         return
     names = [field.name for field in kind.fields if not field.only]
     # Check for a decision that was never delivered to the side that deleted the record.
-    undelivered = any(target.other in decision.todo for decision in pair.wanted.values())
+    undelivered = any(target.other in decision.pending_sides for decision in pair.pending_decisions.values())
     if (
         deleted.sent
-        or remaining.settled is None
+        or remaining.baseline is None
         or undelivered
         or any(changed(remaining, name) for name in names)
     ):
-        result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.now, pair.emias.now)
+        result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.current, pair.emias.current)
     else:
         result.writes[target] = PlannedWrite("delete", {})
 
@@ -196,12 +198,12 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> 
 # ---------------------------------------------------------------- fields, both sides present
 def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
     """Merge the fields of a record that exists on both sides, except those of an unconfirmed write."""
-    g_fields, e_fields = pair.gosuslugi.now, pair.emias.now
+    g_fields, e_fields = pair.gosuslugi.current, pair.emias.current
     assert g_fields is not None
     assert e_fields is not None
     # Fast path: the records are identical after most successful writes.
-    if g_fields == e_fields and not (pair.wanted or pair.gosuslugi.sent or pair.emias.sent):
-        result.level = [field.name for field in kind.fields if field.only is None]
+    if g_fields == e_fields and not (pair.pending_decisions or pair.gosuslugi.sent or pair.emias.sent):
+        result.in_sync = [field.name for field in kind.fields if field.only is None]
         return
     unconfirmed = {
         name for sent in (pair.gosuslugi.sent, pair.emias.sent) if sent is not None for name in sent.fields
@@ -216,10 +218,10 @@ def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
         elif name not in unconfirmed:
             g_value, e_value = g_fields.get(name), e_fields.get(name)
             if g_value == e_value:  # the common case, handled inline to avoid a function call
-                if pair.wanted and _is_pending_on_both_sides(pair, name):
+                if pair.pending_decisions and _is_pending_on_both_sides(pair, name):
                     _merge_wanted(pair, name, result)
                 else:
-                    result.level.append(name)
+                    result.in_sync.append(name)
             else:
                 _merge_unequal(pair, kind, field, g_value, e_value, result)
     for field in followers:
@@ -231,13 +233,13 @@ def _merge_unequal(
 ) -> None:
     """Merge a field whose values differ.
 
-    A field in `pair.unsure` remains a conflict. Otherwise, a pending decision takes precedence over the
-    automatic rules.
+    A field in `pair.review_fields` remains a conflict. Otherwise, a pending decision takes precedence over
+    the automatic rules.
     """
     name = field.name
     if (field.style is Style.GROW and history.in_sync(g_value, e_value)) or field.same(g_value, e_value):
-        result.level.append(name)
-    elif name in pair.unsure:
+        result.in_sync.append(name)
+    elif name in pair.review_fields:
         result.conflicts[name] = (g_value, e_value)
     elif not _merge_wanted(pair, name, result):
         _merge_change(pair, kind, field, result)
@@ -249,8 +251,8 @@ def _is_pending_on_both_sides(pair: Pair, name: str) -> bool:
     This happens when an operator restores a previous value. After one side has received that value, the field
     is merged like any other field whose values differ.
     """
-    decision = pair.wanted.get(name)
-    pending = decision is not None and len(decision.todo) == len(BOTH)
+    decision = pair.pending_decisions.get(name)
+    pending = decision is not None and len(decision.pending_sides) == len(BOTH)
     return pending and not any(changed(pair.side(side), name) for side in BOTH)
 
 
@@ -259,13 +261,13 @@ def _merge_wanted(pair: Pair, name: str, result: MergeResult) -> bool:
 
     Return False if there is no decision or if a newer change has superseded it.
     """
-    decision = pair.wanted.get(name)
+    decision = pair.pending_decisions.get(name)
     if decision is None:
         return False
     if any(changed(pair.side(side), name) for side in BOTH):
-        result.overtaken.append(name)
+        result.superseded.append(name)
         return False
-    for side in decision.todo:
+    for side in decision.pending_sides:
         result.add_write(side, name, decision.value)
     return True
 
@@ -273,14 +275,17 @@ def _merge_wanted(pair: Pair, name: str, result: MergeResult) -> bool:
 def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> None:
     """Merge a field based on which sides have changed it since the baseline (rule: change-per-field)."""
     name, gosuslugi, emias = field.name, pair.gosuslugi, pair.emias
-    g_value, e_value = (gosuslugi.now or {}).get(name), (emias.now or {}).get(name)
+    g_value, e_value = (gosuslugi.current or {}).get(name), (emias.current or {}).get(name)
     authority = field.source or kind.source
     if field.style is Style.GROW:  # histories are merged by row and need no baseline
         _merge_history(name, g_value, e_value, authority, result)
         return
     g_changed, e_changed = changed(gosuslugi, name), changed(emias, name)
     if g_changed and e_changed:
-        g_late, e_late = g_value in gosuslugi.late.get(name, ()), e_value in emias.late.get(name, ())
+        g_late, e_late = (
+            g_value in gosuslugi.late_values.get(name, ()),
+            e_value in emias.late_values.get(name, ()),
+        )
         # A delayed write by medmost does not count as a change. If both sides have such a value, both count
         # as changed, because they would otherwise never converge.
         if g_late != e_late:
@@ -288,7 +293,7 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
     if not (g_changed or e_changed):
         return  # the values differ but neither has changed; the audit reports this
     if authority is not None:
-        result.add_write(authority.other, name, (pair.side(authority).now or {}).get(name))
+        result.add_write(authority.other, name, (pair.side(authority).current or {}).get(name))
         if (g_changed, e_changed)[authority is Side.GOSUSLUGI]:
             result.decided.append(
                 AutoResolution(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
@@ -315,7 +320,7 @@ def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> 
     if all(changes) or field.owner.value == side.other.value:
         return False
     state = pair.side(side)
-    baseline, value = (state.settled or {}).get(field.name), (state.now or {}).get(field.name)
+    baseline, value = (state.baseline or {}).get(field.name), (state.current or {}).get(field.name)
     return None not in (baseline, value) and baseline in field.order.get(str(value), ())
 
 
@@ -369,7 +374,7 @@ def _merge_both(
     if winner is None:
         # One system stores names in uppercase. This is not a conflict, and each side retains its spelling.
         if same_ignoring_case_and_spaces(g_value, e_value):
-            result.level.append(field.name)
+            result.in_sync.append(field.name)
         else:
             result.conflicts[field.name] = (g_value, e_value)
         return
@@ -383,7 +388,7 @@ def _has_no_baseline(pair: Pair, name: str) -> bool:
 
     In that case, an empty value may be missing data rather than a deliberate deletion.
     """
-    return all(name not in (pair.side(side).settled or {}) for side in BOTH)
+    return all(name not in (pair.side(side).baseline or {}) for side in BOTH)
 
 
 def owner_of(pair: Pair, field: Field) -> Side | None:
@@ -414,11 +419,11 @@ def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, res
     target = next(
         (side for side in BOTH if side in result.writes and leader in result.writes[side].fields), None
     )
-    g_fields, e_fields = pair.gosuslugi.now or {}, pair.emias.now or {}
+    g_fields, e_fields = pair.gosuslugi.current or {}, pair.emias.current or {}
     g_value, e_value = g_fields.get(name), e_fields.get(name)
     if g_value == e_value:
-        result.level.append(name)
-    elif target is not None and name not in pair.wanted:
+        result.in_sync.append(name)
+    elif target is not None and name not in pair.pending_decisions:
         winning_value, losing_value = (g_value, e_value) if target is Side.EMIAS else (e_value, g_value)
         result.add_write(target, name, winning_value)
         if changed(pair.side(target), name):

@@ -21,36 +21,40 @@ def apply_version(
     observation: Observation,
     reading: Reading | None,
     *,
-    flying: bool = False,
-    ended: bool = False,
+    in_flight: bool = False,
+    deadline_passed: bool = False,
 ) -> bool:
     """Apply a version of a record to the pair (rule: newer-versions-only).
 
     `reading` is None for a tombstone and for a record that must not be stored. An older version is ignored.
     The current version is applied again only if its document was not stored, or if it was invalid and is now
-    valid. Otherwise, it can only resolve an unconfirmed write. See `resolve_unconfirmed_write` for `flying`
-    and `ended`.
+    valid. Otherwise, it can only resolve an unconfirmed write. See `resolve_unconfirmed_write` for
+    `in_flight` and `deadline_passed`.
 
     Return whether the version was applied.
     """
     state = pair.side(observation.side)
     if observation.version < state.version:
         return False
-    previous_fields = state.now
+    previous_fields = state.current
     doc_missing = not state.has_doc and state.presence == Presence.HERE
     if observation.version == state.version and not doc_missing and not has_become_valid(state, reading):
-        resolve_unconfirmed_write(pair, kind, observation.side, flying=flying, ended=ended)
+        resolve_unconfirmed_write(
+            pair, kind, observation.side, in_flight=in_flight, deadline_passed=deadline_passed
+        )
         return False
     state.version = observation.version
     state.presence = Presence.GONE if observation.gone else Presence.HERE
     state.stamp, state.skew_ms, state.author = observation.stamp, observation.skew_ms, observation.author
-    state.makes_way = state.makes_way and observation.gone
+    state.must_recreate = state.must_recreate and observation.gone
     state.origin = observation.origin or state.origin
     state.doc = observation.doc if reading is not None else None
     state.problems = reading.problems if reading else ()
-    state.now = reading.fields if reading and not reading.problems else None
-    pair.refused = None  # a rejection applies only until either side changes
-    resolve_unconfirmed_write(pair, kind, observation.side, flying=flying, ended=ended)
+    state.current = reading.fields if reading and not reading.problems else None
+    pair.rejection = None  # a rejection applies only until either side changes
+    resolve_unconfirmed_write(
+        pair, kind, observation.side, in_flight=in_flight, deadline_passed=deadline_passed
+    )
     state.edits = _edits(state, previous_fields)
     return True
 
@@ -61,13 +65,13 @@ def _edits(state: SideState, previous_fields: Fields | None) -> dict[str, Edit]:
     No edit is recorded if the previous values are unknown, because the time of the change is unknown too. A
     record that is only reloaded retains its existing edits.
     """
-    if state.now is None:
+    if state.current is None:
         return {}
     if previous_fields is None:
         return state.edits
-    baseline = state.settled or {}
+    baseline = state.baseline or {}
     edits = {}
-    for name, value in state.now.items():
+    for name, value in state.current.items():
         if value == baseline.get(name):
             continue
         if value == previous_fields.get(name):
@@ -88,42 +92,44 @@ def has_become_valid(state: SideState, reading: Reading | None) -> bool:
     )
 
 
-def resolve_unconfirmed_write(pair: Pair, kind: Kind, target: Side, *, flying: bool, ended: bool) -> None:
+def resolve_unconfirmed_write(
+    pair: Pair, kind: Kind, target: Side, *, in_flight: bool, deadline_passed: bool
+) -> None:
     """Resolve an unconfirmed write from the target's current record (rule: unanswered-until-seen).
 
-    `flying` means that the request is in flight, so a response may still arrive. `ended` means that the
-    request's deadline has passed, so a write that is not visible is treated as not applied.
+    `in_flight` means that the request is in flight, so a response may still arrive. `deadline_passed` means
+    that the request's deadline has passed, so a write that is not visible is treated as not applied.
     """
     state = pair.side(target)
     sent = state.sent
     if sent is None:
         return
-    flying = flying and not ended
+    in_flight = in_flight and not deadline_passed
     if state.presence == Presence.GONE:
         if sent.op == "delete":
             confirm_delete(pair, target, state.version)
-        elif ended or (sent.op == "put" and not flying):
+        elif deadline_passed or (sent.op == "put" and not in_flight):
             state.sent = None
     if state.presence != Presence.HERE:
         return
     # The origin ID differs, so this is the system's own record. It is merged as on a first comparison.
     if sent.op == "create" and state.origin != sent.origin:
-        state.sent = sent if flying else None
+        state.sent = sent if in_flight else None
         return
     if sent.op != "create" and state.version == sent.expected:
         # The write was not applied. If it is processed after a newer change, the version check rejects it.
-        if ended:
+        if deadline_passed:
             record_late_values(state, sent.fields)
             state.sent = None
         return
     if sent.op == "delete":
-        if not flying:
+        if not in_flight:
             state.sent = None
         return
-    if state.now is None:
+    if state.current is None:
         return  # the write is checked when the record can be read again
     _confirm_applied_fields(pair, kind, target, sent)
-    if not flying:
+    if not in_flight:
         _finish_unconfirmed(pair, kind, target, sent)
     elif sent.op == "put" and not sent.fields:
         state.sent = None  # every field has been applied, regardless of the response
@@ -135,16 +141,16 @@ def _finish_unconfirmed(pair: Pair, kind: Kind, target: Side, sent: Sent) -> Non
     for name in sent.fields:
         _resolve_unconfirmed_field(pair, kind, target, sent, name)
     state.sent = None
-    if state.settled is None:
-        state.settled = {}
+    if state.baseline is None:
+        state.baseline = {}
 
 
 def _confirm_applied_fields(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:
     """Update the baseline of each field for which the target returns the value that was sent."""
     state, other = pair.side(target), pair.side(target.other)
-    assert state.now is not None
+    assert state.current is not None
     for name in list(sent.fields):
-        remote_value, value = state.now.get(name), sent.fields[name]
+        remote_value, value = state.current.get(name), sent.fields[name]
         if _is_applied(kind.field(name), value, remote_value):
             set_baseline(state, name, remote_value)
             set_baseline(other, name, sent.source.get(name))
@@ -170,9 +176,9 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
     decides if the ownership rule is safe to apply. If it is not, the field is marked for manual review.
     """
     state, other = pair.side(target), pair.side(target.other)
-    assert state.now is not None
-    sent_value, remote_value = sent.fields[name], state.now.get(name)
-    old_values = [fields[name] for fields in (state.settled or {}, sent.before) if name in fields]
+    assert state.current is not None
+    sent_value, remote_value = sent.fields[name], state.current.get(name)
+    old_values = [fields[name] for fields in (state.baseline or {}, sent.before) if name in fields]
     if remote_value in old_values:
         record_late_values(state, {name: sent_value})  # not applied, so the target is still out of date
         return
@@ -187,7 +193,7 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
         return
     if sent.op == "create":  # the origin ID confirms the create, so a difference is a later change
         # The value may come from an earlier, abandoned attempt, after which the source changed.
-        from_earlier_attempt = remote_value in state.late.get(name, ())
+        from_earlier_attempt = remote_value in state.late_values.get(name, ())
         set_baseline(state, name, remote_value if from_earlier_attempt else sent_value)
         set_baseline(other, name, remote_value if from_earlier_attempt else sent.source.get(name))
         return
@@ -196,10 +202,12 @@ def _resolve_unconfirmed_field(pair: Pair, kind: Kind, target: Side, sent: Sent,
     # If the source cannot be read, assume that it is unchanged. In that case, the target's value may be a
     # newer edit that must not be overwritten.
     unread = other.is_unread
-    source_changed = not unread and (other.now is None or other.now.get(name) != sent.source.get(name))
+    source_changed = not unread and (
+        other.current is None or other.current.get(name) != sent.source.get(name)
+    )
     safe = field.owner.value == target.other.value and source_changed
-    if not safe and name not in pair.unsure:
-        pair.unsure.append(name)
+    if not safe and name not in pair.review_fields:
+        pair.review_fields.append(name)
 
 
 def _set_dropped_field_baseline(state: SideState, other: SideState, sent: Sent, name: str) -> None:
@@ -210,7 +218,7 @@ def _set_dropped_field_baseline(state: SideState, other: SideState, sent: Sent, 
     """
     set_baseline(state, name, None)
     set_baseline(other, name, sent.source.get(name))
-    state.unkept = tuple(dict.fromkeys((*state.unkept, name)))
+    state.dropped_fields = tuple(dict.fromkeys((*state.dropped_fields, name)))
 
 
 def record_late_values(state: SideState, fields: Fields) -> None:
@@ -219,7 +227,7 @@ def record_late_values(state: SideState, fields: Fields) -> None:
     Only the last four values of each field are stored.
     """
     for name, value in fields.items():
-        late_values = state.late.setdefault(name, [])
+        late_values = state.late_values.setdefault(name, [])
         if value not in late_values:
             late_values.append(value)
             del late_values[:-4]
@@ -227,20 +235,20 @@ def record_late_values(state: SideState, fields: Fields) -> None:
 
 def set_baseline(state: SideState, name: str, value: Any) -> None:
     """Set the baseline of a field on this side to `value`."""
-    if state.settled is None:
-        state.settled = {}
-    state.settled[name] = value
+    if state.baseline is None:
+        state.baseline = {}
+    state.baseline[name] = value
     if name in state.left_empty:
         state.left_empty = tuple(field for field in state.left_empty if field != name)
 
 
 def mark_decision_delivered(pair: Pair, name: str, target: Side) -> None:
     """Mark a decision as delivered to `target`, and delete it if no other side is pending."""
-    decision = pair.wanted.get(name)
-    if decision is not None and target in decision.todo:
-        decision.todo.remove(target)
-        if not decision.todo:
-            del pair.wanted[name]
+    decision = pair.pending_decisions.get(name)
+    if decision is not None and target in decision.pending_sides:
+        decision.pending_sides.remove(target)
+        if not decision.pending_sides:
+            del pair.pending_decisions[name]
 
 
 def record_pending_write(
@@ -259,12 +267,12 @@ def record_pending_write(
     The caller must commit the pair before sending the request (rule: recorded-before-sent).
     """
     state, other = pair.side(target), pair.side(target.other)
-    source = {name: (other.now or {}).get(name) for name in fields}
+    source = {name: (other.current or {}).get(name) for name in fields}
     state.sent = Sent(
         op=op,
         fields=dict(fields),
         source=source,
-        before={name: (state.now or {}).get(name) for name in fields} if op == "put" else {},
+        before={name: (state.current or {}).get(name) for name in fields} if op == "put" else {},
         doc=doc,
         expected=state.version,
         ref=state.ref,
@@ -298,9 +306,14 @@ def apply_write_response(
         return
     if response.version > state.version:
         state.version, state.presence = response.version, Presence.HERE
-        state.doc, state.now, state.stamp, state.problems = response.doc, reading.fields, response.stamp, ()
+        state.doc, state.current, state.stamp, state.problems = (
+            response.doc,
+            reading.fields,
+            response.stamp,
+            (),
+        )
         state.origin, state.skew_ms = response.origin or state.origin, response.skew_ms
-        state.makes_way = False
+        state.must_recreate = False
     # Some systems accept an update but retain the values that it omits. An operator must know about those.
     not_cleared = [
         name
@@ -309,23 +322,23 @@ def apply_write_response(
         if reading.fields.get(name) == sent.before[name]
     ]
     if response.read_back:
-        resolve_unconfirmed_write(pair, kind, target, flying=False, ended=True)
+        resolve_unconfirmed_write(pair, kind, target, in_flight=False, deadline_passed=True)
         if response.version > sent.expected:
-            pair.unsure += [name for name in not_cleared if name not in pair.unsure]
+            pair.review_fields += [name for name in not_cleared if name not in pair.review_fields]
         return
     state.sent_at = sent.at
     for name in sent.fields:
         set_baseline(state, name, reading.fields.get(name))
         set_baseline(other, name, sent.source.get(name))
         mark_decision_delivered(pair, name, target)
-        if name in pair.unsure:
-            pair.unsure.remove(name)
+        if name in pair.review_fields:
+            pair.review_fields.remove(name)
         if kind.field(name).style is Style.GROW and history.missing_rows(
             reading.fields.get(name) or (), sent.fields[name]
         ):
             # The system accepted the rows but does not return them. Request a review instead of retrying.
-            pair.unsure.append(name)
-    pair.unsure += not_cleared
+            pair.review_fields.append(name)
+    pair.review_fields += not_cleared
     state.sent = None
 
 
@@ -338,11 +351,14 @@ def record_dropped_fields(state: SideState, response_fields: Fields) -> None:
     sent = state.sent
     if sent is None or sent.op == "delete":
         return
-    expected = sent.fields if sent.op == "create" else {**(state.now or {}), **dict.fromkeys(sent.fields)}
+    expected = sent.fields if sent.op == "create" else {**(state.current or {}), **dict.fromkeys(sent.fields)}
     lost = [
         name for name, value in expected.items() if value is not None and response_fields.get(name) is None
     ]
-    state.unkept = (*state.unkept, *(name for name in lost if name not in state.unkept))
+    state.dropped_fields = (
+        *state.dropped_fields,
+        *(name for name in lost if name not in state.dropped_fields),
+    )
 
 
 def is_result_of_update(state: SideState, kind: Kind, version: int, fields: Fields) -> bool:
@@ -367,7 +383,7 @@ def was_never_stored(pair: Pair, side: Side, name: str) -> bool:
     """
     if name in pair.side(side).left_empty:
         return False
-    baseline, other_baseline = pair.side(side).settled or {}, pair.side(side.other).settled or {}
+    baseline, other_baseline = pair.side(side).baseline or {}, pair.side(side.other).baseline or {}
     return name in baseline and baseline[name] is None and other_baseline.get(name) is not None
 
 
@@ -378,7 +394,13 @@ def confirm_delete(pair: Pair, target: Side, version: int) -> None:
     (rule: own-delete-is-nobodys).
     """
     state = pair.side(target)
-    state.presence, state.now, state.doc, state.sent, state.version = Presence.GONE, None, None, None, version
+    state.presence, state.current, state.doc, state.sent, state.version = (
+        Presence.GONE,
+        None,
+        None,
+        None,
+        version,
+    )
     if pair.side(target.other).presence == Presence.HERE:
         recreate_side(pair, target)
 
@@ -387,7 +409,7 @@ def recreate_side(pair: Pair, target: Side) -> None:
     """Reset the state of `target` so that the record is created there again."""
     state, other = pair.side(target), pair.side(target.other)
     pair.put(target, SideState(incarnation=state.incarnation + 1))
-    other.settled = None
+    other.baseline = None
 
 
 def reset_side(pair: Pair, side: Side) -> None:
@@ -396,9 +418,9 @@ def reset_side(pair: Pair, side: Side) -> None:
     This also clears the fields marked for review, the pending decisions and a rejection by that side.
     """
     recreate_side(pair, side)
-    pair.unsure, pair.wanted, pair.turns = [], {}, {}
-    if (pair.refused or "").startswith(side.value):
-        pair.refused = None
+    pair.review_fields, pair.pending_decisions, pair.recent_flips = [], {}, {}
+    if (pair.rejection or "").startswith(side.value):
+        pair.rejection = None
 
 
 def replace_adopted(pair: Pair, target: Side, ref: str) -> SideState:
@@ -410,15 +432,18 @@ def replace_adopted(pair: Pair, target: Side, ref: str) -> SideState:
     """
     adopted = pair.side(target)
     sent = adopted.sent if adopted.sent is not None and adopted.sent.op == "create" else None
-    pair.put(target, SideState(ref=ref, sent=sent, incarnation=adopted.incarnation, late=adopted.late))
-    pair.side(target.other).settled = None
-    pair.unsure, pair.wanted, pair.refused = [], {}, None
+    pair.put(
+        target,
+        SideState(ref=ref, sent=sent, incarnation=adopted.incarnation, late_values=adopted.late_values),
+    )
+    pair.side(target.other).baseline = None
+    pair.review_fields, pair.pending_decisions, pair.rejection = [], {}, None
     return SideState(
         ref=adopted.ref,
         version=adopted.version,
         presence=adopted.presence,
         packed_doc=adopted.packed_doc,
-        now=adopted.now,
+        current=adopted.current,
         stamp=adopted.stamp,
         skew_ms=adopted.skew_ms,
         author=adopted.author,
@@ -436,21 +461,21 @@ def field_visible_again(pair: Pair, kind: Kind, side: Side) -> None:
     marked for manual review (rule: change-per-field).
     """
     state = pair.side(side)
-    if state.now is None:
+    if state.current is None:
         return
-    for name in state.unshown:
-        if name not in state.now or state.now[name] is not None:
+    for name in state.omitted_fields:
+        if name not in state.current or state.current[name] is not None:
             continue
-        if name in state.unkept and side not in (kind.source, kind.field(name).source):
+        if name in state.dropped_fields and side not in (kind.source, kind.field(name).source):
             set_baseline(state, name, None)
-            (pair.side(side.other).settled or {}).pop(name, None)
+            (pair.side(side.other).baseline or {}).pop(name, None)
             continue
         for side_state in (pair.gosuslugi, pair.emias):
-            (side_state.settled or {}).pop(name, None)
-        if kind.field(name).owner.value != side.other.value and name not in pair.unsure:
-            pair.unsure.append(name)
-    state.unkept = tuple(name for name in state.unkept if name not in state.unshown)
-    state.unshown = ()
+            (side_state.baseline or {}).pop(name, None)
+        if kind.field(name).owner.value != side.other.value and name not in pair.review_fields:
+            pair.review_fields.append(name)
+    state.dropped_fields = tuple(name for name in state.dropped_fields if name not in state.omitted_fields)
+    state.omitted_fields = ()
 
 
 def discard_unconfirmed_write(pair: Pair, target: Side) -> None:
@@ -470,7 +495,7 @@ def created_then_deleted(pair: Pair, target: Side, response: Observation) -> Non
     """
     state = pair.side(target)
     state.ref, state.version, state.presence = response.ref, response.version, Presence.GONE
-    state.now = state.doc = None
+    state.current = state.doc = None
     state.incarnation += 1
     confirm_deleted_create(pair, target)
 
@@ -482,6 +507,6 @@ def confirm_deleted_create(pair: Pair, target: Side) -> None:
     """
     state, other = pair.side(target), pair.side(target.other)
     assert state.sent is not None
-    state.settled = dict(state.sent.fields)
-    other.settled = {**(other.settled or {}), **state.sent.source}
+    state.baseline = dict(state.sent.fields)
+    other.baseline = {**(other.baseline or {}), **state.sent.source}
     state.sent = None

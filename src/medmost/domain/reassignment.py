@@ -24,14 +24,14 @@ def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     """
     pair.put(side, SideState(presence=Presence.GONE, incarnation=pair.side(side).incarnation))
     if not copied:
-        pair.side(side.other).settled = None
-    pair.hold, pair.refused, pair.unsure = Hold.REASSIGNED, None, []
+        pair.side(side.other).baseline = None
+    pair.hold, pair.rejection, pair.review_fields = Hold.REASSIGNED, None, []
 
 
 def recreate_copy(pair: Pair, side: Side) -> None:
     """Detach a modified copy from its pair so that it is recreated from the unchanged source."""
     recreate_side(pair, side)
-    pair.hold, pair.refused, pair.unsure = None, None, []
+    pair.hold, pair.rejection, pair.review_fields = None, None, []
 
 
 def side_to_delete(pair: Pair, kind: Kind) -> Side | None:
@@ -40,7 +40,7 @@ def side_to_delete(pair: Pair, kind: Kind) -> Side | None:
     If the authoritative side has reassigned the record to another patient, the copy is deleted regardless of
     its content. The delete requires only the copy's version, so it also applies if the policy is not linked.
     """
-    if pair.hold != Hold.REASSIGNED or pair.refused or kind.source is None:
+    if pair.hold != Hold.REASSIGNED or pair.rejection or kind.source is None:
         return None
     target = kind.source.other
     return target if pair.side(target).presence == Presence.HERE else None

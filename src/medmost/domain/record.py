@@ -98,7 +98,7 @@ class Reading(msgspec.Struct, frozen=True, gc=False):
     problems: tuple[Problem, ...] = ()
 
 
-class Sent(msgspec.Struct, kw_only=True):
+class Sent(msgspec.Struct, kw_only=True, rename={"read_back_count": "tries"}):
     """An unconfirmed write. It is committed before the request is sent (rule: recorded-before-sent)."""
 
     op: Literal["create", "put", "delete"]
@@ -111,7 +111,7 @@ class Sent(msgspec.Struct, kw_only=True):
     origin: str | None
     before: Fields = {}  # the target's values of the same fields when the write was planned
     until: float = 0.0  # deadline in UTC seconds, after which the request can no longer arrive
-    tries: int = 0
+    read_back_count: int = 0
     at: int = 0  # the Unix time of the request, recorded only for personal records
 
 
@@ -134,39 +134,50 @@ def packed(doc: Doc | None) -> msgspec.Raw:
 
 
 _NO_DOC = packed(None)
+_STORED_NAMES = {
+    "packed_doc": "doc",
+    "current": "now",
+    "baseline": "settled",
+    "late_values": "late",
+    "omitted_fields": "unshown",
+    "dropped_fields": "unkept",
+    "baseline_is_current": "settled_as_now",
+    "must_recreate": "makes_way",
+}
+"""The keys under which the fields of `SideState` are stored. Changing one requires a migration."""
 
 
-class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
-    """The state of one side of a pair, including its current values (`now`) and baseline (`settled`).
+class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
+    """The state of one side of a pair, including its current values and its baseline.
 
     The baseline of a field is its value when the two sides were last in sync. The wire document is
-    deserialized only when `doc` is accessed, because most operations need only `now`.
+    deserialized only when `doc` is accessed, because most operations need only `current`.
     """
 
     ref: str | None = None
     version: int = -1
     presence: Presence = Presence.NEVER
     packed_doc: msgspec.Raw = _NO_DOC
-    now: Fields | None = None
+    current: Fields | None = None
     stamp: datetime | None = None
     origin: str | None = None
-    settled: Fields | None = None
+    baseline: Fields | None = None
     sent: Sent | None = None
     incarnation: int = 0
-    late: dict[str, list[Any]] = msgspec.field(default_factory=dict)
+    late_values: dict[str, list[Any]] = msgspec.field(default_factory=dict)
     problems: tuple[Problem, ...] = ()
     # Fields that had a value but that the system omitted for a while. The record is being reloaded.
-    unshown: tuple[str, ...] = ()
+    omitted_fields: tuple[str, ...] = ()
     # Fields that medmost wrote but that were missing from the response. No user cleared them.
-    unkept: tuple[str, ...] = ()
+    dropped_fields: tuple[str, ...] = ()
     author: str = ""  # author of the current version, if the system reports one
     # The last edit of each field that differs from its baseline, if the change was observed.
     edits: dict[str, Edit] = {}
-    # Used only in the database, to indicate that `settled` is omitted because it equals `now`.
-    settled_as_now: bool = False
+    # Used only in the database, to indicate that `baseline` is omitted because it equals `current`.
+    baseline_is_current: bool = False
     skew_ms: int = 0  # see `Observation.skew_ms`
     # True if this copy must be deleted and created again, because its system rejects the update.
-    makes_way: bool = False
+    must_recreate: bool = False
     # Fields that an operator decided to leave empty on this side.
     left_empty: tuple[str, ...] = ()
     # True if a create may have reached this side's system, even if `sent` has since been discarded.
@@ -194,14 +205,14 @@ class SideState(msgspec.Struct, kw_only=True, rename={"packed_doc": "doc"}):
     @property
     def is_unread(self) -> bool:
         """Whether the record exists but has no fields because it is not loaded, invalid or not stored."""
-        return self.now is None and self.presence == Presence.HERE
+        return self.current is None and self.presence == Presence.HERE
 
 
-class Wanted(msgspec.Struct):
-    """A decided value that is pending for the sides in `todo` (rule: decision-for-seen-versions)."""
+class PendingDecision(msgspec.Struct, rename={"pending_sides": "todo"}):
+    """A decided value that has not reached `pending_sides` yet (rule: decision-for-seen-versions)."""
 
     value: Any
-    todo: list[Side]
+    pending_sides: list[Side]
 
 
 class Pair(msgspec.Struct, kw_only=True):
@@ -214,14 +225,14 @@ class Pair(msgspec.Struct, kw_only=True):
     kind: str
     gosuslugi: SideState = msgspec.field(default_factory=SideState)
     emias: SideState = msgspec.field(default_factory=SideState)
-    unsure: list[str] = msgspec.field(default_factory=list)
-    wanted: dict[str, Wanted] = msgspec.field(default_factory=dict)
+    review_fields: list[str] = msgspec.field(default_factory=list)
+    pending_decisions: dict[str, PendingDecision] = msgspec.field(default_factory=dict)
     # The values recently propagated for each field.
-    turns: dict[str, list[FieldFlip]] = msgspec.field(default_factory=dict)
+    recent_flips: dict[str, list[FieldFlip]] = msgspec.field(default_factory=dict)
     hold: Hold | None = None
-    refused: str | None = None
+    rejection: str | None = None
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
-    asked: bool = False  # the citizen requested this record, so it is synchronized without a link
+    requested: bool = False  # the citizen requested this record, so it is synchronized without a link
     # The channel through which each history row was sent to Gosuslugi, keyed by `history.row_identifier`.
     row_channels: dict[str, str] = msgspec.field(default_factory=dict)
     closed: bool = False

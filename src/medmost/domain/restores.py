@@ -38,19 +38,19 @@ def rewind_side(
         record_late_values(state, state.sent.fields)
         state.sent = None
     state.version = version - 1
-    if state.now is None or fields is None:
+    if state.current is None or fields is None:
         return
     for field in kind.fields:
         name, value = field.name, fields.get(field.name)
-        if field.only is not None or value == state.now.get(name):
+        if field.only is not None or value == state.current.get(name):
             continue
-        state.late.pop(name, None)
-        (other.settled or {}).pop(name, None)
+        state.late_values.pop(name, None)
+        (other.baseline or {}).pop(name, None)
         if not edited:
             set_baseline(state, name, value)
             continue
-        (state.settled or {}).pop(name, None)
+        (state.baseline or {}).pop(name, None)
         mergeable = field.style is Style.REPLACE and kind.source is None and field.source is None
         loses = field.owner is not Owner.LATEST and field.owner.value == side.other.value
-        if mergeable and loses and value is not None and name not in pair.unsure:
-            pair.unsure.append(name)
+        if mergeable and loses and value is not None and name not in pair.review_fields:
+            pair.review_fields.append(name)

@@ -147,7 +147,7 @@ def operation_runner(app: App) -> Operate:
 async def serve_app(app: App, stop: asyncio.Event) -> None:
     """Run the engine, the console with its webhook receiver, notifications and the control socket."""
     control, config, linking = operation_runner(app), app.config, citizens_page(app)
-    booking = BookingRunner(app) if app.context.books else None
+    booking = BookingRunner(app) if app.context.booking_enabled else None
     async with serve_control(config.folder, control):
         console = make_console(console_ports(app, linking, booking))
         works = [*jobs(app, control, stop, ALL), serve_console(console, app, stop)]
@@ -211,7 +211,7 @@ def console_ports(
         return last[0][1]
 
     async def hook(side: Side, headers: Mapping[str, str], body: bytes) -> int:
-        verdict = await app.receivers[side].take(headers, body)
+        verdict = await app.receivers[side].receive(headers, body)
         app.metrics.webhook(side.value, verdict)
         return STATUS[verdict]
 

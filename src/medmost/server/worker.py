@@ -70,7 +70,7 @@ async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None
         if roles & SERVES:
             linking = citizens_page(app)
             stack.push_async_callback(linking.close)
-            booking = BookingRunner(app) if app.context.books else None
+            booking = BookingRunner(app) if app.context.booking_enabled else None
             if booking is not None:
                 stack.push_async_callback(booking.close)
                 works.append(booking.run(stop))

@@ -154,7 +154,7 @@ def _holder_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) 
         fields
         for row in pairs.by_ids(tx, cipher, policy_ids).values()
         for side in BOTH
-        if (fields := row.pair.side(side).now) is not None
+        if (fields := row.pair.side(side).current) is not None
     ]
     return {index for fields in policy_fields if (index := holder_index(cipher, fields)) is not None}
 

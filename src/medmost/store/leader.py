@@ -95,7 +95,7 @@ class Leader:
                 if leader.token == held[leader]:  # it was not released in the meantime
                     leader.token, leader._renewed_at = token, now
 
-    async def give_up(self) -> None:
+    async def release(self) -> None:
         """Release the lease so that another process can acquire it without waiting for it to expire."""
         if self.token is not None:
             self.token = None
@@ -124,9 +124,9 @@ class Leaders:
     def __init__(self, clock: StoreClock, holder: str, database: Database) -> None:
         self.clock, self.holder, self.database = clock, holder, database
         self._leaders: dict[str, Leader] = {}
-        self.delivering = 1
+        self.delivery_process_count = 1
         """The number of processes that send deliveries. They divide each system's rate limit among them."""
-        self.polling = 1
+        self.polling_process_count = 1
         """The number of processes that poll. They divide the lists of each system among them."""
 
     def leader_for(self, name: str) -> Leader:
@@ -144,7 +144,9 @@ class Leaders:
             await Leader.renew_all(self._leaders.values(), self.database, self.clock.now())
             for lease in presence:
                 await lease.is_leader()
-            self.delivering, self.polling = await self.database.read(self._count_processes)
+            self.delivery_process_count, self.polling_process_count = await self.database.read(
+                self._count_processes
+            )
             try:
                 await asyncio.wait_for(stop.wait(), RENEW_INTERVAL_SECONDS)
             except TimeoutError:
@@ -154,10 +156,10 @@ class Leaders:
         prefixes = DELIVERY_LEASE_PREFIX, POLLER_LEASE_PREFIX
         return [max(1, count_leases(tx, prefix, self.clock.now())) for prefix in prefixes]
 
-    async def give_up(self) -> None:
+    async def release(self) -> None:
         """Release all leases so that other processes can take over immediately."""
         for leader in tuple(self._leaders.values()):
-            await leader.give_up()
+            await leader.release()
 
 
 # ---------------------------------------------------------------- lease queries

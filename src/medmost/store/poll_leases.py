@@ -78,7 +78,7 @@ class PollLeases:
         return [kind for kind in self._kinds if self._leader(kind).token is not None]
 
     def _share(self) -> int:
-        return math.ceil(len(self._kinds) / self._leaders.polling)
+        return math.ceil(len(self._kinds) / self._leaders.polling_process_count)
 
     async def acquire(self, kind: str) -> Leader | None:
         """Return the lease for a kind, or None if another process holds it or this process has its share."""
@@ -92,4 +92,4 @@ class PollLeases:
         held = self._held()
         idle = [kind for kind in reversed(held) if kind not in busy]
         for kind in idle[: max(0, len(held) - self._share())]:
-            await self._leader(kind).give_up()
+            await self._leader(kind).release()

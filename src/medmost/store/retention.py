@@ -88,7 +88,7 @@ class RetentionCategory(NamedTuple):
 
     name: str
     table: str
-    over: str
+    expired_condition: str
     setting: str = ""
     days: int = 0
     emptied: str = ""
@@ -148,7 +148,7 @@ def purge(tx: Transaction, category: RetentionCategory, before: float) -> int:
     """Delete or clear up to `PAGE` expired rows of a category in `SIMPLE`, and return their number."""
     table, column = category.table, category.emptied
     statement = f"UPDATE {table} SET {column} = NULL" if column else f"DELETE FROM {table}"  # noqa: S608  # built from constants
-    expired = f"SELECT rowid FROM {table} WHERE {category.over} LIMIT {PAGE}"  # noqa: S608  # built from constants
+    expired = f"SELECT rowid FROM {table} WHERE {category.expired_condition} LIMIT {PAGE}"  # noqa: S608  # built from constants
     return tx.execute(f"{statement} WHERE rowid IN ({expired})", (before,)).rowcount
 
 
@@ -161,7 +161,7 @@ def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[Retenti
     statuses = []
     for category in CATEGORIES:
         period = days.get(category.setting, category.days)
-        query = f"SELECT COUNT(*) FROM {category.table} WHERE {category.over}"  # noqa: S608  # built from constants
+        query = f"SELECT COUNT(*) FROM {category.table} WHERE {category.expired_condition}"  # noqa: S608  # built from constants
         expired = int(tx.execute(query, (now - period * DAY,)).fetchone()[0])
         size = table_sizes[category.table]
         statuses.append(

@@ -70,7 +70,7 @@ def query_in(
 class SharedTransaction(Transaction, Protocol):
     """A transaction on a database that may have concurrent writers."""
 
-    def alone(self) -> None: ...
+    def lock_exclusively(self) -> None: ...
 
     def creates_by_key(self) -> bool: ...
 
@@ -96,7 +96,7 @@ def lock_exclusive(tx: Transaction) -> None:
     backend restarts the unit of work (see `store.backends.postgresql`).
     """
     if is_shared(tx):
-        tx.alone()
+        tx.lock_exclusively()
 
 
 def creates_by_key(tx: Transaction) -> bool:

@@ -59,7 +59,7 @@ async def connect(
     vault: TokenVault,
     clock: Clock | None = None,
     transports: dict[Side, Transport] | None = None,
-    among: ProcessCount = single_process,
+    process_count: ProcessCount = single_process,
     files: Mapping[Side, SystemFile] | None = None,
     known: KnownRecords = no_records,
     events: StatusEvents | None = None,
@@ -68,7 +68,7 @@ async def connect(
     """Create the clients for both systems. No network connection is opened yet.
 
     Args:
-        among: Returns the number of processes that share the rate limits.
+        process_count: Returns the number of processes that share the rate limits.
         files: The system definition for each side. The default is the built-in definition of that side.
         known: Looks up the record versions that are already stored.
         events: Sends the status updates of requests, if they do not use the exchange API.
@@ -92,7 +92,7 @@ async def connect(
             vault,
             clock,
             transport_overrides.get(g),
-            among,
+            process_count,
             definitions.get(g),
             known,
             events,
@@ -105,7 +105,7 @@ async def connect(
             vault,
             clock,
             transport_overrides.get(e),
-            among,
+            process_count,
             definitions.get(e),
             reserved_slots,
             renewals,
@@ -118,7 +118,7 @@ def connect_gosuslugi(
     vault: TokenVault,
     clock: Clock,
     transport: Transport | None = None,
-    among: ProcessCount = single_process,
+    process_count: ProcessCount = single_process,
     system: SystemFile | None = None,
     known: KnownRecords = no_records,
     events: StatusEvents | None = None,
@@ -133,7 +133,7 @@ def connect_gosuslugi(
         per_minute=settings.per_minute,
         in_flight=settings.in_flight,
         per_operation={"orders": settings.orders_per_minute},
-        among=among,
+        process_count=process_count,
     )
     http = _create_client(
         side, system, settings, transport, limits, clock, _default_headers(system, settings, settings.client)
@@ -163,7 +163,7 @@ def connect_emias(
     vault: TokenVault,
     clock: Clock,
     transport: Transport | None = None,
-    among: ProcessCount = single_process,
+    process_count: ProcessCount = single_process,
     system: SystemFile | None = None,
     reserved_slots: int = 0,
     renewals: list[SecretsCallback] | None = None,
@@ -181,7 +181,7 @@ def connect_emias(
         clock,
         per_minute=settings.per_minute,
         in_flight=settings.in_flight,
-        among=among,
+        process_count=process_count,
         reserved_slots=reserved_slots,
     )
     headers = _default_headers(system, settings, settings.client_id) | _login_header(system, settings)
@@ -263,9 +263,11 @@ def create_transport(settings: SystemSettings) -> AiohttpTransport:
     from medmost.systems.http.aiohttp_transport import AiohttpTransport, connection_options
 
     options = connection_options(settings.proxy, settings.proxy_password, settings.ca)
-    return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, way=options)
+    return AiohttpTransport(connections=settings.in_flight, connect=settings.connect, options=options)
 
 
 def _create_token_keeper(side: Side, obtain: Obtain, vault: TokenVault, clock: Clock) -> TokenManager:
     name = f"{side.value}.token"
-    return TokenManager(obtain, partial(vault.load, name), partial(vault.save, name), clock, vault.turn(name))
+    return TokenManager(
+        obtain, partial(vault.load, name), partial(vault.save, name), clock, vault.renewal_lease(name)
+    )

@@ -38,7 +38,7 @@ def system_title(side: Side) -> Message:
 
 
 def error_for_status(
-    side: Side, status: int, complaint: RemoteError, retry_after: float | None
+    side: Side, status: int, remote_error: RemoteError, retry_after: float | None
 ) -> MedmostError:
     """Return the exception for an unexpected HTTP status."""
     message = SYSTEM_NAMES[side]
@@ -51,7 +51,7 @@ def error_for_status(
     if status == 429:
         return rate_limit_error(side, retry_after)
     # Some systems use status 500 even for version conflicts, so a recognized error code takes precedence.
-    if status in (408, 425) or (status >= 500 and complaint.means is None):
+    if status in (408, 425) or (status >= 500 and remote_error.means is None):
         return Transient(
             "MM-SYS-DOWN",
             _("{reason} failed with status {status}").format(reason=message, status=status),
@@ -59,21 +59,21 @@ def error_for_status(
         )
     if status < 400:
         return invalid_response_error(side, _("status {status} was not expected").format(status=status))
-    if complaint.means == "wait":
+    if remote_error.means == "wait":
         return retry_later_error(side, retry_after)
     # Status 423 means that a user has locked the record.
-    if complaint.means == "busy" or (status == 423 and complaint.means is None):
-        return retry_later_error(side, retry_after, rejection_error(side, complaint))
-    if complaint.means == "stale" or (status in (410, 412) and complaint.means is None):
+    if remote_error.means == "busy" or (status == 423 and remote_error.means is None):
+        return retry_later_error(side, retry_after, rejection_error(side, remote_error))
+    if remote_error.means == "stale" or (status in (410, 412) and remote_error.means is None):
         return stale_error(side)
-    if status == 403 and complaint.means is None:
+    if status == 403 and remote_error.means is None:
         return Fatal(
             "MM-SYS-DENIED",
             _("{message} denies access ({code}): {reason}").format(
-                message=message, code=complaint.code, reason=complaint.reason
+                message=message, code=remote_error.code, reason=remote_error.reason
             ),
         )
-    return rejection_error(side, complaint)
+    return rejection_error(side, remote_error)
 
 
 def stale_error(side: Side) -> Stale:
@@ -89,15 +89,15 @@ def is_rejection(error: MedmostError) -> bool:
     return rejection is not None or isinstance(error, Refused | Stale) or error.code == "MM-SYS-DENIED"
 
 
-def rejection_error(side: Side, complaint: RemoteError) -> Refused:
+def rejection_error(side: Side, remote_error: RemoteError) -> Refused:
     """Return the error for a request that the system rejected permanently."""
     return Refused(
         "MM-SYS-REFUSED",
-        _("{system} refused ({code})").format(system=system_title(side), code=complaint.code),
-        said=complaint.code,
-        reason=complaint.reason,
-        field=complaint.field,
-        means=complaint.means,
+        _("{system} refused ({code})").format(system=system_title(side), code=remote_error.code),
+        said=remote_error.code,
+        reason=remote_error.reason,
+        field=remote_error.field,
+        means=remote_error.means,
     )
 
 
@@ -223,12 +223,12 @@ def wrong_environment_error(side: Side, found: str, expected: str) -> Fatal:
     )
 
 
-def credentials_error(side: Side, complaint: RemoteError) -> Fatal:
+def credentials_error(side: Side, remote_error: RemoteError) -> Fatal:
     """Return the error for a rejected authentication request."""
     return Fatal(
         "MM-SYS-CREDENTIALS",
         _("{system} rejected the credentials ({code})").format(
-            system=system_title(side), code=complaint.code
+            system=system_title(side), code=remote_error.code
         ),
     )
 

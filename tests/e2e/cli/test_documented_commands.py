@@ -14,11 +14,22 @@ from unit.project.test_documented_commands import PAGES, calls, shell_lines
 
 pytestmark = pytest.mark.slow
 COMMAND_PREFIXES = (
-    "migrate", "audit", "status", "check", "config show", "mapping check", "mapping diff", "stage show",
+    "migrate",
+    "audit",
+    "status",
+    "check",
+    "config show",
+    "mapping check",
+    "mapping diff",
+    "stage show",
     "entries list",
-    "entries corrections", "entries numbers", "journal export", "dictionaries list", "documents list",
+    "entries corrections",
+    "entries numbers",
+    "journal export",
+    "dictionaries list",
+    "documents list",
     "conflicts list",
-)  # fmt: skip
+)
 """Commands that require nothing except reachable systems."""
 COMMANDS = sorted(
     {

@@ -28,9 +28,19 @@ finally:
     print(*loaded, file=sys.stderr)
 """
 FORBIDDEN_MODULES = (
-    "typer", "pydantic", "rich", "sqlalchemy", "structlog", "lxml", "jinja2", "aiohttp", "medmost.app",
-    "asyncio", "cryptography", "sqlite3",
-)  # fmt: skip
+    "typer",
+    "pydantic",
+    "rich",
+    "sqlalchemy",
+    "structlog",
+    "lxml",
+    "jinja2",
+    "aiohttp",
+    "medmost.app",
+    "asyncio",
+    "cryptography",
+    "sqlite3",
+)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")

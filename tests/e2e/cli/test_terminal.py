@@ -33,11 +33,30 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 WIDTH = 80
 CONTROL_SEQUENCES = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
 COMMANDS = (
-    "status", "conflicts list", "pairs list", "dead list", "brakes list", "stage show", "gate show",
-    "entries list", "entries numbers", "link list", "user list", "runs list", "notify list", "shift",
-    "mapping drift", "dictionaries list", "documents list", "journal verify", "audit --kind policy",
-    "audit --period 7", "pause policy", "resume policy", "sync",
-)  # fmt: skip
+    "status",
+    "conflicts list",
+    "pairs list",
+    "dead list",
+    "brakes list",
+    "stage show",
+    "gate show",
+    "entries list",
+    "entries numbers",
+    "link list",
+    "user list",
+    "runs list",
+    "notify list",
+    "shift",
+    "mapping drift",
+    "dictionaries list",
+    "documents list",
+    "journal verify",
+    "audit --kind policy",
+    "audit --period 7",
+    "pause policy",
+    "resume policy",
+    "sync",
+)
 INTERNAL_NAMES = re.compile(
     r"\b(gosuslugi|emias|organization|schedule|slot|visit|result|vaccination|in_flight|last_name|None)\b"
 )

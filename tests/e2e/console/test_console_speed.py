@@ -22,11 +22,27 @@ MAX_INSTRUCTIONS = 2 * PAIRS
 """The limit for one page. A scan executes at least three SQLite instructions for each row."""
 INSTRUCTIONS_PER_CALL = 10
 PAGES = (
-    "/", "/conflicts", "/conflicts?kind=policy", "/conflicts/1", "/waiting", "/dead", "/pairs/19000",
+    "/",
+    "/conflicts",
+    "/conflicts?kind=policy",
+    "/conflicts/1",
+    "/waiting",
+    "/dead",
+    "/pairs/19000",
     "/search",
-    "/stages", "/brakes", "/drift", "/mappings", "/systems", "/schedule", "/notices", "/bulk", "/entries",
-    "/runs", "/help", "/entries/corrections",
-)  # fmt: skip
+    "/stages",
+    "/brakes",
+    "/drift",
+    "/mappings",
+    "/systems",
+    "/schedule",
+    "/notices",
+    "/bulk",
+    "/entries",
+    "/runs",
+    "/help",
+    "/entries/corrections",
+)
 SMALL_TABLES = (
     "stage",
     "brake",
@@ -67,7 +83,7 @@ def add_pairs(tx: Transaction, env: ConsoleEnv, pair_count: int, conflict_count:
             "birth_date": "1979-11-08",
         }
         sides = [
-            SideState(ref=f"{id_}", version=1, presence="here", now=fields, settled=fields) for _ in Side
+            SideState(ref=f"{id_}", version=1, presence="here", current=fields, baseline=fields) for _ in Side
         ]
         pair = Pair(id=id_, kind="policy", gosuslugi=sides[0], emias=sides[1])
         key = cipher.blind("key policy", fields["policy_number"])

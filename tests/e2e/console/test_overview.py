@@ -48,7 +48,7 @@ async def start_outage(env: ConsoleEnv, changes: int) -> None:
     backend.gosuslugi.start_outage()
     for ref in refs[:changes]:
         backend.emias.edit("policy", ref, phone="+79161112233")
-    count_poll = poll_metrics_callback(env.app.metrics, env.app.pulse)
+    count_poll = poll_metrics_callback(env.app.metrics, env.app.throughput)
     for (side, kind), result in (await backend.engine.poll_once(["policy"])).items():
         count_poll(side, kind, result, 0.1)
 

@@ -17,13 +17,33 @@ from support.console.populated import populate_all_pages
 from support.console.server import ConsoleEnv, console_env
 
 PAGES = (
-    "/", "/conflicts", "/conflicts?state=resolved", "/waiting", "/dead", "/entries", "/entries/corrections",
-    "/entries?state=any", "/bulk",
-    "/documents", "/search", "/stages", "/gates/policy", "/runs", "/brakes", "/schedule", "/systems",
+    "/",
+    "/conflicts",
+    "/conflicts?state=resolved",
+    "/waiting",
+    "/dead",
+    "/entries",
+    "/entries/corrections",
+    "/entries?state=any",
+    "/bulk",
+    "/documents",
+    "/search",
+    "/stages",
+    "/gates/policy",
+    "/runs",
+    "/brakes",
+    "/schedule",
+    "/systems",
     "/mappings",
-    "/mappings/policy/try", "/drift", "/notices", "/links", "/links/erase", "/journal", "/users",
+    "/mappings/policy/try",
+    "/drift",
+    "/notices",
+    "/links",
+    "/links/erase",
+    "/journal",
+    "/users",
     "/codes/MM-CONFLICT",
-)  # fmt: skip
+)
 ROLES = {"/links": "link-officer", "/links/erase": "link-officer", "/journal": "auditor", "/users": "admin"}
 ALLOWED_LATIN_WORDS = frozenset(
     "medmost English CSV HTML XLSX JSON OID ECDSA Apprise Telegram HTTP FHIR Excel Enter Ctrl anna "

@@ -119,7 +119,7 @@ def stored_pairs(systems: Systems, policy_number: str | None = None) -> list[pai
 def bodies(rows: list[pairs.PairRow]) -> int:
     sides = [row.pair.side(side) for row in rows for side in Side]
     return sum(
-        part is not None for state in sides for part in (state.doc, state.now, state.settled, state.sent)
+        part is not None for state in sides for part in (state.doc, state.current, state.baseline, state.sent)
     )
 
 

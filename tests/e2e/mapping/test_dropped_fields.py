@@ -61,7 +61,7 @@ async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -
         refs = await create_policies_with_field(env, "valid_to", COUNT)
         await save_records(env, refs[:9], DROP_METHODS["left out"])
         assert await held_fields(env)
-        await env.engine.pollers[Side.EMIAS].backlog([("policy", ref) for ref in refs[20:30]])
+        await env.engine.pollers[Side.EMIAS].read_records([("policy", ref) for ref in refs[20:30]])
         assert await held_fields(env)
         await save_records(env, refs[30:31], lambda doc: None)
         assert await held_fields(env)

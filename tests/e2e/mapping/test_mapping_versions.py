@@ -235,7 +235,7 @@ async def test_edits_made_during_a_hold_survive_the_new_name(tmp_path: Path, ove
         for ref in refs:
             env.emias.edit("policy", ref, phone=None, phoneNumber=OLD)
         await env.synchronize()
-        assert "phone" in env.context.watch.held[Side.EMIAS, "policy"]
+        assert "phone" in env.context.schema_watch.held[Side.EMIAS, "policy"]
         env.emias.edit("policy", refs[0], phoneNumber=EMIAS_PHONE)
         number = env.emias.doc("policy", refs[1])["policyNumber"]
         env.gosuslugi.edit("policy", others[number], Телефон="+7(916)4445566")

@@ -183,7 +183,7 @@ async def test_running_engine_remaps_in_background(tmp_path: Path) -> None:
         stop = asyncio.Event()
         engine_task = asyncio.create_task(env.engine.run(stop))
         async with asyncio.timeout(20):
-            while env.context.rereading:
+            while env.context.active_remaps:
                 await asyncio.sleep(0.01)
         stop.set()
         await engine_task

@@ -297,16 +297,24 @@ async def test_pkcs11_errors_are_explained(tokens: dict[str, str], tmp_path: Pat
 @pytest.mark.parametrize(
     "reference",
     [
-        "vault:", "vault:medmost", "vault:https://h/transit/medmost", "vault:https://h/medmost?token=file:t",
-        "vault:https://h/transit/medmost?token=hvs.plain", "vault:https://h:0/transit/k?token=file:t",
-        "vault:https://h/transit/k?token=file:t&tokne=1", "vault:ftp://h/transit/k?token=file:t",
+        "vault:",
+        "vault:medmost",
+        "vault:https://h/transit/medmost",
+        "vault:https://h/medmost?token=file:t",
+        "vault:https://h/transit/medmost?token=hvs.plain",
+        "vault:https://h:0/transit/k?token=file:t",
+        "vault:https://h/transit/k?token=file:t&tokne=1",
+        "vault:ftp://h/transit/k?token=file:t",
         "vault:https://[/a/b?c=d",
-        "vault:https://h/transit/k?token=file:t&ca=none.pem", "pkcs11:", "pkcs11:token=a",
-        "pkcs11:token=a;object=b?module-path=/x", "pkcs11:token=a;object=b?pin-source=file:p",
+        "vault:https://h/transit/k?token=file:t&ca=none.pem",
+        "pkcs11:",
+        "pkcs11:token=a",
+        "pkcs11:token=a;object=b?module-path=/x",
+        "pkcs11:token=a;object=b?pin-source=file:p",
         "pkcs11:token=a;object=b;serial=1?module-path=/x&pin-source=file:p",
         "pkcs11:token=a;object=b?module-path=/x&pin-source=1234",
     ],
-)  # fmt: skip
+)
 async def test_invalid_key_reference_is_rejected(tmp_path: Path, reference: str) -> None:
     with pytest.raises(Fatal) as raised:
         resolve_master_key(tmp_path, {}, reference)

@@ -109,7 +109,7 @@ async def test_old_webhook_secret_is_valid_during_grace_period(
                 "webhook-timestamp": str(int(at.timestamp())),
                 "webhook-signature": Webhook(secret).sign("1", at, "{}"),
             }
-            return await receiver.take(headers, b"{}")
+            return await receiver.receive(headers, b"{}")
 
         assert (await outcome(old_secret), await outcome(new_secret)) == ("malformed", "bad_signature")
         receiver.renew_secret(new_secret)

@@ -101,10 +101,16 @@ async def register_canary(env: CanaryEnv) -> str:
     emias_policy = await env.systems.record("emias", "policies", sample_ref)
     assert emias_policy is not None
     body = plain(emias_policy) | {
-        "policyNumber": CANARY.policy_number, "lastName": CANARY.last_name, "firstName": CANARY.first_name,
-        "secondName": CANARY.patronymic, "birthDate": CANARY.birth_date, "sex": "F", "snils": CANARY.snils,
-        "phone": CANARY.phone, "email": CANARY.email,
-    }  # fmt: skip
+        "policyNumber": CANARY.policy_number,
+        "lastName": CANARY.last_name,
+        "firstName": CANARY.first_name,
+        "secondName": CANARY.patronymic,
+        "birthDate": CANARY.birth_date,
+        "sex": "F",
+        "snils": CANARY.snils,
+        "phone": CANARY.phone,
+        "email": CANARY.email,
+    }
     await env.systems.as_user("emias", "POST", "policies", body)
     portal = await env.wait_for_record("gosuslugi", "policies", **{"Номер полиса": CANARY.policy_number})
     consent = env.systems.folder.parent / "consent.txt"

@@ -37,4 +37,6 @@ async def test_systems_synchronize_through_broker(
             assert status["queue"] == {"broker": name, "code": None}
             assert await duplicate_writes(systems) == []
     pairs = sum(kind["pairs"] for kind in status["kinds"].values())
-    record_property(f"a world over {name}", f"{POPULATION} people, {pairs} pairs level after {elapsed:.0f} s")
+    record_property(
+        f"synchronization through {name}", f"{POPULATION} people, {pairs} pairs in sync after {elapsed:.0f} s"
+    )

@@ -61,7 +61,7 @@ async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch:
     put_back = UnitOfWork.commit
 
     def counting_commit(work: UnitOfWork, **entry: object) -> None:
-        if work.act == "drift.end":
+        if work.action == "drift.end":
             sizes.append(len(work.rows))
         put_back(work, **entry)
 

@@ -19,7 +19,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.controls import drift
 from medmost.sync.engine.engine import Engine
-from medmost.sync.engine.live_settings import Change, LiveSettings, store_override
+from medmost.sync.engine.live_settings import LiveSettings, Override, store_override
 from medmost.sync.engine.schedule import PollInterval
 from medmost.sync.guards.held_fields import record_finding, release_fields
 from medmost.sync.pairs.context import Context
@@ -58,7 +58,10 @@ async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv)
         assert (await sends(client, "emias", per_minute="900", reason="просит ЕМИАС"))[0] == 303
         assert (await client.request("PUT", "/api/v1/limits/brakes", {"values": BRAKES}))[0] == 200
         _, response = await client.request("GET", "/api/v1/schedule")
-    assert (engine.schedule.pace, engine.freshness.pace) == (PollInterval(360, 450), PollInterval(360, 450))
+    assert (engine.schedule.poll_interval, engine.freshness.poll_interval) == (
+        PollInterval(360, 450),
+        PollInterval(360, 450),
+    )
     assert (harness.backend.emias.allowed, context.limits.deletes) == (900, Limit(10, 5, 50))
     assert {section: entry["by"] for section, entry in response["changed"].items()} == dict.fromkeys(
         ("poll", "emias", "brakes"), "senior"
@@ -69,9 +72,9 @@ async def test_changed_limits_apply_immediately_and_persist(harness: ConsoleEnv)
     ].items()
     engine.schedule.set_interval(PollInterval())  # as in a newly started process
     await LiveSettings(harness.app.config, engine).check()
-    assert engine.schedule.pace == PollInterval(360, 450)
+    assert engine.schedule.poll_interval == PollInterval(360, 450)
     assert (await harness.operate("limits.reset", place="poll", actor="senior"))[0] == 0
-    assert engine.schedule.pace == PollInterval(300, 900)
+    assert engine.schedule.poll_interval == PollInterval(300, 900)
 
 
 async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabase) -> None:
@@ -84,7 +87,7 @@ async def test_every_worker_applies_changed_limit(fresh_postgresql: FreshDatabas
     )
     stop = asyncio.Event()
     reload_task = asyncio.create_task(LiveSettings(CONFIG, engine).run_until(stop, every=0.05))
-    override = Change(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
+    override = Override(values={"per_minute": 700, "maintenance": ["daily 00:00-24:00"]}, by="anna", at=0)
     await first_db.write(lambda tx: store_override(tx, "emias", override))
     async with asyncio.timeout(20):
         while systems[Side.EMIAS].allowed != 700:
@@ -123,7 +126,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
     for action, expected_holds in ((lose, {field_key: frozenset(["phone"])}), (regain, {})):
         await first_db.write(action)
         async with asyncio.timeout(20):
-            while engine.context.watch.held != expected_holds:
+            while engine.context.schema_watch.held != expected_holds:
                 await asyncio.sleep(0.02)
     stop.set()
     await reload_task

@@ -199,7 +199,7 @@ async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
         first = await env.emias.read("visit", "moved-1")
         assert first is not None
         observations = [env.context.map_observation(first)]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, observations, act="webhook"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, observations, action="webhook"))
         await env.synchronize()
         portal_visits = _on_that_day(env, number)
         assert [(record["Начало приёма"], record["Статус записи"]) for record in portal_visits] == [
@@ -231,7 +231,7 @@ async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) 
             observations = [env.context.map_observation(record)]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, act="webhook"
+                    tx, env.context, observations, action="webhook"
                 )
             )
         await env.synchronize()

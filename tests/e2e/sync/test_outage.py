@@ -46,7 +46,7 @@ async def personal_values(systems: Systems) -> set[str]:
 class Outage:
     """Observations made during and after the outage of one system."""
 
-    away: str
+    failed_system: str
     user_actions: int
     sync_seconds: float
     letters: list[EmailMessage]
@@ -54,8 +54,8 @@ class Outage:
 
     def __str__(self) -> str:
         return (
-            f"{self.away} away {OUTAGE_SECONDS:g} s, {self.user_actions} acts at the other: "
-            f"level after {self.sync_seconds:.1f} s"
+            f"{self.failed_system} down for {OUTAGE_SECONDS:g} s, {self.user_actions} user actions in the other system: "
+            f"in sync after {self.sync_seconds:.1f} s"
         )
 
 
@@ -116,7 +116,7 @@ async def test_systems_converge_after_outage_with_one_notification(
         print("", *outages, sep="\n")  # noqa: T201  # measured
     for outage in outages:
         assert outage.user_actions > OUTAGE_SECONDS
-        title = f"medmost: {TITLES[outage.away]}"
+        title = f"medmost: {TITLES[outage.failed_system]}"
         subjects = [str(email["Subject"]) for email in outage.letters]
         assert subjects == [f"{title}: нет связи", f"{title}: связь восстановлена"]
         for email in outage.letters:

@@ -95,7 +95,7 @@ def app_of(env: MemoryEnv, folder: Path, config: Config = CONFIG) -> App:
         metrics=Metrics(env.context.mappings),
         mapping_hash="0" * 64,
         subscribe=_no_subscription,
-        pulse=Throughput(),
+        throughput=Throughput(),
         drafts=DraftBuilder(env.context, load_editions()),
     )
 

@@ -58,7 +58,9 @@ async def clinic(
         drafts = DraftBuilder(env.context, EDITIONS, editions)
         signer = make_signer("ecdsa", *map(str, ecdsa_files(folder)))
         registration = (
-            Registration(env.context, env.database, drafts.shelf, remd, apply_result) if remd else None
+            Registration(env.context, env.database, drafts.dictionary_cache, remd, apply_result)
+            if remd
+            else None
         )
         channel = RemdChannel(env.context, env.database, drafts, signer, command, registration, emias)
         router = ChannelRouter(env.gosuslugi, dict.fromkeys(CHANNELS, channel))

@@ -223,7 +223,7 @@ def _release(tx: Transaction, env: MemoryEnv) -> None:
     work = UnitOfWork(tx, env.context, "test")
     work.load(pairs.ids_in_states(tx, list(TEXTS), ["refused"], 100))
     for row in work.rows.values():
-        row.pair.refused = None
+        row.pair.rejection = None
         replan(work, row)
     work.commit()
 

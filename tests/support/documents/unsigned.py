@@ -35,7 +35,7 @@ async def three_documents(env: ConsoleEnv) -> list[int]:
     def store(tx: Any) -> list[int]:
         cipher = backend.context.cipher
         rows = pairs.by_ids(tx, cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
-        by_id = sorted(rows, key=lambda row: str((row.pair.emias.now or {})["document_id"]))
+        by_id = sorted(rows, key=lambda row: str((row.pair.emias.current or {})["document_id"]))
         index_clinics(tx, by_id)
         doctors = ((ZVEREV, "Зверев Артём"), (ZVEREV, "Зверев Артём"), (LISIN, "Лисин Олег"))
         return [

@@ -111,9 +111,9 @@ class FaultResult:
     released: list[str] = field(default_factory=list)  # the holds that the operator released
 
     def __str__(self) -> str:
-        person = f"; a person released {', '.join(self.released)}" if self.released else ""
-        sync_note = "" if self.sync_seconds is None else f", level after {self.sync_seconds:.1f} s"
-        return f"{self.name}: fired {self.fired}, {self.user_actions} acts{sync_note}{person}"
+        person = f"; an operator released {', '.join(self.released)}" if self.released else ""
+        sync_note = "" if self.sync_seconds is None else f", in sync after {self.sync_seconds:.1f} s"
+        return f"{self.name}: fired {self.fired}, {self.user_actions} user actions{sync_note}{person}"
 
 
 @dataclass(frozen=True)

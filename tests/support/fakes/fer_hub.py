@@ -204,7 +204,7 @@ async def booking_env(
     env_options = options | ({} if clock is None else {"clock": clock})
     routed_systems = {G: ChannelRouter(getattr(memory[G], "exchange", memory[G]), channels), E: memory[E]}
     async with memory_env(
-        folder, systems=routed_systems, channels=CHANNELS, books=True, **env_options
+        folder, systems=routed_systems, channels=CHANNELS, booking_enabled=True, **env_options
     ) as env:
         local_records = LocalRecords(env.database, env.context.cipher)
         channel = FerChannel(local_records, line, _read_fields, env.context.clock.now)  # type: ignore[arg-type]  # tests are untyped

@@ -112,7 +112,7 @@ class MemoryEnv:
 
         async def run_without_waiting(patience: float | None = None) -> None:
             await run_until_idle(0.0)
-            deadline = clock.now() + (self.context.patience if patience is None else patience)
+            deadline = clock.now() + (self.context.wait_timeout if patience is None else patience)
             while (due_at := await self.database.read(deliveries.next_wake)) and due_at <= deadline:
                 clock.skipped_seconds += max(due_at - clock.now(), 0.01)
                 await run_until_idle(0.0)

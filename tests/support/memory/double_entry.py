@@ -67,7 +67,7 @@ class Clerks:
         """Advance the clock past the deadline for second entries, and evaluate the pending comparisons."""
         clock = self.env.context.clock
         assert isinstance(clock, OffsetClock)
-        clock.ahead += self.env.context.grace + 1
+        clock.ahead += self.env.context.entry_grace_seconds + 1
         await self.read()
         await self.trials.check()
 

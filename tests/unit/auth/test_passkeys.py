@@ -109,9 +109,12 @@ def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> 
 @pytest.mark.parametrize(
     ("address", "possible"),
     [
-        ("https://medmost.example.org", True), ("http://localhost:8800", True),
-        ("http://medmost.example.org", False), ("http://127.0.0.1:8800", False), ("https://[::1]", False),
+        ("https://medmost.example.org", True),
+        ("http://localhost:8800", True),
+        ("http://medmost.example.org", False),
+        ("http://127.0.0.1:8800", False),
+        ("https://[::1]", False),
     ],
-)  # fmt: skip
+)
 def test_passkeys_require_a_host_name_and_a_secure_origin(address: str, possible: bool) -> None:
     assert Passkeys(Cipher(bytes(32)), lambda: 0.0, address).possible == possible

@@ -11,12 +11,21 @@ from medmost.domain.errors import Fatal
 @pytest.mark.parametrize(
     "weak",
     [
-        "short-one", "x" * 201, "password123", "1234567890", "qwertyuiop", "aaaaaaaaaaaaaaaaaaaaaaaa",
+        "short-one",
+        "x" * 201,
+        "password123",
+        "1234567890",
+        "qwertyuiop",
+        "aaaaaaaaaaaaaaaaaaaaaaaa",
         "iloveyou1234",
-        "medmost2026", "Gosuslugi-1", "gosuslugi!!", "anna-anna-1",  # specific to this service or user
-        "йцукенгшщз", "пароль123456",  # common passwords in the Russian keyboard layout
+        "medmost2026",
+        "Gosuslugi-1",
+        "gosuslugi!!",
+        "anna-anna-1",  # specific to this service or user
+        "йцукенгшщз",
+        "пароль123456",  # common passwords in the Russian keyboard layout
     ],
-)  # fmt: skip
+)
 async def test_weak_password_is_rejected(weak: str) -> None:
     with pytest.raises(Fatal, match="MM-USER-PASSWORD"):
         await passwords.check_strength(weak, "anna")

@@ -78,18 +78,18 @@ def test_blind_indexes_depend_on_purpose_and_key() -> None:
 
 @given(st.integers(0, 2**40), st.integers(0, 2**20))
 def test_origin_id_identifies_its_pair(pair: int, incarnation: int) -> None:
-    assert CIPHER.marked(CIPHER.mark(pair, incarnation)) == (pair, incarnation)
+    assert CIPHER.parse_origin_id(CIPHER.origin_id(pair, incarnation)) == (pair, incarnation)
 
 
 def test_origin_id_cannot_be_forged() -> None:
-    origin_id = CIPHER.mark(7, 1)
+    origin_id = CIPHER.origin_id(7, 1)
     forged = [
         origin_id.replace("-7-", "-8-"),
         origin_id.replace("-1-", "-2-"),
         origin_id[:-1],
         origin_id + "0",
         origin_id.upper(),
-        OTHER.mark(7, 1),
+        OTHER.origin_id(7, 1),
         "mm-7-1-",
         "mm-7-1",
         "mm--7-1-00",
@@ -101,13 +101,13 @@ def test_origin_id_cannot_be_forged() -> None:
         origin_id[:i] + ("0" if origin_id[i] != "0" else "1") + origin_id[i + 1 :]
         for i in range(len(origin_id))
     ]
-    assert [candidate for candidate in forged if CIPHER.marked(candidate) is not None] == []
-    assert CIPHER.marked(None) is None
+    assert [candidate for candidate in forged if CIPHER.parse_origin_id(candidate) is not None] == []
+    assert CIPHER.parse_origin_id(None) is None
 
 
 @given(st.text(max_size=40))
 def test_arbitrary_text_is_not_an_origin_id(text: str) -> None:
-    assert CIPHER.marked(text) is None
+    assert CIPHER.parse_origin_id(text) is None
 
 
 def test_key_must_be_32_bytes_in_base64() -> None:

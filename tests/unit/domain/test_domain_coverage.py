@@ -13,7 +13,7 @@ import pytest
 from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
-words merge pairing pairing_doubt identity guard history values pacing traffic schedule evidence rollout
+words merge pairing unconfirmed_writes identity guard history values pacing traffic schedule evidence rollout
 double_entry places reassigned_pairs kinds typed paths mapping_picked stages policy_checks
 waiting plain_slips taking_back contact_addresses restore_rules consent_rules xml_text record_bounds
 error_messages

@@ -12,9 +12,20 @@ DAY = 24 * 3600.0
 
 @pytest.mark.parametrize(
     ("observed", "known", "stops"),
-    [(20, 0, False), (21, 0, True), (20, 400, False), (21, 400, True), (21, 420, False), (50, 1000, False),
-     (51, 1000, True), (500, 10_000, False), (500, 2_000_000, False), (501, 2_000_000, True), (0, 0, False)],
-)  # fmt: skip
+    [
+        (20, 0, False),
+        (21, 0, True),
+        (20, 400, False),
+        (21, 400, True),
+        (21, 420, False),
+        (50, 1000, False),
+        (51, 1000, True),
+        (500, 10_000, False),
+        (500, 2_000_000, False),
+        (501, 2_000_000, True),
+        (0, 0, False),
+    ],
+)
 def test_mass_delete_triggers_stop(observed: int, known: int, stops: bool) -> None:
     verdict = brakes.deletes(observed, known)
     assert verdict.stops is stops
@@ -67,11 +78,23 @@ def flip_history(values: str, interval: float = 60.0) -> tuple[FieldFlip, ...]:
 
 @pytest.mark.parametrize(
     ("values", "stops"),
-    [("", False), ("a", False), ("ab", False), ("aba", False), ("abab", True), ("aabbab", True), ("aabba",
-    False),
-     ("aabbaabb", True), ("abcabc", False), ("cabab", True), ("abcbc", True), ("abcb", False),
-     ("ababc", False), ("babcbcb", True)],
-)  # fmt: skip
+    [
+        ("", False),
+        ("a", False),
+        ("ab", False),
+        ("aba", False),
+        ("abab", True),
+        ("aabbab", True),
+        ("aabba", False),
+        ("aabbaabb", True),
+        ("abcabc", False),
+        ("cabab", True),
+        ("abcbc", True),
+        ("abcb", False),
+        ("ababc", False),
+        ("babcbcb", True),
+    ],
+)
 def test_three_flips_between_two_values_trigger_stop(values: str, stops: bool) -> None:
     assert brakes.too_many_flips(flip_history(values)).stops is stops
 

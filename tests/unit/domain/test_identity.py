@@ -54,8 +54,11 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "a surname by marriage": ({"last_name": "Зверева"}, {}, "same"),
     "a surname by marriage, no SNILS": ({"last_name": "Зверева", "snils": None}, {}, "ambiguous last_name"),
     "a patronymic misspelt": ({"patronymic": "Игоровна"}, {}, "same"),
-    "a patronymic misspelt, no SNILS": ({"patronymic": "Игоровна", "snils": None}, {},
-    "ambiguous patronymic"),
+    "a patronymic misspelt, no SNILS": (
+        {"patronymic": "Игоровна", "snils": None},
+        {},
+        "ambiguous patronymic",
+    ),
     "a first name misspelt": ({"first_name": "Алла"}, {}, "ambiguous first_name"),
     "a birthday misspelt": ({"birth_date": "1985-03-16"}, {}, "ambiguous birth_date"),
     "another sex": ({"sex": "male"}, {}, "ambiguous sex"),
@@ -72,55 +75,77 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "a number nobody told us of": ({"policy_number": OTHER_ENP}, {}, "ambiguous policy_number"),
     "a temporary certificate": ({"policy_number": "123456789"}, {}, "ambiguous policy_number"),
     "a temporary certificate of another": (
-        {"policy_number": "123456789", "snils": OTHER_SNILS, "first_name": "Арина"}, {},
+        {"policy_number": "123456789", "snils": OTHER_SNILS, "first_name": "Арина"},
+        {},
         "different policy_number snils first_name",
     ),
     "a temporary certificate, the SNILS misspelt": (
-        {"policy_number": "123456789", "snils": OTHER_SNILS}, {}, "ambiguous policy_number snils",
+        {"policy_number": "123456789", "snils": OTHER_SNILS},
+        {},
+        "ambiguous policy_number snils",
     ),
     "an old Moscow number": ({"policy_number": "7700123456150385"}, {}, "ambiguous policy_number"),
     "a short number with a sound check digit": (
-        {"policy_number": "123456782", "snils": OTHER_SNILS}, {}, "ambiguous policy_number snils",
+        {"policy_number": "123456782", "snils": OTHER_SNILS},
+        {},
+        "ambiguous policy_number snils",
     ),
     "a number in other digits": (
-        {"policy_number": "\uff17" + OTHER_ENP[1:], "snils": OTHER_SNILS}, {},
+        {"policy_number": "\uff17" + OTHER_ENP[1:], "snils": OTHER_SNILS},
+        {},
         "ambiguous policy_number snils",
     ),
     "an old Moscow number, the SNILS misspelt": (
-        {"policy_number": "7700123456150385", "snils": OTHER_SNILS}, {}, "ambiguous policy_number snils",
+        {"policy_number": "7700123456150385", "snils": OTHER_SNILS},
+        {},
+        "ambiguous policy_number snils",
     ),
     "no number": ({"policy_number": None}, {}, "ambiguous policy_number"),
-    "a namesake of the same day": ({"policy_number": OTHER_ENP, "snils": None}, {},
-    "ambiguous policy_number"),
+    "a namesake of the same day": (
+        {"policy_number": OTHER_ENP, "snils": None},
+        {},
+        "ambiguous policy_number",
+    ),
     "a namesake with a SNILS": (
-        {"policy_number": OTHER_ENP, "snils": OTHER_SNILS}, {}, "different policy_number snils",
+        {"policy_number": OTHER_ENP, "snils": OTHER_SNILS},
+        {},
+        "different policy_number snils",
     ),
     "a twin": (TWIN, {}, "different policy_number snils first_name"),
     "twins without SNILS": ({**TWIN, "snils": None}, {"snils": None}, "different policy_number first_name"),
     "newborn twins without names": (
-        {**NO_NAMES, "policy_number": OTHER_ENP, "snils": None}, {"snils": None}, "ambiguous policy_number",
+        {**NO_NAMES, "policy_number": OTHER_ENP, "snils": None},
+        {"snils": None},
+        "ambiguous policy_number",
     ),
     "a twin with the other's number": ({**TWIN, "policy_number": ENP}, {}, "different snils first_name"),
     "a twin with the other's number, no SNILS": (
-        {**TWIN, "policy_number": ENP, "snils": None}, {}, "ambiguous first_name",
+        {**TWIN, "policy_number": ENP, "snils": None},
+        {},
+        "ambiguous first_name",
     ),
     "a twin with both of the other's": ({"first_name": "Арина"}, {}, "ambiguous first_name"),
     "somebody else's SNILS": (
-        {**TWIN, "snils": SNILS, "birth_date": "1990-01-01"}, {},
+        {**TWIN, "snils": SNILS, "birth_date": "1990-01-01"},
+        {},
         "ambiguous policy_number birth_date first_name",
     ),
     "a child with the mother's number": (
-        {"birth_date": "2019-02-28", "snils": None, "first_name": "Пётр", "sex": "male"}, {},
+        {"birth_date": "2019-02-28", "snils": None, "first_name": "Пётр", "sex": "male"},
+        {},
         "different birth_date first_name sex",
     ),
     "a child with the mother's number and SNILS": (
-        {"birth_date": "2019-02-28", "first_name": "Пётр"}, {}, "ambiguous birth_date first_name",
+        {"birth_date": "2019-02-28", "first_name": "Пётр"},
+        {},
+        "ambiguous birth_date first_name",
     ),
     "a child's policy under a parent's account": (
-        {**TWIN, "birth_date": "2019-02-28", "snils": None}, {},
+        {**TWIN, "birth_date": "2019-02-28", "snils": None},
+        {},
         "different policy_number birth_date first_name",
     ),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize(("first", "other", "expected"), CASES.values(), ids=CASES)

@@ -14,7 +14,7 @@ import pytest
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, PlannedWrite, merge, update_baselines
-from medmost.domain.record import BOTH, Pair, Problem, Sent, Side, SideState, Wanted, packed
+from medmost.domain.record import BOTH, Pair, PendingDecision, Problem, Sent, Side, SideState, packed
 from medmost.domain.states import Hold
 from medmost.features.conflicts.service import _decide_presence
 from medmost.store.records.pairs import PairRow
@@ -29,15 +29,15 @@ def kind(*fields: Field, **overrides: Any) -> Kind:
     return Kind(fields=fields, **{**describe, **overrides})
 
 
-def live(now: dict[str, Any], settled: dict[str, Any] | None = None, **overrides: Any) -> SideState:
-    before = None if settled is None else dict(settled)
+def live(now: dict[str, Any], baseline: dict[str, Any] | None = None, **overrides: Any) -> SideState:
+    before = None if baseline is None else dict(baseline)
     return SideState(
-        ref="r", version=1, presence="here", now=now, packed_doc=packed({}), settled=before, **overrides
+        ref="r", version=1, presence="here", current=now, packed_doc=packed({}), baseline=before, **overrides
     )
 
 
-def deleted(settled: dict[str, Any] | None = None, **overrides: Any) -> SideState:
-    return SideState(ref="r", version=2, presence="gone", settled=settled, **overrides)
+def deleted(baseline: dict[str, Any] | None = None, **overrides: Any) -> SideState:
+    return SideState(ref="r", version=2, presence="gone", baseline=baseline, **overrides)
 
 
 def sent(op: Any, **fields: Any) -> Sent:
@@ -48,7 +48,7 @@ def describe(merged: MergeResult, name: str = "f") -> str:
     """Return the merge result for a field in the notation of the tables."""
     if name in merged.conflicts:
         return "conflict"
-    if name in merged.level:
+    if name in merged.in_sync:
         return "level"
     written = [
         f"{side.value[0].upper()}:={plan.fields[name] or '-'}"
@@ -124,11 +124,14 @@ def test_field_is_written_to_outdated_side(before: str, g: str, e: str, owner: s
 
 
 @pytest.mark.parametrize("owner", list(Owner))
-@pytest.mark.parametrize(("before", "g", "e", "expected"), [
-    ("open/open", "done", "paused", "E:=done!"),  # final value versus concurrent edit
-    ("open/open", "paused", "done", "G:=done!"),
-    ("done/done", "open", "done", "E:=open"),  # no competing change, so a user may reopen the record
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("before", "g", "e", "expected"),
+    [
+        ("open/open", "done", "paused", "E:=done!"),  # final value versus concurrent edit
+        ("open/open", "paused", "done", "G:=done!"),
+        ("done/done", "open", "done", "E:=open"),  # no competing change, so a user may reopen the record
+    ],
+)
 def test_final_value_wins(before: str, g: str, e: str, expected: str, owner: Owner) -> None:
     record_kind = kind(Field(name="f", owner=owner), final={"f": ("done",)})
     g_baseline, e_baseline = baselines(before)
@@ -198,7 +201,7 @@ def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | Non
     )
     merged = merge(pair, record_kind)
     assert merged.writes[winner.other].fields == {"f": "x" if winner is G else "y"}
-    assert [(d.winner, d.lost) for d in merged.decided] == [(winner, "y" if winner is G else "x")]
+    assert [(d.winner, d.losing_value) for d in merged.decided] == [(winner, "y" if winner is G else "x")]
 
 
 def test_copy_is_deleted_after_reassignment() -> None:
@@ -233,7 +236,13 @@ def test_operator_chosen_reason_survives_status_change() -> None:
     """rule: decision-for-seen-versions"""
     g = live({"state": "cancelled", "reason": "ill"}, {"state": "booked", "reason": "ill"})
     e = live({"state": "booked", "reason": "late"}, {"state": "booked", "reason": "late"})
-    pair = Pair(id=1, kind="thing", gosuslugi=g, emias=e, wanted={"reason": Wanted("moved", [G, E])})
+    pair = Pair(
+        id=1,
+        kind="thing",
+        gosuslugi=g,
+        emias=e,
+        pending_decisions={"reason": PendingDecision("moved", [G, E])},
+    )
     assert merge(pair, VISIT).writes[E].fields == {"state": "cancelled", "reason": "moved"}
 
 
@@ -269,12 +278,12 @@ def test_reason_in_unconfirmed_write_is_not_merged() -> None:
     )
     merged = merge(pair, VISIT)
     assert merged.writes[G].fields == {"state": "cancelled"}
-    assert merged.level == []
+    assert merged.in_sync == []
 
 
 def test_losing_reason_is_recorded() -> None:
     merged = visit(("booked", "late"), ("cancelled", "ill"), ("booked", None))
-    assert [(decision.field, decision.winner, decision.lost) for decision in merged.decided] == [
+    assert [(decision.field, decision.winner, decision.losing_value) for decision in merged.decided] == [
         ("reason", E, "late")
     ]
 
@@ -337,7 +346,7 @@ def presence(g: SideState, e: SideState, record_kind: Kind = PLAIN, **overrides:
     merged = merge(Pair(id=1, kind="thing", gosuslugi=g, emias=e, **overrides), record_kind)
     plans = [f"{plan.op} {side.value}" for side, plan in merged.writes.items()]
     labels = ["edit/delete"] if WHOLE_RECORD in merged.conflicts else []
-    labels += [label for label, is_set in (("foreign", merged.foreign), ("over", merged.over)) if is_set]
+    labels += [label for label, is_set in (("foreign", merged.foreign), ("over", merged.finished)) if is_set]
     return " ".join([*plans, *labels]) or "nothing"
 
 
@@ -350,16 +359,23 @@ PRESENCE: dict[str, tuple[SideState, SideState, Kind, str]] = {
     "gone at EMIAS, changed at Gosuslugi": (live({"f": "b"}, BASE), deleted(BASE), PLAIN, "edit/delete"),
     "gone at EMIAS, never level": (live(BASE), deleted(), PLAIN, "edit/delete"),
     "gone at EMIAS with a write unanswered": (
-        live(BASE, BASE), deleted(BASE, sent=sent("put", f="b")), PLAIN, "edit/delete",
+        live(BASE, BASE),
+        deleted(BASE, sent=sent("put", f="b")),
+        PLAIN,
+        "edit/delete",
     ),
     "gone at both": (deleted(BASE), deleted(BASE), PLAIN, "over"),
-    "gone at both, an answer missing": (deleted(BASE), deleted(BASE, sent=sent("create", f="a")), PLAIN,
-    "nothing"),
+    "gone at both, an answer missing": (
+        deleted(BASE),
+        deleted(BASE, sent=sent("create", f="a")),
+        PLAIN,
+        "nothing",
+    ),
     "one way: new at the ruling side": (SideState(), live(BASE), TO_G, "create gosuslugi"),
     "one way: only at the other side": (live(BASE), SideState(), TO_G, "foreign"),
     "one way: gone at the ruling side": (live({"f": "b"}, BASE), deleted(BASE), TO_G, "delete gosuslugi"),
     "one way: gone at the other side": (deleted(BASE), live(BASE, BASE), TO_G, "nothing"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize(("g", "e", "record_kind", "expected"), PRESENCE.values(), ids=PRESENCE)
@@ -372,18 +388,25 @@ def test_create_or_delete_is_propagated_or_conflicts(
 @pytest.mark.parametrize("winner", [G, E])
 def test_undelivered_decision_causes_only_one_conflict(winner: Side) -> None:
     """An operator chose the EMIAS value, but the Gosuslugi record was deleted before the update."""
-    decisions = {"f": Wanted("b", [G])}
+    decisions = {"f": PendingDecision("b", [G])}
     pair = Pair(
-        id=1, kind="thing", gosuslugi=deleted(BASE), emias=live({"f": "b"}, {"f": "b"}), wanted=decisions
+        id=1,
+        kind="thing",
+        gosuslugi=deleted(BASE),
+        emias=live({"f": "b"}, {"f": "b"}),
+        pending_decisions=decisions,
     )
-    assert presence(pair.gosuslugi, pair.emias, wanted=decisions) == "edit/delete"
+    assert presence(pair.gosuslugi, pair.emias, pending_decisions=decisions) == "edit/delete"
     _decide_presence(PairRow(pair), winner)
-    decided = presence(pair.gosuslugi, pair.emias, wanted=pair.wanted)
+    decided = presence(pair.gosuslugi, pair.emias, pending_decisions=pair.pending_decisions)
     assert decided == ("delete emias" if winner is G else "create gosuslugi")
 
 
 def test_pending_decision_for_remaining_side_does_not_block_delete() -> None:
-    assert presence(deleted(BASE), live(BASE, BASE), wanted={"f": Wanted("b", [E])}) == "delete emias"
+    assert (
+        presence(deleted(BASE), live(BASE, BASE), pending_decisions={"f": PendingDecision("b", [E])})
+        == "delete emias"
+    )
 
 
 def test_rejected_visit_is_not_created() -> None:
@@ -397,7 +420,7 @@ def test_rejection_is_written_back_before_retry() -> None:
         id=1,
         kind="thing",
         gosuslugi=live({"f": "booked"}, {"f": "booked"}),
-        wanted={"f": Wanted("rejected", [G])},
+        pending_decisions={"f": PendingDecision("rejected", [G])},
     )
     merged = merge(pair, PLAIN)
     assert merged.writes[G].fields == {"f": "rejected"}
@@ -409,7 +432,7 @@ def test_change_on_receiving_side_is_reverted() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "mine"}, BASE), emias=live(BASE, BASE))
     merged = merge(pair, TO_G)
     assert merged.writes[G].fields == BASE
-    assert [(d.winner, d.lost) for d in merged.decided] == [(E, "mine")]
+    assert [(d.winner, d.losing_value) for d in merged.decided] == [(E, "mine")]
 
 
 def test_one_way_field_of_two_way_kind_is_reverted() -> None:
@@ -417,7 +440,7 @@ def test_one_way_field_of_two_way_kind_is_reverted() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live({"f": "mine"}, BASE))
     merged = merge(pair, record_kind)
     assert merged.writes[E].fields == BASE
-    assert [(d.winner, d.lost) for d in merged.decided] == [(G, "mine")]
+    assert [(d.winner, d.losing_value) for d in merged.decided] == [(G, "mine")]
 
 
 def test_single_side_field_is_never_propagated() -> None:
@@ -443,7 +466,7 @@ def test_late_write_is_not_treated_as_a_change() -> None:
         id=1,
         kind="thing",
         gosuslugi=live({"f": "new"}, BASE),
-        emias=live({"f": "echo"}, BASE, late={"f": ["echo"]}),
+        emias=live({"f": "echo"}, BASE, late_values={"f": ["echo"]}),
     )
     assert describe(merge(pair, record_kind)) == "E:=new"
 
@@ -455,14 +478,14 @@ def test_suspect_field_conflicts_until_both_sides_agree() -> None:
         kind="thing",
         gosuslugi=live(BASE, BASE),
         emias=live({"f": "b"}, BASE),
-        unsure=["f"],
+        review_fields=["f"],
     )
     assert describe(merge(pair, record_kind)) == "conflict"
-    pair.gosuslugi.now = {"f": "b"}
+    pair.gosuslugi.current = {"f": "b"}
     merged = merge(pair, record_kind)
     update_baselines(pair, merged)
     assert describe(merged) == "level"
-    assert pair.unsure == []
+    assert pair.review_fields == []
 
 
 def test_decision_is_sent_to_outdated_sides() -> None:
@@ -471,20 +494,20 @@ def test_decision_is_sent_to_outdated_sides() -> None:
         kind="thing",
         gosuslugi=live({"f": "x"}, {"f": "x"}),
         emias=live({"f": "y"}, {"f": "y"}),
-        wanted={"f": Wanted("z", [G, E])},
+        pending_decisions={"f": PendingDecision("z", [G, E])},
     )
     merged = merge(pair, PLAIN)
     assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
 
 
 def test_restored_value_replaces_value_shared_by_both_sides() -> None:
-    decisions = {"f": Wanted("z", [G, E])}
+    decisions = {"f": PendingDecision("z", [G, E])}
     pair = Pair(
         id=1,
         kind="thing",
         gosuslugi=live(BASE, BASE),
         emias=live(BASE, BASE),
-        wanted=decisions,
+        pending_decisions=decisions,
     )
     merged = merge(pair, PLAIN)
     assert {side: plan.fields["f"] for side, plan in merged.writes.items()} == {G: "z", E: "z"}
@@ -498,12 +521,12 @@ def test_newer_change_cancels_decision() -> None:
         kind="thing",
         gosuslugi=live({"f": "n"}, {"f": "x"}),
         emias=live({"f": "y"}, {"f": "y"}),
-        wanted={"f": Wanted("z", [G, E])},
+        pending_decisions={"f": PendingDecision("z", [G, E])},
     )
     merged = merge(pair, PLAIN)
     update_baselines(pair, merged)
     assert describe(merged) == "E:=n"
-    assert pair.wanted == {}
+    assert pair.pending_decisions == {}
 
 
 def test_late_write_is_ignored_unless_both_sides_have_one() -> None:
@@ -512,11 +535,11 @@ def test_late_write_is_ignored_unless_both_sides_have_one() -> None:
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=live({"f": "echo"}, BASE, late=echo),
+        gosuslugi=live({"f": "echo"}, BASE, late_values=echo),
         emias=live({"f": "new"}, BASE),
     )
     assert describe(merge(pair, record_kind)) == "G:=new"
-    pair.emias = live({"f": "other"}, BASE, late={"f": ["other"]})
+    pair.emias = live({"f": "other"}, BASE, late_values={"f": ["other"]})
     assert describe(merge(pair, record_kind)) == "conflict"
     assert describe(merge(pair, kind(Field(name="f", owner=Owner.EMIAS)))) == "G:=other!"
 
@@ -536,16 +559,19 @@ def test_in_sync_fields_update_their_baselines() -> None:
         emias=live({**remote, "h": "d"}, None),
     )
     update_baselines(pair, merge(pair, fields))
-    assert (pair.gosuslugi.settled, pair.emias.settled) == (
+    assert (pair.gosuslugi.baseline, pair.emias.baseline) == (
         {"f": "a", "g": "b", "h": "old"},
         {"f": "a", "g": "b"},
     )
-    pair.unsure, pair.wanted = ["f", "h"], {"g": Wanted("z", [G]), "h": Wanted("z", [E])}
+    pair.review_fields, pair.pending_decisions = (
+        ["f", "h"],
+        {"g": PendingDecision("z", [G]), "h": PendingDecision("z", [E])},
+    )
     update_baselines(pair, merge(pair, fields))
-    assert (pair.unsure, set(pair.wanted)) == (["h"], {"h"})
+    assert (pair.review_fields, set(pair.pending_decisions)) == (["h"], {"h"})
     untouched = Pair(id=1, kind="thing", gosuslugi=live({"f": "a"}), emias=live({"f": "b"}))
     update_baselines(untouched, MergeResult())
-    assert (untouched.gosuslugi.settled, untouched.emias.settled) == (None, None)
+    assert (untouched.gosuslugi.baseline, untouched.emias.baseline) == (None, None)
 
 
 def test_single_timestamp_does_not_determine_latest() -> None:
@@ -561,7 +587,7 @@ def test_single_timestamp_does_not_determine_latest() -> None:
 
 def test_equal_reason_is_in_sync_while_status_changes() -> None:
     merged = visit(("cancelled", "ill"), ("booked", "ill"), ("booked", None))
-    assert merged.level == ["reason"]
+    assert merged.in_sync == ["reason"]
     assert merged.writes[E].fields == {"state": "cancelled"}
 
 
@@ -579,7 +605,7 @@ def test_conflict_blocks_entire_clinical_record() -> None:
         assert bool(merged.writes) is not clinical
 
 
-@pytest.mark.parametrize("problem", ["hold", "refused"])
+@pytest.mark.parametrize("problem", ["hold", "rejection"])
 def test_held_or_rejected_pair_is_not_merged(problem: str) -> None:
     pair = Pair(
         id=1,
@@ -603,25 +629,25 @@ def test_disputed_pair_propagates_only_a_deletion_at_emias() -> None:
 def test_invalid_or_unread_side_is_not_merged() -> None:
     for side in BOTH:
         pair = Pair(id=1, kind="thing", gosuslugi=live({"f": "b"}, BASE), emias=live(BASE, BASE))
-        pair.side(side).now = None
+        pair.side(side).current = None
         assert merge(pair, PLAIN) == MergeResult()
-        pair.side(side).now, pair.side(side).problems = BASE, (Problem("f", "format", "text"),)
+        pair.side(side).current, pair.side(side).problems = BASE, (Problem("f", "format", "text"),)
         assert merge(pair, PLAIN) == MergeResult()
 
 
 # ---------------------------------------------------------------- options of individual kinds
 def test_decision_ends_when_both_sides_agree() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=live(BASE, BASE), emias=live(BASE, BASE))
-    pair.wanted = {"f": Wanted(value="b", todo=[E])}
+    pair.pending_decisions = {"f": PendingDecision(value="b", pending_sides=[E])}
     update_baselines(pair, merge(pair, kind(Field(name="f"))))
-    assert pair.wanted == {}
+    assert pair.pending_decisions == {}
 
 
 def test_side_that_requests_records_receives_no_creates() -> None:
     pair = Pair(id=1, kind="thing", emias=live({"f": "a"}))
     assert merge(pair, kind(Field(name="f"))).writes.keys() == {G}
     merged = merge(pair, kind(Field(name="f"), asks=(G,)))
-    assert (merged.writes, merged.foreign, merged.over) == ({}, False, False)
+    assert (merged.writes, merged.foreign, merged.finished) == ({}, False, False)
 
 
 def test_trailing_zeros_of_amount_are_ignored() -> None:

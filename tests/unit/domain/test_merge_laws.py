@@ -45,9 +45,9 @@ def sides(draw: st.DrawFn) -> SideState:
     presence = draw(st.sampled_from(["here", "here", "here", "never", "gone"]))
     values = {"f": VALUES, "g": VALUES, "h": VALUES, "state": STATES}
     baseline = None if draw(st.booleans()) else draw(st.fixed_dictionaries({}, optional=values))
-    state = SideState(presence=presence, settled=None if presence == "never" else baseline)
+    state = SideState(presence=presence, baseline=None if presence == "never" else baseline)
     if presence == "here":
-        state.ref, state.version, state.now, state.doc = "r", 1, draw(st.fixed_dictionaries(values)), {}
+        state.ref, state.version, state.current, state.doc = "r", 1, draw(st.fixed_dictionaries(values)), {}
     return state
 
 
@@ -69,10 +69,12 @@ def plans(merged: MergeResult, *, other_way: bool = False) -> dict[str, Any]:
         "conflicts": {
             field: values[::-1] if other_way else values for field, values in merged.conflicts.items()
         },
-        "decided": {(decision.field, name(decision.winner), decision.lost) for decision in merged.decided},
-        "level": set(merged.level),
+        "decided": {
+            (decision.field, name(decision.winner), decision.losing_value) for decision in merged.decided
+        },
+        "level": set(merged.in_sync),
         "foreign": merged.foreign,
-        "over": merged.over,
+        "over": merged.finished,
     }
 
 
@@ -103,7 +105,7 @@ def test_written_values_come_from_other_side(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     for side, plan in merge(pair, kind).writes.items():
         for name, value in plan.fields.items():
-            assert value == (pair.side(side.other).now or {}).get(name)
+            assert value == (pair.side(side.other).current or {}).get(name)
 
 
 @given(cases())
@@ -120,7 +122,7 @@ def test_nothing_is_written_if_sides_are_equal(case: tuple[Pair, Kind]) -> None:
 def test_only_changed_fields_are_written(case: tuple[Pair, Kind]) -> None:
     pair, kind = case
     for state in (pair.gosuslugi, pair.emias):
-        state.settled = dict(state.now) if state.now else state.settled
+        state.baseline = dict(state.current) if state.current else state.baseline
     if pair.gosuslugi.presence == pair.emias.presence == "here":
         assert not merge(pair, kind).writes
 
@@ -131,7 +133,7 @@ def test_field_is_written_to_one_side_only(case: tuple[Pair, Kind]) -> None:
     merged = merge(pair, kind)
     written = [name for plan in merged.writes.values() for name in plan.fields]
     assert len(written) == len(set(written))
-    assert not set(written) & (set(merged.conflicts) | set(merged.level))
+    assert not set(written) & (set(merged.conflicts) | set(merged.in_sync))
 
 
 @given(cases())
@@ -141,11 +143,11 @@ def test_merge_converges_after_applying_writes(case: tuple[Pair, Kind]) -> None:
     for side, plan in merged.writes.items():
         state, other = pair.side(side), pair.side(side.other)
         if plan.op == "delete":
-            state.presence, state.now = "gone", None
+            state.presence, state.current = "gone", None
             continue
-        state.presence, state.now = "here", {**(state.now or {}), **plan.fields}
+        state.presence, state.current = "here", {**(state.current or {}), **plan.fields}
         for name in plan.fields:
-            state.settled = {**(state.settled or {}), name: plan.fields[name]}
-            other.settled = {**(other.settled or {}), name: (other.now or {}).get(name)}
+            state.baseline = {**(state.baseline or {}), name: plan.fields[name]}
+            other.baseline = {**(other.baseline or {}), name: (other.current or {}).get(name)}
     if merged.writes:
         assert not merge(pair, kind).writes

@@ -12,7 +12,7 @@ import pytest
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, merge
-from medmost.domain.record import Pair, Problem, Sent, Side, SideState, Wanted
+from medmost.domain.record import Pair, PendingDecision, Problem, Sent, Side, SideState
 from support import merge_cases as cases
 from support import merge_oracle as oracle
 from support.merge_oracle import UNSET, E, G, Spec
@@ -122,10 +122,17 @@ def lone_cases() -> Any:
     values = [(now, before) for now in ("a", None, "refused") for before in BEFORE]
     has_baseline = (True, False)
     return itertools.product(
-        cases.SOURCES, ((G, E), (G,), (E,)), (G, E), NEVER_OR_GONE, WRITES, has_baseline, values, (("a", "a"),
-        ("a", "b")),
-        ({}, {"f": ("z", (G,))}, {"f": ("z", (E,))}), (None, G),
-    )  # fmt: skip
+        cases.SOURCES,
+        ((G, E), (G,), (E,)),
+        (G, E),
+        NEVER_OR_GONE,
+        WRITES,
+        has_baseline,
+        values,
+        (("a", "a"), ("a", "b")),
+        ({}, {"f": ("z", (G,))}, {"f": ("z", (E,))}),
+        (None, G),
+    )
 
 
 def test_record_on_one_side_matches_oracle(record_property: Callable[[str, object], None]) -> None:
@@ -152,11 +159,13 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
         pair = Pair(
             id=1,
             kind="thing",
-            wanted={name: Wanted(value, list(map(Side, todo))) for name, (value, todo) in wanted.items()},
+            pending_decisions={
+                name: PendingDecision(value, list(map(Side, todo))) for name, (value, todo) in wanted.items()
+            },
         )
         state, missing = pair.side(Side(present_side)), pair.side(Side(present_side).other)
-        state.presence, state.now, state.doc = "here", {"f": now, "g": g_now}, {}
-        state.settled = {"g": g_before, **({} if before == UNSET else {"f": before})} if ever else None
+        state.presence, state.current, state.doc = "here", {"f": now, "g": g_now}, {}
+        state.baseline = {"g": g_before, **({} if before == UNSET else {"f": before})} if ever else None
         missing.presence, missing.sent = missing_presence, sent(op)
         fields = [(Spec("f"), now, before), (Spec("g", only=only), g_now, g_before)]
         expected = oracle.merge_one_sided(
@@ -189,8 +198,8 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
             wanted,
         )
         if WHOLE_RECORD in merged.conflicts:
-            assert merged.conflicts == {WHOLE_RECORD: (pair.gosuslugi.now, pair.emias.now)}
-        assert (merged.over, merged.level, merged.decided, merged.overtaken) == (False, [], [], [])
+            assert merged.conflicts == {WHOLE_RECORD: (pair.gosuslugi.current, pair.emias.current)}
+        assert (merged.finished, merged.in_sync, merged.decided, merged.superseded) == (False, [], [], [])
     record_property("merges equal to the oracle", count)
 
 
@@ -211,8 +220,8 @@ def test_pair_is_closed_once_no_write_is_unconfirmed() -> None:
             emias=SideState(presence=e, sent=sent(e_write)),
         )
         merged = merge(pair, kind)
-        assert merged.over is (g_write is e_write is None)
-        assert merged == MergeResult(over=merged.over)
+        assert merged.finished is (g_write is e_write is None)
+        assert merged == MergeResult(finished=merged.finished)
 
 
 def test_blocked_pairs_are_not_merged() -> None:
@@ -227,13 +236,13 @@ def test_blocked_pairs_are_not_merged() -> None:
     )
     problem = Problem("f", "format", "text")
     for g, e in itertools.product(("never", "here", "gone"), repeat=2):
-        for blocker in ("hold", "refused", "gosuslugi", "emias", "unread gosuslugi", "unread emias"):
-            pair = Pair(id=1, kind="thing", **{blocker: "why"} if blocker in ("hold", "refused") else {})
+        for blocker in ("hold", "rejection", "gosuslugi", "emias", "unread gosuslugi", "unread emias"):
+            pair = Pair(id=1, kind="thing", **{blocker: "why"} if blocker in ("hold", "rejection") else {})
             for side, presence in ((Side.GOSUSLUGI, g), (Side.EMIAS, e)):
                 state = pair.side(side)
-                state.presence, state.now = presence, {"f": side.value} if presence == "here" else None
+                state.presence, state.current = presence, {"f": side.value} if presence == "here" else None
                 state.problems = (problem,) if blocker == side.value else ()
                 if blocker == f"unread {side.value}":
-                    state.presence, state.now = "here", None
+                    state.presence, state.current = "here", None
             merged = merge(pair, kind)
             assert merged == MergeResult()

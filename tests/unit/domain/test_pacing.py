@@ -41,7 +41,7 @@ def test_zero_retry_after_is_not_treated_as_missing() -> None:
 
 
 def test_recovery_after_outage_takes_under_a_minute() -> None:
-    assert BreakerRules().longest_pause + OUTAGE.cap < 60
+    assert BreakerRules().max_pause + OUTAGE.cap < 60
 
 
 def test_permanently_failing_write_backs_off() -> None:
@@ -109,7 +109,7 @@ def test_canceled_probe_allows_another() -> None:
     for _ in range(10):
         breaker.record(False, 0)
     assert breaker.allow(5)
-    breaker.forget()
+    breaker.record_canceled()
     assert breaker.allow(5)
 
 

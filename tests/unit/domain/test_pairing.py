@@ -18,12 +18,12 @@ from medmost.domain.record import (
     Edit,
     Observation,
     Pair,
+    PendingDecision,
     Problem,
     Reading,
     Sent,
     Side,
     SideState,
-    Wanted,
     packed,
 )
 
@@ -48,14 +48,14 @@ def tombstone(version: int) -> Observation:
     return Observation(side=E, kind="thing", ref="e1", version=version, doc=None)
 
 
-def side(value: Any, settled: Any = "a", version: int = 1, ref: str = "e1", **overrides: Any) -> SideState:
+def side(value: Any, baseline: Any = "a", version: int = 1, ref: str = "e1", **overrides: Any) -> SideState:
     return SideState(
         ref=ref,
         version=version,
         presence="here",
         packed_doc=packed({"f": value}),
-        now={"f": value},
-        settled={"f": settled},
+        current={"f": value},
+        baseline={"f": baseline},
         **overrides,
     )
 
@@ -74,9 +74,9 @@ def put(value: Any = "b", source: Any = "b", expected: int = 1) -> Sent:
     )
 
 
-def pending_pair(now: Any = "b", **overrides: Any) -> Pair:
+def pending_pair(current: Any = "b", **overrides: Any) -> Pair:
     """Return a pair with a pending write of Gosuslugi's value b over the EMIAS value a."""
-    return Pair(id=1, kind="thing", gosuslugi=side(now, ref="g1"), emias=side("a", sent=put(**overrides)))
+    return Pair(id=1, kind="thing", gosuslugi=side(current, ref="g1"), emias=side("a", sent=put(**overrides)))
 
 
 # ---------------------------------------------------------------- versions
@@ -86,7 +86,7 @@ def test_newest_version_wins_in_any_order(versions: list[tuple[int, str]]) -> No
     for version, value in versions:
         pairing.apply_version(pair, kind(), *make_observation(version, value))
     newest = max(first)
-    assert (pair.emias.version, pair.emias.now) == (newest, {"f": first[newest]})
+    assert (pair.emias.version, pair.emias.current) == (newest, {"f": first[newest]})
 
 
 def test_invalid_version_is_replaced_by_valid_read_of_same_version() -> None:
@@ -97,14 +97,14 @@ def test_invalid_version_is_replaced_by_valid_read_of_same_version() -> None:
     assert not pairing.apply_version(pair, kind(), make_observation(3)[0], invalid)
     assert not pairing.apply_version(pair, kind(), *make_observation(2))
     assert pairing.apply_version(pair, kind(), *make_observation(3))
-    assert (pair.emias.now, pair.emias.problems) == ({"f": "a"}, ())
+    assert (pair.emias.current, pair.emias.problems) == ({"f": "a"}, ())
     assert not pairing.apply_version(pair, kind(), make_observation(3)[0], invalid)
 
 
 def test_older_version_does_not_undo_tombstone() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"))
     assert pairing.apply_version(pair, kind(), tombstone(2), None)
-    assert (pair.emias.presence, pair.emias.now) == ("gone", None)
+    assert (pair.emias.presence, pair.emias.current) == ("gone", None)
     assert not pairing.apply_version(pair, kind(), *make_observation(1))
     assert pair.emias.presence == "gone"
 
@@ -112,15 +112,15 @@ def test_older_version_does_not_undo_tombstone() -> None:
 def test_missing_body_is_stored_at_same_version() -> None:
     pair = Pair(id=1, kind="thing", emias=SideState(ref="e1", version=3, presence="here"))
     assert pairing.apply_version(pair, kind(), *make_observation(3))
-    assert pair.emias.now == {"f": "a"}
+    assert pair.emias.current == {"f": "a"}
 
 
 def test_new_version_clears_rejection() -> None:
-    pair = Pair(id=1, kind="thing", emias=side("a"), refused="no")
+    pair = Pair(id=1, kind="thing", emias=side("a"), rejection="no")
     pairing.apply_version(pair, kind(), *make_observation(1))
-    assert pair.refused == "no"
+    assert pair.rejection == "no"
     pairing.apply_version(pair, kind(), *make_observation(2))
-    assert pair.refused is None
+    assert pair.rejection is None
 
 
 # ---------------------------------------------------------------- the last edit of a field
@@ -140,7 +140,7 @@ SECOND = Edit(datetime(2026, 12, 2, tzinfo=UTC), "Orlova")
 def test_last_edit_of_field_survives_changes_to_other_fields() -> None:
     pair = Pair(id=1, kind="thing")
     assert observe_version(pair, 1, "Belova", f="a", g=1) == {}  # the time of the initial values is unknown
-    pair.emias.settled = {"f": "a", "g": 1}
+    pair.emias.baseline = {"f": "a", "g": 1}
     assert observe_version(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}
     assert observe_version(pair, 3, "Belova", f="b", g=1) == {"f": SECOND}
     assert observe_version(pair, 4, "Belova", f="b", g=2) == {
@@ -151,12 +151,12 @@ def test_last_edit_of_field_survives_changes_to_other_fields() -> None:
 
 
 def test_edit_requires_timestamp() -> None:
-    pair = Pair(id=1, kind="thing", emias=side("a", settled="a"))
+    pair = Pair(id=1, kind="thing", emias=side("a", baseline="a"))
     assert observe_version(pair, 2, "", f="b") == {}
     pair = Pair(
         id=1,
         kind="thing",
-        emias=SideState(version=1, presence="here", packed_doc=packed({}), now={"f": "a", "g": 1}),
+        emias=SideState(version=1, presence="here", packed_doc=packed({}), current={"f": "a", "g": 1}),
     )
     assert observe_version(pair, 2, "Orlova", f="b", g=1) == {"f": SECOND}  # no baseline, and g is unchanged
 
@@ -164,7 +164,7 @@ def test_edit_requires_timestamp() -> None:
 def test_edits_survive_reread_until_record_is_deleted() -> None:
     pair = Pair(id=1, kind="thing", emias=side("a"))
     observe_version(pair, 2, "Orlova", f="b")
-    pair.emias.doc = pair.emias.now = None
+    pair.emias.doc = pair.emias.current = None
     assert observe_version(pair, 2, "Orlova", f="b") == {"f": SECOND}
     pairing.apply_version(pair, kind(), tombstone(3), None)
     assert pair.emias.edits == {}
@@ -174,23 +174,23 @@ def test_edits_survive_reread_until_record_is_deleted() -> None:
 def test_response_sets_separate_baseline_for_each_side() -> None:
     pair = pending_pair(value="b", source="b")
     pairing.apply_write_response(pair, kind(), E, *make_observation(2, "B"))
-    assert (pair.gosuslugi.settled, pair.emias.settled) == ({"f": "b"}, {"f": "B"})
+    assert (pair.gosuslugi.baseline, pair.emias.baseline) == ({"f": "b"}, {"f": "B"})
     assert pair.emias.sent is None
     assert not merge(pair, kind()).writes
 
 
 def test_response_confirms_sent_value_not_current_value() -> None:
-    pair = pending_pair(now="newer")
+    pair = pending_pair(current="newer")
     pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
-    assert pair.gosuslugi.settled == {"f": "b"}
+    assert pair.gosuslugi.baseline == {"f": "b"}
     assert merge(pair, kind()).writes[E].fields == {"f": "newer"}
 
 
 def test_older_response_updates_baseline_but_not_version() -> None:
     pair = pending_pair()
-    pairing.apply_version(pair, kind(), *make_observation(3, "person"), flying=True)
+    pairing.apply_version(pair, kind(), *make_observation(3, "person"), in_flight=True)
     pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
-    assert (pair.emias.version, pair.emias.now, pair.emias.settled) == (3, {"f": "person"}, {"f": "b"})
+    assert (pair.emias.version, pair.emias.current, pair.emias.baseline) == (3, {"f": "person"}, {"f": "b"})
     assert merge(pair, kind()).writes[G].fields == {"f": "person"}
 
 
@@ -203,7 +203,7 @@ def test_edit_in_read_back_is_not_treated_as_response() -> None:
     """A user's edit between the write and the read-back is not EMIAS's formatting of the sent value."""
     pair = pending_pair()
     pairing.apply_write_response(pair, kind(), E, *read_back(3, "person"))
-    assert pair.emias.settled == {"f": "a"}
+    assert pair.emias.baseline == {"f": "a"}
     assert merge(pair, kind()).conflicts == {"f": ("b", "person")}
 
 
@@ -225,7 +225,7 @@ def test_invalid_response_does_not_update_baseline() -> None:
     pairing.apply_write_response(
         pair, kind(), E, response, Reading({"f": None}, (Problem("f", "format", "text"),))
     )
-    assert (pair.emias.settled, pair.emias.sent) == ({"f": "a"}, None)
+    assert (pair.emias.baseline, pair.emias.sent) == ({"f": "a"}, None)
     assert (pair.emias.version, len(pair.emias.problems)) == (2, 1)
 
 
@@ -234,7 +234,7 @@ def test_accepted_but_missing_rows_cause_conflict(remote_value: list[Any] | None
     """Otherwise the rows would be written again indefinitely."""
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
     pair = Pair(
-        id=1, kind="thing", gosuslugi=side(rows, ref="g1"), emias=side([], settled=[], sent=put(rows, rows))
+        id=1, kind="thing", gosuslugi=side(rows, ref="g1"), emias=side([], baseline=[], sent=put(rows, rows))
     )
     growing = kind(style=Style.GROW)
     pairing.apply_write_response(pair, growing, E, *make_observation(2, remote_value))
@@ -262,11 +262,11 @@ UNCONFIRMED_CASES: dict[str, tuple[Owner, Any, Any, str]] = {
 def test_remote_value_resolves_unconfirmed_write(
     owner: Owner, observe_version: Any, source: Any, expected: str
 ) -> None:
-    data_kind, pair = kind(owner), pending_pair(now=source)
+    data_kind, pair = kind(owner), pending_pair(current=source)
     pairing.apply_version(pair, data_kind, *make_observation(2, observe_version))
     assert pair.emias.sent is None
     merged = merge(pair, data_kind)
-    if "f" in merged.conflicts or "f" in merged.level:
+    if "f" in merged.conflicts or "f" in merged.in_sync:
         assert ("conflict" if "f" in merged.conflicts else "level") == expected
     else:
         assert [f"{s.value[0].upper()}:={plan.fields['f']}" for s, plan in merged.writes.items()] == [
@@ -276,18 +276,18 @@ def test_remote_value_resolves_unconfirmed_write(
 
 def test_unchanged_version_is_inconclusive_before_deadline() -> None:
     pair = pending_pair()
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
     assert pair.emias.sent is not None
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
     assert pair.emias.sent is None
-    assert pair.emias.late == {"f": ["b"]}
+    assert pair.emias.late_values == {"f": ["b"]}
 
 
 def test_field_is_not_suspect_while_request_is_in_flight() -> None:
     pair = pending_pair()
-    pairing.apply_version(pair, kind(), *make_observation(2, "x"), flying=True)
+    pairing.apply_version(pair, kind(), *make_observation(2, "x"), in_flight=True)
     assert pair.emias.sent is not None
-    assert pair.unsure == []
+    assert pair.review_fields == []
 
 
 def test_write_stays_unconfirmed_while_record_is_invalid() -> None:
@@ -297,14 +297,14 @@ def test_write_stays_unconfirmed_while_record_is_invalid() -> None:
     assert pair.emias.sent is not None
     pairing.apply_version(pair, kind(), *make_observation(3, "b"))
     assert pair.emias.sent is None
-    assert "f" in merge(pair, kind()).level
+    assert "f" in merge(pair, kind()).in_sync
 
 
 def test_late_values_are_deduplicated_and_bounded() -> None:
     state = SideState()
     for value in "abcdeea":
         pairing.record_late_values(state, {"f": value})
-    assert state.late["f"] == ["c", "d", "e", "a"]
+    assert state.late_values["f"] == ["c", "d", "e", "a"]
 
 
 # ---------------------------------------------------------------- deletes, creates, decisions
@@ -313,7 +313,7 @@ def test_own_delete_closes_pair_unless_source_reappears() -> None:
         remaining = (
             side("a", ref="g2")
             if reappears
-            else SideState(ref="g1", version=2, presence="gone", settled={"f": "a"})
+            else SideState(ref="g1", version=2, presence="gone", baseline={"f": "a"})
         )
         pair = Pair(id=1, kind="thing", gosuslugi=remaining, emias=side("a", incarnation=1))
         pair.emias.sent = Sent(
@@ -321,7 +321,7 @@ def test_own_delete_closes_pair_unless_source_reappears() -> None:
         )
         pairing.confirm_delete(pair, E, 2)
         merged = merge(pair, kind())
-        assert merged.over is not reappears
+        assert merged.finished is not reappears
         assert [plan.op for plan in merged.writes.values()] == (["create"] if reappears else [])
         assert pair.emias.incarnation == (2 if reappears else 1)
 
@@ -365,26 +365,30 @@ def test_discarding_unconfirmed_write_starts_new_incarnation() -> None:
 
 @pytest.mark.parametrize("chosen_value", ["x", "y", "z"])
 def test_decision_is_written_only_to_sides_that_differ(chosen_value: str) -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), unsure=["f"])
+    pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), review_fields=["f"])
     decisions.decide(pair, "f", chosen_value)
     merged = merge(pair, kind())
     assert {s for s in BOTH if s in merged.writes} == {
         s for s, v in ((G, "x"), (E, "y")) if v != chosen_value
     }
     assert all(plan.fields == {"f": chosen_value} for plan in merged.writes.values())
-    assert pair.unsure == []
+    assert pair.review_fields == []
 
 
 def test_accepted_difference_is_not_propagated() -> None:
     for presence, now in (("here", {"f": "y"}), ("gone", None)):
-        pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), unsure=["f"])
-        pair.emias.presence, pair.emias.now, pair.wanted["f"] = presence, now, Wanted("z", [E])
+        pair = Pair(id=1, kind="thing", gosuslugi=side("x", ref="g1"), emias=side("y"), review_fields=["f"])
+        pair.emias.presence, pair.emias.current, pair.pending_decisions["f"] = (
+            presence,
+            now,
+            PendingDecision("z", [E]),
+        )
         for _ in range(2):
             decisions.accept_difference(pair, "f")
-        assert (pair.unsure, pair.wanted) == ([], {})
+        assert (pair.review_fields, pair.pending_decisions) == ([], {})
         assert "f" not in merge(pair, kind()).conflicts
-        assert pair.gosuslugi.settled == {"f": "x"}
-        assert pair.emias.settled == {"f": "y" if presence == "here" else "a"}
+        assert pair.gosuslugi.baseline == {"f": "x"}
+        assert pair.emias.baseline == {"f": "y" if presence == "here" else "a"}
 
 
 def test_response_clears_pending_decision() -> None:
@@ -394,20 +398,20 @@ def test_response_clears_pending_decision() -> None:
         pair, E, op="put", fields={"f": "x"}, doc={}, key="k", origin=None, until=1.0
     )
     pairing.apply_write_response(pair, kind(), E, *make_observation(2, "x"))
-    assert pair.wanted == {}
+    assert pair.pending_decisions == {}
 
 
 def test_rejection_is_written_back_to_source() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("booked", ref="g1"))
     decisions.write_back(pair, G, {"f": "rejected"})
-    assert pair.wanted == {"f": Wanted("rejected", [G])}
+    assert pair.pending_decisions == {"f": PendingDecision("rejected", [G])}
     assert merge(pair, kind()).writes[G].fields == {"f": "rejected"}
 
 
 def test_rejection_of_deleted_record_closes_pair() -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=SideState(ref="g1", version=2, presence="gone"))
     decisions.write_back(pair, G, {"f": "rejected"})
-    assert merge(pair, kind()).over
+    assert merge(pair, kind()).finished
 
 
 @pytest.mark.parametrize(
@@ -429,7 +433,7 @@ def test_rejection_applies_only_to_sent_values(
         ref="g1",
         version=2,
         presence=presence,
-        now=None if remote_value is None else {"f": remote_value, "g": "b"},
+        current=None if remote_value is None else {"f": remote_value, "g": "b"},
     )
     sent = msgspec.structs.replace(put("b"), op=op, source={"f": "b", "g": "b"})
     if remote_value is None:
@@ -443,13 +447,18 @@ def test_value_dropped_by_write_is_sent_again() -> None:
     state = pair.emias
     pairing.record_dropped_fields(state, {"f": None})
     pairing.record_dropped_fields(state, {"f": None})
-    assert state.unkept == ()  # an update's own field is not sent again if it is dropped
+    assert state.dropped_fields == ()  # an update's own field is not sent again if it is dropped
     state.sent = msgspec.structs.replace(put(), op="create")
     pairing.record_dropped_fields(state, {"f": None})
-    assert state.unkept == ("f",)
-    state.now, state.unshown = {"f": None}, ("f",)
+    assert state.dropped_fields == ("f",)
+    state.current, state.omitted_fields = {"f": None}, ("f",)
     pairing.field_visible_again(pair, kind(), E)
-    assert (state.settled, pair.gosuslugi.settled, state.unkept, pair.unsure) == ({"f": None}, {}, (), [])
+    assert (state.baseline, pair.gosuslugi.baseline, state.dropped_fields, pair.review_fields) == (
+        {"f": None},
+        {},
+        (),
+        [],
+    )
 
 
 @pytest.mark.parametrize("owner", list(Owner))
@@ -461,10 +470,10 @@ def test_field_missing_from_created_record_does_not_clear_source(owner: Owner) -
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", ref="g1"), emias=SideState())
     sent = msgspec.structs.replace(put(expected=-1), op="create", ref=None, origin="mark", before={})
     pair.emias.sent = sent
-    pairing.apply_version(pair, kind(owner), *make_observation(1, None, origin="mark"), ended=True)
+    pairing.apply_version(pair, kind(owner), *make_observation(1, None, origin="mark"), deadline_passed=True)
     assert merge(pair, kind(owner)).writes == {}
-    assert pair.emias.unkept == ("f",)
-    pair.emias.unshown = ("f",)
+    assert pair.emias.dropped_fields == ("f",)
+    pair.emias.omitted_fields = ("f",)
     pairing.field_visible_again(pair, kind(owner), E)
     if owner is not Owner.PERSON:
         assert merge(pair, kind(owner)).writes[E].fields == {"f": "b"}
@@ -474,10 +483,10 @@ def test_field_missing_from_created_record_does_not_clear_source(owner: Owner) -
 def test_write_can_drop_fields_it_did_not_change(now: dict[str, Any] | None, lost: tuple[str, ...]) -> None:
     """A field counts as dropped only if the record was known to contain it."""
     state = side("a", sent=put())
-    state.now = now
+    state.current = now
     for _ in range(2):  # a field that is dropped twice is recorded once
         pairing.record_dropped_fields(state, {"f": "b", "i": 1})
-    assert state.unkept == lost
+    assert state.dropped_fields == lost
 
 
 @pytest.mark.parametrize(
@@ -506,7 +515,7 @@ def test_update_produces_the_next_version_with_all_its_values(
 def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
     state = side("a", sent=sent)
     pairing.record_dropped_fields(state, {})
-    assert state.unkept == ()
+    assert state.dropped_fields == ()
 
 
 @pytest.mark.parametrize(
@@ -514,15 +523,15 @@ def test_only_writes_with_values_drop_fields(sent: Sent | None) -> None:
 )
 def test_resetting_side_clears_its_rejection(rejected: str | None, remaining: str | None) -> None:
     pair = pending_pair()
-    pair.refused, pair.unsure = rejected, ["f"]
+    pair.rejection, pair.review_fields = rejected, ["f"]
     pairing.reset_side(pair, E)
-    assert (pair.emias.presence, pair.refused, pair.unsure) == ("never", remaining, [])
+    assert (pair.emias.presence, pair.rejection, pair.review_fields) == ("never", remaining, [])
 
 
 def test_empty_baseline_opposite_a_value_means_never_stored() -> None:
     gosuslugi_state, emias_state = (
-        SideState(settled={"f": "a", "g": None, "i": "a"}),
-        SideState(settled={"f": None, "g": None, "i": "a"}),
+        SideState(baseline={"f": "a", "g": None, "i": "a"}),
+        SideState(baseline={"f": None, "g": None, "i": "a"}),
     )
     pair = Pair(id=1, kind="thing", gosuslugi=gosuslugi_state, emias=emias_state)
     assert pairing.was_never_stored(pair, Side.EMIAS, "f")
@@ -541,7 +550,7 @@ def pair_with_update(value: Any, before: Any = "a") -> Pair:
 
 @pytest.mark.parametrize("read_back", [False, True])
 @pytest.mark.parametrize(
-    ("before", "value", "remote_value", "unsure"),
+    ("before", "value", "remote_value", "review_fields"),
     [
         ("a", None, "a", ["f"]),
         (["a"], [], ["a"], ["f"]),
@@ -552,22 +561,24 @@ def pair_with_update(value: Any, before: Any = "a") -> Pair:
     ],
 )
 def test_value_that_the_system_did_not_clear_needs_review(
-    before: Any, value: Any, remote_value: Any, unsure: list[str], read_back: bool
+    before: Any, value: Any, remote_value: Any, review_fields: list[str], read_back: bool
 ) -> None:
     pair = pair_with_update(value, before)
     response, reading = make_observation(2, remote_value)
     response = msgspec.structs.replace(response, read_back=read_back)
     pairing.apply_write_response(pair, kind(), E, response, reading)
-    assert pair.unsure == unsure
+    assert pair.review_fields == review_fields
 
 
-@pytest.mark.parametrize(("version", "unsure"), [(1, []), (2, ["f"])])
-def test_read_back_adds_no_review_if_unchanged_or_already_marked(version: int, unsure: list[str]) -> None:
+@pytest.mark.parametrize(("version", "review_fields"), [(1, []), (2, ["f"])])
+def test_read_back_adds_no_review_if_unchanged_or_already_marked(
+    version: int, review_fields: list[str]
+) -> None:
     pair = pair_with_update(None)
-    pair.unsure = list(unsure)
+    pair.review_fields = list(review_fields)
     response, reading = make_observation(version, "a")
     pairing.apply_write_response(pair, kind(), E, msgspec.structs.replace(response, read_back=True), reading)
-    assert pair.unsure == unsure
+    assert pair.review_fields == review_fields
 
 
 def test_time_of_a_confirmed_write_is_stored() -> None:
@@ -580,14 +591,14 @@ def test_time_of_a_confirmed_write_is_stored() -> None:
 @pytest.mark.parametrize("marked", [False, True])
 @pytest.mark.parametrize("deleted", [False, True])
 def test_only_a_tombstone_retains_the_mark_for_recreation(marked: bool, deleted: bool) -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("a", makes_way=marked))
+    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("a", must_recreate=marked))
     observation, reading = (tombstone(2), None) if deleted else make_observation(2)
     pairing.apply_version(pair, kind(), observation, reading)
-    assert pair.emias.makes_way is (marked and deleted)
+    assert pair.emias.must_recreate is (marked and deleted)
 
 
 def test_successful_update_clears_the_mark_for_recreation() -> None:
     pair = pair_with_update("b")
-    pair.emias.makes_way = True
+    pair.emias.must_recreate = True
     pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
-    assert pair.emias.makes_way is False
+    assert pair.emias.must_recreate is False

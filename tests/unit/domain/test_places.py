@@ -23,8 +23,8 @@ MAPPINGS = load_mappings()
 
 def fill(bulkheads: Bulkheads, owner: str, others: int, now: float) -> int:
     """Take all free slots and return the number of requests in flight."""
-    while bulkheads.free(owner, others, now) > 0:
-        bulkheads.leave(owner, now)
+    while bulkheads.free_slots(owner, others, now) > 0:
+        bulkheads.start_request(owner, now)
     return len(bulkheads._in_flight[owner])
 
 
@@ -40,27 +40,31 @@ def test_fast_responses_raise_limit_but_reserve_a_fifth() -> None:
         bulkheads.finish_request("slot", float(step), step + 0.02)
         for _ in range(acquired - 1):
             bulkheads.finish_request("slot", float(step), step + 0.02)
-            bulkheads.leave("slot", step + 1.0)
+            bulkheads.start_request("slot", step + 1.0)
     assert fill(bulkheads, "slot", 0, 61.0) == 24
-    assert bulkheads.free("visit", 1, 61.0) == 6
+    assert bulkheads.free_slots("visit", 1, 61.0) == 6
 
 
 def test_patient_claims_at_most_a_fifth_of_slots() -> None:
     slots = SlotsSnapshot(Bulkheads(30), {}, {b"patient": 4})
-    assert [slots.turn(b"patient", count) for count in range(3)] == [True, True, False]
-    assert slots.turn(b"another", 5)
+    assert [slots.admits_patient(b"patient", count) for count in range(3)] == [True, True, False]
+    assert slots.admits_patient(b"another", 5)
 
 
 def test_only_fast_kinds_are_prefetched() -> None:
     quick = Bulkheads(30)
     for step in range(30):
-        quick.leave("slot", step * 0.1)
+        quick.start_request("slot", step * 0.1)
         quick.finish_request("slot", step * 0.1, step * 0.1 + 0.02)
-    assert SlotsSnapshot(quick, {}, {}).room("slot", (), 3.0) == PREFETCH_PER_SLOT * 24
-    assert SlotsSnapshot(quick, {"slot": 20}, {}).room("slot", (), 3.0) == PREFETCH_PER_SLOT * 24 - 20
-    assert SlotsSnapshot(quick, {}, {}).room("visit", (), 3.0) == 6
-    quick.leave("slot", 3.0)
-    assert SlotsSnapshot(quick, {"slot": 5}, {}).room("slot", (), 3.0 + SLOW_RESPONSE_SECONDS * 2) == 0
+    assert SlotsSnapshot(quick, {}, {}).claim_capacity("slot", (), 3.0) == PREFETCH_PER_SLOT * 24
+    assert (
+        SlotsSnapshot(quick, {"slot": 20}, {}).claim_capacity("slot", (), 3.0) == PREFETCH_PER_SLOT * 24 - 20
+    )
+    assert SlotsSnapshot(quick, {}, {}).claim_capacity("visit", (), 3.0) == 6
+    quick.start_request("slot", 3.0)
+    assert (
+        SlotsSnapshot(quick, {"slot": 5}, {}).claim_capacity("slot", (), 3.0 + SLOW_RESPONSE_SECONDS * 2) == 0
+    )
 
 
 def test_raised_limit_persists_between_claims() -> None:
@@ -68,25 +72,25 @@ def test_raised_limit_persists_between_claims() -> None:
     for step in range(20):
         for _ in range(fill(bulkheads, "slot", 0, step * 0.1)):
             bulkheads.finish_request("slot", step * 0.1, step * 0.1 + 0.02)
-    assert bulkheads.snapshot().free("slot", 0, 2.0) == 24
-    assert bulkheads.free("slot", 0, 2.0 + SLOW_RESPONSE_SECONDS) == 6
+    assert bulkheads.snapshot().free_slots("slot", 0, 2.0) == 24
+    assert bulkheads.free_slots("slot", 0, 2.0 + SLOW_RESPONSE_SECONDS) == 6
     assert (bulkheads._limits, bulkheads._idle_since) == ({}, {})
 
 
 def test_slow_response_resets_limit() -> None:
     bulkheads = Bulkheads(30)
     for _ in range(10):
-        bulkheads.leave("slot", 0.0)
-    assert bulkheads.free("slot", 0, SLOW_RESPONSE_SECONDS + 1) == 6 - 10
+        bulkheads.start_request("slot", 0.0)
+    assert bulkheads.free_slots("slot", 0, SLOW_RESPONSE_SECONDS + 1) == 6 - 10
     bulkheads.finish_request("slot", 0.0, SLOW_RESPONSE_SECONDS + 1)
-    assert bulkheads.free("slot", 0, 0.5) == 6 - 9
+    assert bulkheads.free_slots("slot", 0, 0.5) == 6 - 9
 
 
 def test_snapshot_is_isolated_from_later_changes() -> None:
     bulkheads = Bulkheads(10)
     snapshot = bulkheads.snapshot()
-    bulkheads.leave("slot", 0.0)
-    assert (snapshot.free("slot", 0, 0.0), bulkheads.free("slot", 0, 0.0)) == (2, 1)
+    bulkheads.start_request("slot", 0.0)
+    assert (snapshot.free_slots("slot", 0, 0.0), bulkheads.free_slots("slot", 0, 0.0)) == (2, 1)
 
 
 def policies(env: MemoryEnv, number: int) -> None:

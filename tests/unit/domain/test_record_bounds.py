@@ -11,7 +11,7 @@ from medmost.domain import held_records
 from medmost.domain.held_records import HELD
 from medmost.domain.horizon import DAY_SECONDS, Horizon, end_of_life
 from medmost.domain.kinds import Kind
-from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, MB, Limit, is_too_deep
+from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, MB, InputLimit, is_too_deep
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.pair_ids import format_pair_id, parse_pair_id
 from medmost.translation import EMPTY
@@ -64,7 +64,7 @@ def test_failed_record_is_tried_with_fewer_members(doc, members) -> None:
     [(3 * MB // 2, "bytes", ("1.5 MB", "1,5 МБ")), (10_000, "count", ("10,000", "10\u00a0000"))],
 )
 def test_limit_is_formatted_for_each_language(value: int, unit, expected) -> None:
-    limit = Limit(value=value, unit=unit, subject=EMPTY, effect=EMPTY)
+    limit = InputLimit(value=value, unit=unit, subject=EMPTY, effect=EMPTY)
     assert (limit.amount("en"), limit.amount("ru")) == expected
 
 

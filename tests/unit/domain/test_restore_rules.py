@@ -36,7 +36,9 @@ def in_sync() -> Pair:
     for side in BOTH:
         pair.put(
             side,
-            SideState(ref="r", version=3, presence=Presence.HERE, now=dict(STORED), settled=dict(STORED)),
+            SideState(
+                ref="r", version=3, presence=Presence.HERE, current=dict(STORED), baseline=dict(STORED)
+            ),
         )
     return pair
 
@@ -85,7 +87,7 @@ def test_modification_time_is_independent_of_skew_correction() -> None:
 def test_restored_record_is_merged(change: dict[str, Any], edited: bool, expected: Any) -> None:
     pair = in_sync()
     rewind_side(pair, KIND, E, 2, STORED | change, edited=edited)
-    pair.emias.now = STORED | change
+    pair.emias.current = STORED | change
     assert (pair.emias.version, outcome(pair)) == (1, expected)
 
 
@@ -95,7 +97,7 @@ def test_restore_discards_unconfirmed_update() -> None:
         pair, E, op="put", fields={"room": "2"}, doc={}, key="k", origin=None, until=0
     )
     rewind_side(pair, KIND, E, 3, None, edited=True)
-    assert (pair.emias.sent, pair.emias.late) == (None, {"room": ["2"]})
+    assert (pair.emias.sent, pair.emias.late_values) == (None, {"room": ["2"]})
 
 
 @pytest.mark.parametrize(
@@ -103,22 +105,22 @@ def test_restore_discards_unconfirmed_update() -> None:
 )
 def test_only_owner_can_reverse_status(side: Any, expected: Any) -> None:
     pair = in_sync()
-    pair.side(side).now = STORED | {"status": "booked"}
+    pair.side(side).current = STORED | {"status": "booked"}
     assert outcome(pair) == expected
 
 
 def test_copy_with_unsent_changes_is_not_recreated() -> None:
     pair = in_sync()
-    pair.emias.now, pair.gosuslugi.makes_way = STORED | {"room": "2"}, True
+    pair.emias.current, pair.gosuslugi.must_recreate = STORED | {"room": "2"}, True
     assert outcome(pair) == ({"gosuslugi": "delete"}, [])
-    pair.gosuslugi.now = STORED | {"phone": "2"}
+    pair.gosuslugi.current = STORED | {"phone": "2"}
     # Gosuslugi has rejected the update, so nothing is sent there until the copy can be replaced.
     assert outcome(pair) == ({"emias": {"phone": "2"}}, [])
 
 
 def test_field_left_empty_is_not_a_lost_write() -> None:
     pair = in_sync()
-    pair.emias.now = STORED | {"phone": None}
+    pair.emias.current = STORED | {"phone": None}
     decisions.accept_difference(pair, "phone")
     assert pairing.was_never_stored(pair, E, "phone") is False
     pairing.set_baseline(pair.emias, "phone", None)  # a later write was not stored
@@ -127,20 +129,20 @@ def test_field_left_empty_is_not_a_lost_write() -> None:
 
 def test_accepted_difference_marks_only_the_empty_side() -> None:
     pair = in_sync()
-    pair.emias.now, pair.emias.unkept = STORED | {"phone": None}, ("room", "phone")
+    pair.emias.current, pair.emias.dropped_fields = STORED | {"phone": None}, ("room", "phone")
     decisions.accept_difference(pair, "phone")
     assert (pair.gosuslugi.left_empty, pair.emias.left_empty) == ((), ("phone",))
-    assert pair.emias.unkept == ("room",)
+    assert pair.emias.dropped_fields == ("room",)
 
 
 def test_copy_is_recreated_only_for_an_update_without_obstacles() -> None:
     pair = in_sync()
-    pair.gosuslugi.makes_way = True
+    pair.gosuslugi.must_recreate = True
     assert outcome(pair) == ({}, [])
-    pair.emias.now, pair.gosuslugi.now = STORED | {"room": "2"}, STORED | {"phone": "2"}
-    pair.unsure = ["phone"]
+    pair.emias.current, pair.gosuslugi.current = STORED | {"room": "2"}, STORED | {"phone": "2"}
+    pair.review_fields = ["phone"]
     assert outcome(pair) == ({"gosuslugi": {"room": "2"}}, ["phone"])
-    pair.unsure = []
+    pair.review_fields = []
     pairing.record_pending_write(
         pair, E, op="put", fields={"phone": "2"}, doc={}, key="k", origin=None, until=0
     )
@@ -149,7 +151,7 @@ def test_copy_is_recreated_only_for_an_update_without_obstacles() -> None:
 
 def test_disputed_pair_without_records_is_closed() -> None:
     pair = Pair(id=1, kind="visit", gosuslugi=SideState(ref="r", presence=Presence.GONE), disputed=True)
-    assert merge(pair, KIND).over
+    assert merge(pair, KIND).finished
 
 
 @pytest.mark.parametrize(
@@ -166,12 +168,12 @@ def test_reversed_status_is_a_conflict_only_if_it_is_the_only_change(
     order = {"booked": ("arrived", "fulfilled"), "arrived": ("fulfilled",)}
     status = Field(name="status", owner=Owner.GOSUSLUGI, style=Style.FORWARD, order=order)
     pair = in_sync()
-    pair.gosuslugi.now, pair.emias.now = {"status": "booked"}, {"status": emias_status}
-    pair.gosuslugi.settled = {"status": "arrived"} if has_baseline else None
-    pair.emias.settled = {"status": "arrived"}
+    pair.gosuslugi.current, pair.emias.current = {"status": "booked"}, {"status": emias_status}
+    pair.gosuslugi.baseline = {"status": "arrived"} if has_baseline else None
+    pair.emias.baseline = {"status": "arrived"}
     assert outcome(pair, msgspec.structs.replace(KIND, fields=(status,))) == expected
 
 
 def test_field_of_one_system_is_never_reported_as_in_sync() -> None:
     fields = (Field(name="room", owner=Owner.EMIAS), Field(name="phone", owner=Owner.EMIAS, only=E))
-    assert merge(in_sync(), msgspec.structs.replace(KIND, fields=fields)).level == ["room"]
+    assert merge(in_sync(), msgspec.structs.replace(KIND, fields=fields)).in_sync == ["room"]

@@ -110,7 +110,7 @@ def test_unreviewed_mismatch_counts_as_medmost_error() -> None:
         ({"differences": None}, {("audit", "")}),
         ({"patients": 1000}, {("never", ""), ("fields", "birth_date")}),
     ],
-)  # fmt: skip
+)
 def test_each_criterion_blocks_gate_independently(
     overrides: dict[str, Any], blocking: set[tuple[str, str]]
 ) -> None:

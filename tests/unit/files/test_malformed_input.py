@@ -59,10 +59,29 @@ CASES_PER_PARSER = int(
 SEED = int(os.environ.get("MEDMOST_SEED") or 1)
 MAPPINGS = load_mappings()
 ODD_VALUES = (
-    b"null", b"true", b"[]", b"{}", b'""', b"-1", b"0", b"1e999", b"NaN", b"9" * 400, b"\\ud800",
-    b"\\u0000", b"\x00", b"\xff\xfe", b"\xd0", "\u202e".encode(), b"[" * 2000,
-    b"0001-01-01", b"9999-12-31T23:59:59Z", b"'", b";", b"\r",
-)  # fmt: skip
+    b"null",
+    b"true",
+    b"[]",
+    b"{}",
+    b'""',
+    b"-1",
+    b"0",
+    b"1e999",
+    b"NaN",
+    b"9" * 400,
+    b"\\ud800",
+    b"\\u0000",
+    b"\x00",
+    b"\xff\xfe",
+    b"\xd0",
+    "\u202e".encode(),
+    b"[" * 2000,
+    b"0001-01-01",
+    b"9999-12-31T23:59:59Z",
+    b"'",
+    b";",
+    b"\r",
+)
 pytestmark = pytest.mark.timeout(7200)
 
 
@@ -117,13 +136,13 @@ async def test_webhooks(tmp_path: Path) -> None:
             headers = {"webhook-id": f"n-{number}", "webhook-timestamp": str(int(at.timestamp()))}
             headers["webhook-signature"] = Webhook(secret).sign(f"n-{number}", at, body.decode())
             if data != body:  # the signature belongs to a different body
-                assert await receiver.take(headers, data) == "bad_signature", data
+                assert await receiver.receive(headers, data) == "bad_signature", data
             name = random.Random(number).choice(list(headers))
             invalid_headers = headers | {
                 name: mutate(random.Random(number), headers[name].encode()).decode("latin-1")
             }
             # An equivalent encoding of the same signature.
-            if await receiver.take(invalid_headers, body) != "bad_signature":
+            if await receiver.receive(invalid_headers, body) != "bad_signature":
                 assert invalid_headers["webhook-id"] == headers["webhook-id"], invalid_headers
                 assert int(float(invalid_headers["webhook-timestamp"])) == int(at.timestamp()), (
                     invalid_headers
@@ -131,7 +150,7 @@ async def test_webhooks(tmp_path: Path) -> None:
             if number % 20 == 0:  # a valid signature on an invalid body
                 text = data.decode(errors="replace")
                 headers["webhook-signature"] = Webhook(secret).sign(f"n-{number}", at, text)
-                await parse_or_reject(lambda h=headers, t=text: receiver.take(h, t.encode()), data)  # type: ignore[misc]
+                await parse_or_reject(lambda h=headers, t=text: receiver.receive(h, t.encode()), data)  # type: ignore[misc]
 
 
 async def test_malformed_soap_requests_get_a_response(tmp_path: Path) -> None:
@@ -167,11 +186,39 @@ async def test_malformed_soap_requests_get_a_response(tmp_path: Path) -> None:
 
 # List pages.
 VALUES: tuple[Any, ...] = (
-    None, True, False, -1, 0, 2**53, 1.5, 1e308, "", " ", "0", "9" * 400, "\u0000", "\u202e", "\ufeff1",
-    "٣٤", "½", "0001-01-01", "9999-12-31T23:59:59+14:00", "2026-02-30", "24:00", "1e5", "1,5", "<0.5",
-    "NaN", "=1+1",
-    [], {}, [None], [[]], [{}], {"": None},
-)  # fmt: skip
+    None,
+    True,
+    False,
+    -1,
+    0,
+    2**53,
+    1.5,
+    1e308,
+    "",
+    " ",
+    "0",
+    "9" * 400,
+    "\u0000",
+    "\u202e",
+    "\ufeff1",
+    "٣٤",
+    "½",
+    "0001-01-01",
+    "9999-12-31T23:59:59+14:00",
+    "2026-02-30",
+    "24:00",
+    "1e5",
+    "1,5",
+    "<0.5",
+    "NaN",
+    "=1+1",
+    [],
+    {},
+    [None],
+    [[]],
+    [{}],
+    {"": None},
+)
 
 
 def with_odd_value(rng: random.Random, value: Any) -> Any:

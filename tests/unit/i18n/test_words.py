@@ -118,12 +118,12 @@ def test_every_safety_stop_has_a_reason_and_advice_in_both_languages() -> None:
 def test_breaker_reports_the_remaining_pause() -> None:
     breaker = Breaker()
     assert breaker.pause_left(0.0) == 0.0
-    for _ in range(breaker.rules.in_a_row):
+    for _ in range(breaker.rules.consecutive_failures):
         breaker.record(False, 0.0)
     assert breaker.pause_left(1.0) == breaker.rules.first_pause - 1.0
     assert breaker.allow(5.0)
     assert (breaker.pause_left(5.0), breaker.state(5.0)) == (1.0, "half-open")
-    breaker.forget()
+    breaker.record_canceled()
     assert breaker.pause_left(5.0) == 0.0
 
 
@@ -131,7 +131,7 @@ def test_recovery_elsewhere_allows_an_immediate_probe() -> None:
     breaker = Breaker()
     breaker.allow_probe(0.0)
     assert breaker.state(0.0) == "closed"
-    for _ in range(breaker.rules.in_a_row):
+    for _ in range(breaker.rules.consecutive_failures):
         breaker.record(False, 0.0)
     breaker.allow_probe(1.0)
     assert (breaker.state(1.0), breaker.allow(1.0)) == ("half-open", True)

@@ -59,7 +59,7 @@ async def test_rows_stay_readable_after_a_sample_changes(tmp_path: Path) -> None
         await env.synchronize()
         *old, new = await read_all(env)
         assert old == before
-        assert new.emias.now is not None
+        assert new.emias.current is not None
         rows = await env.database.read(
             lambda tx: tx.execute("SELECT name, body FROM body_dictionary").fetchall()
         )

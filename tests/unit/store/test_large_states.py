@@ -156,7 +156,7 @@ async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int
 
         await env.database.write(crowd)
         select = await env.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
-        env.context.behind.take(id_ for (id_,) in select)  # empty the cache, as after a restart
+        env.context.pending_pairs.pop(id_ for (id_,) in select)  # empty the cache, as after a restart
         steps, opened = Steps(env), list[int]()
         open_body = Cipher.decrypt
 
@@ -187,7 +187,7 @@ async def test_claim_reads_and_decrypts_only_claimed_pairs(tmp_path: Path, held:
         lambda tx: deliveries.wake(tx, 10.0).rowcount,
         deliveries.next_wake,
         deliveries.count_dead,
-        lambda tx: broker_marks.mark_published(tx, "emias", ["policy", "visit"], now=10.0, most=5),
+        lambda tx: broker_marks.mark_published(tx, "emias", ["policy", "visit"], now=10.0, limit=5),
         lambda tx: broker_marks.still_due(tx, "emias", ["policy"], [1, 2]),
         lambda tx: broker_marks.claim_pairs(tx, "emias", [1, 2], until=20.0),
     ],

@@ -20,7 +20,7 @@ def left_behind(work: UnitOfWork) -> PairRow:
     work.commit()  # a new policy is loaded again to review its links, which takes it from the cache
     work = next_work(work)
     row = load_row(work, row)
-    row.pair.emias.now = example("policy", phone="+79990000001")
+    row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
     work.commit()
     return row
@@ -47,11 +47,11 @@ def test_rolled_back_change_is_not_served_from_cache(work: UnitOfWork) -> None:
     row = left_behind(work)
     work.tx.execute("SAVEPOINT attempt")
     second = next_work(work)
-    load_row(second, row).pair.emias.now = example("policy", phone="+79990000002")
+    load_row(second, row).pair.emias.current = example("policy", phone="+79990000002")
     replan(second, row)
     second.commit()
     work.tx.execute("ROLLBACK TO attempt")
-    current = load_row(next_work(work), row).pair.emias.now
+    current = load_row(next_work(work), row).pair.emias.current
     assert current is not None
     assert current["phone"] == "+79990000001"
 
@@ -59,8 +59,8 @@ def test_rolled_back_change_is_not_served_from_cache(work: UnitOfWork) -> None:
 def test_cache_retains_most_recent_pairs(work: UnitOfWork) -> None:
     behind, row = PendingPairCache(), left_behind(work)
     rows = [PairRow(type(row.pair)(id=id_, kind="policy"), behind="G") for id_ in range(behind.MAX_SIZE + 2)]
-    behind.keep(rows)
-    assert behind.take(range(3)) == {2: rows[2]}
+    behind.store(rows)
+    assert behind.pop(range(3)) == {2: rows[2]}
     rows[5].behind = ""
-    behind.keep([rows[5]])
-    assert behind.take([5]) == {}
+    behind.store([rows[5]])
+    assert behind.pop([5]) == {}

@@ -36,12 +36,12 @@ async def test_workers_share_the_kinds_of_one_system(database: Database) -> None
     first, second = (Leaders(clock, name, database) for name in ("first", "second"))
     first_leases, second_leases = (PollLeases(leaders, "emias", KINDS) for leaders in (first, second))
     assert (await acquire_all(first_leases), await acquire_all(second_leases)) == ([*KINDS], [])
-    first.polling = second.polling = 2
+    first.polling_process_count = second.polling_process_count = 2
     await first_leases.release_surplus(busy={"result"})
     assert await acquire_all(second_leases) == ["slot", "visit"]
     assert await acquire_all(first_leases) == ["policy", "result"]
     clock.at += LEASE_SECONDS + 1
-    second.polling = 1
+    second.polling_process_count = 1
     assert (await acquire_all(second_leases), await acquire_all(first_leases)) == ([*KINDS], [])
 
 
@@ -58,7 +58,7 @@ async def test_older_worker_and_newer_worker_never_poll_together(database: Datab
         clock.at += LEASE_SECONDS - 1
         await Leader.renew_all(newer._leaders.values(), database, clock.now())
         assert not await older.is_leader()
-    await newer.give_up()
+    await newer.release()
     assert await older.is_leader()
 
 
@@ -70,6 +70,6 @@ async def test_polling_workers_are_counted(database: Database, monkeypatch: pyte
     async with asyncio.timeout(30), asyncio.TaskGroup() as tasks:
         for worker in workers:
             tasks.create_task(run_leaders(worker, polls=worker.holder != "c"))
-        while (workers[0].delivering, workers[0].polling) != (3, 2):
+        while (workers[0].delivery_process_count, workers[0].polling_process_count) != (3, 2):
             await asyncio.sleep(0.01)
         stop.set()

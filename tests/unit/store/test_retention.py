@@ -21,7 +21,7 @@ class Always(Leadership):
 
 async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
     async with memory_env(tmp_path) as env:
-        cipher, now, periods = env.context.cipher, env.context.clock.now(), env.context.keep
+        cipher, now, periods = env.context.cipher, env.context.clock.now(), env.context.retention
         days = {name: int(getattr(periods, name)) for name in ("journal", "decided", "proposals", "judged")}
 
         def fill(tx: Any) -> None:

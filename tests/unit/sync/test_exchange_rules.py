@@ -59,7 +59,7 @@ class Bench(World):
     def receive(self, seen: Observation) -> None:
         """Ingest a single observation, regardless of its age."""
         self.database.write_sync(
-            lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], act="test")
+            lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], action="test")
         )
 
     def start_delivery(self, side: Side) -> Task:
@@ -144,7 +144,7 @@ def test_older_version_never_replaces_newer(bench: Bench) -> None:
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.poll_policies(G)
     bench.receive(old)
-    assert (bench.row.pair.gosuslugi.now or {})["phone"] == "+79101111111"
+    assert (bench.row.pair.gosuslugi.current or {})["phone"] == "+79101111111"
 
 
 def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
@@ -228,7 +228,7 @@ def test_record_with_unchanged_key_needs_no_key_lookup(bench: Bench) -> None:
             tx,
             bench.context,
             [bench.context.map_observation(bench.systems[G].observation("policy", ref))],
-            act="poll",
+            action="poll",
         )
         tx.set_trace_callback(None)
 
@@ -309,7 +309,7 @@ def test_moved_visit_is_found_by_previous_record_on_same_page(bench: Bench) -> N
     page = [
         bench.context.map_observation(bench.systems[E].observation("visit", ref)) for ref in (previous, later)
     ]
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, act="poll"))
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, action="poll"))
     assert bench.row.pair.emias.ref == later
 
 
@@ -474,7 +474,7 @@ def test_request_is_committed_before_it_is_sent(bench: Bench) -> None:
     bench.restart([1])
     sent = bench.row.pair.emias.sent
     assert sent is not None
-    assert (sent.op, sent.origin) == ("create", CIPHER.mark(bench.row.pair.id, 0))
+    assert (sent.op, sent.origin) == ("create", CIPHER.origin_id(bench.row.pair.id, 0))
 
 
 def test_at_most_one_request_per_pair_and_side(bench: Bench) -> None:
@@ -530,7 +530,7 @@ def test_only_sent_values_update_baseline(bench: Bench) -> None:
     bench.edit(G, g, "phone", "+7(910)2222222")
     bench.poll_policies(G)
     bench.complete(task)
-    baseline = bench.row.pair.gosuslugi.settled
+    baseline = bench.row.pair.gosuslugi.baseline
     assert baseline is not None
     assert baseline["phone"] == "+79101111111"
     bench.synchronize(2)
@@ -562,7 +562,7 @@ def test_response_never_replaces_newer_version(bench: Bench) -> None:
     bench.poll_policies(E)
     bench.complete(task)
     state = bench.row.pair.emias
-    assert (state.version, (state.now or {})["last_name"]) == (3, "Иванова")
+    assert (state.version, (state.current or {})["last_name"]) == (3, "Иванова")
 
 
 def test_request_that_lost_its_lease_confirms_nothing(bench: Bench) -> None:
@@ -664,7 +664,7 @@ def test_abandoned_write_is_detected_if_applied_late(bench: Bench) -> None:
     bench.commit_results()
     bench.clock.at += 60
     bench.complete(*bench.deliver(E))
-    assert bench.row.pair.emias.late == {"last_name": ["Иванова"]}
+    assert bench.row.pair.emias.late_values == {"last_name": ["Иванова"]}
     bench.edit(G, g, "name", "Петрова")
     bench.edit(E, e, "name", "Иванова")  # simulate the late write
     bench.synchronize(4)

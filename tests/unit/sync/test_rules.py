@@ -67,10 +67,17 @@ def test_comments_do_not_cite_external_documents() -> None:
     assert found == []
 
 
-@pytest.mark.parametrize("remark", [
-    "(design §2a.3)", "Contracts §3, senior", "§2.7", "the fact sheet says so", "see facts/emias.md",
-    "late (F29)",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "remark",
+    [
+        "(design §2a.3)",
+        "Contracts §3, senior",
+        "§2.7",
+        "the fact sheet says so",
+        "see facts/emias.md",
+        "late (F29)",
+    ],
+)
 def test_external_references_are_detected(remark: str) -> None:
     assert EXTERNAL.search(remark)
 

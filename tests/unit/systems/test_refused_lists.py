@@ -89,14 +89,14 @@ async def test_unreadable_record_is_retried_with_backoff(tmp_path: Path) -> None
         for _ in range(9):
             env.emias.before_call("read", fail)
             with pytest.raises(Transient):
-                await poller.backlog([("policy", "p-1"), ("policy", "p-2")])
+                await poller.read_records([("policy", "p-1"), ("policy", "p-2")])
             started_at = clock.at
-            while poller.resting.now():
+            while poller.read_backoff.active_refs():
                 clock.at += 5.0
             pauses.append(clock.at - started_at)
         assert pauses == [5, 10, 20, 40, 80, 160, 320, 600, 600]
-        await poller.backlog([("policy", "p-1")])
-        assert not poller.resting.now()
+        await poller.read_records([("policy", "p-1")])
+        assert not poller.read_backoff.active_refs()
 
 
 # EMIAS page tokens.

@@ -105,9 +105,9 @@ async def test_gost_signature_is_accepted_in_both_byte_orders(tmp_path: Path) ->
         ((b"3f2b", b"3f2c"), "changed"),
         ((b"b7c2<", b"b7c3<"), "changed"),
         ((b"</s:Header>", b'</s:Header><x wsu:Id="body" xmlns:wsu="' + WSU + b'"/>'), "duplicated"),
-        ((b'<s:Body wsu:Id="body">', b"<s:Body><e/></s:Body><s:Body wsu:Id=\"body\">"), "not signed"),
+        ((b'<s:Body wsu:Id="body">', b'<s:Body><e/></s:Body><s:Body wsu:Id="body">'), "not signed"),
     ],
-)  # fmt: skip
+)
 async def test_modified_message_is_rejected(tmp_path: Path, change: tuple[bytes, bytes], reason: str) -> None:
     signer = signers(tmp_path)["ecdsa"]
     raw = (await message(signer)).replace(*change)

@@ -191,7 +191,7 @@ class FakeLock:
                 lock.holder = lock.holder or owner
                 return lock.holder is owner
 
-            async def give_up(self) -> None:
+            async def release(self) -> None:
                 lock.holder = None if lock.holder is owner else lock.holder
 
         return One()

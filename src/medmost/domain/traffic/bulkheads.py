@@ -18,23 +18,23 @@ SLOW_RESPONSE_SECONDS = 1.0
 
 
 class Bulkheads:
-    """Adaptive concurrency limits that divide `number` request slots among keys, such as kinds.
+    """Adaptive concurrency limits that divide `slot_count` request slots among keys, such as kinds.
 
     Each key starts with one fifth of the slots. Fast responses raise its limit into capacity that other keys
     do not need, but never into the last fifth, which is reserved for the next key. A slow or missing response
     resets the limit to one fifth.
     """
 
-    def __init__(self, number: int) -> None:
-        self.number = number
-        self.base_limit = max(1, number // BASE_SHARE_DIVISOR)
+    def __init__(self, slot_count: int) -> None:
+        self.slot_count = slot_count
+        self.base_limit = max(1, slot_count // BASE_SHARE_DIVISOR)
         self._in_flight: dict[Hashable, list[float]] = {}  # key -> start times of its requests
         self._limits: dict[Hashable, int] = {}  # key -> limit as raised by fast responses
         self._idle_since: dict[Hashable, float] = {}  # key -> time it became idle, oldest first
 
     def snapshot(self) -> Bulkheads:
         """Return a copy of the current state for use in another thread."""
-        copy = Bulkheads(self.number)
+        copy = Bulkheads(self.slot_count)
         copy._in_flight, copy._limits = (
             {key: list(starts) for key, starts in self._in_flight.items()},
             dict(self._limits),
@@ -42,27 +42,27 @@ class Bulkheads:
         copy._idle_since = dict(self._idle_since)
         return copy
 
-    def share(self, key: Hashable, others: int, now: float) -> int:
+    def limit(self, key: Hashable, other_key_count: int, now: float) -> int:
         """Return the current limit for `key`, given the number of other keys that compete for slots."""
         self._expire_idle(now)
-        if self.late(key, now):
+        if self.is_slow(key, now):
             return self.base_limit
-        fair_share = max(self.base_limit, (self.number - self.base_limit) // (others + 1))
+        fair_share = max(self.base_limit, (self.slot_count - self.base_limit) // (other_key_count + 1))
         return min(fair_share, self._limits.get(key, self.base_limit))
 
-    def free(self, key: Hashable, others: int, now: float) -> int:
+    def free_slots(self, key: Hashable, other_key_count: int, now: float) -> int:
         """Return how many more requests `key` may start now."""
-        return self.share(key, others, now) - self.held(key)
+        return self.limit(key, other_key_count, now) - self.used_slots(key)
 
-    def held(self, key: Hashable) -> int:
+    def used_slots(self, key: Hashable) -> int:
         return len(self._in_flight.get(key, ()))
 
-    def late(self, key: Hashable, now: float) -> bool:
+    def is_slow(self, key: Hashable, now: float) -> bool:
         """Return whether a request of `key` has been in flight for longer than `SLOW_RESPONSE_SECONDS`."""
         starts = self._in_flight.get(key)
         return starts is not None and now - min(starts) > SLOW_RESPONSE_SECONDS
 
-    def leave(self, key: Hashable, now: float) -> None:
+    def start_request(self, key: Hashable, now: float) -> None:
         """Record the start of a request."""
         self._expire_idle(now)
         self._idle_since.pop(key, None)
@@ -73,7 +73,7 @@ class Bulkheads:
         self._in_flight[key].remove(started_at)
         late = now - started_at > SLOW_RESPONSE_SECONDS
         self._limits[key] = (
-            self.base_limit if late else min(self._limits.get(key, self.base_limit) + 1, self.number)
+            self.base_limit if late else min(self._limits.get(key, self.base_limit) + 1, self.slot_count)
         )
         # All requests may complete between two claims, so an idle key retains its limit for a while.
         if not self._in_flight[key]:
@@ -89,7 +89,7 @@ class Bulkheads:
             del self._idle_since[key]
             self._limits.pop(key, None)
 
-    def others(self, key: Hashable, waiting: Iterable[Hashable] = ()) -> int:
+    def count_other_keys(self, key: Hashable, waiting: Iterable[Hashable] = ()) -> int:
         """Return the number of other keys that occupy slots or are waiting for one."""
         return len({*self._in_flight, *waiting} - {key})
 
@@ -107,19 +107,19 @@ class SlotsSnapshot:
         """
         self._kinds, self._ready, self._patients = kinds, ready, patients
 
-    def room(self, kind: str, waiting: Iterable[str], now: float) -> int:
+    def claim_capacity(self, kind: str, waiting: Iterable[str], now: float) -> int:
         """Return how many more requests of a kind to claim, or 0 if too few to justify a claim.
 
         A kind with fast responses may prefetch several times its limit, so that a free slot is refilled
         immediately instead of after the next commit. Other kinds are limited to one fifth of the slots,
         counting both queued and in-flight requests.
         """
-        share = self._kinds.share(kind, self._kinds.others(kind, waiting), now)
+        share = self._kinds.limit(kind, self._kinds.count_other_keys(kind, waiting), now)
         claim_limit = PREFETCH_PER_SLOT * share if share > self._kinds.base_limit else share
-        free = claim_limit - self._kinds.held(kind) - self._ready.get(kind, 0)
+        free = claim_limit - self._kinds.used_slots(kind) - self._ready.get(kind, 0)
         return free if free * 4 >= self._kinds.base_limit else 0
 
-    def turn(self, patient: bytes, just_claimed: int) -> bool:
+    def admits_patient(self, patient: bytes, just_claimed: int) -> bool:
         """Return whether another request may be claimed for a patient, in addition to `just_claimed`.
 
         A patient is limited to one fifth of the slots.

@@ -54,21 +54,21 @@ BreakerState = Literal["closed", "open", "half-open"]
 class BreakerRules(msgspec.Struct, frozen=True, kw_only=True):
     """Thresholds for opening a circuit breaker, and how long it stays open. Times are in seconds."""
 
-    share: float = 0.5  # failure rate within the window that opens the breaker
-    least: int = 20  # minimum number of calls before the failure rate applies
+    failure_rate: float = 0.5  # failure rate within the window that opens the breaker
+    min_calls: int = 20  # minimum number of calls before the failure rate applies
     window: int = 60
-    in_a_row: int = 10
+    consecutive_failures: int = 10
     first_pause: float = 5.0
-    longest_pause: float = 30.0
-    probe_patience: float = 60.0  # timeout for a probe whose result is never recorded
+    max_pause: float = 30.0
+    probe_timeout: float = 60.0  # timeout for a probe whose result is never recorded
 
 
 class Breaker:
     """A circuit breaker that pauses calls to a failing system. It never discards work.
 
     Only transport errors and 5xx responses are failures. A half-open breaker allows one probe, whose result
-    closes or reopens it. The caller must report every allowed call with `record`, or with `forget` if the
-    call was canceled.
+    closes or reopens it. The caller must report every allowed call with `record`, or with `record_canceled`
+    if the call was canceled.
     """
 
     def __init__(self, rules: BreakerRules | None = None) -> None:
@@ -110,13 +110,13 @@ class Breaker:
             if ok:
                 self._close()
             elif self._probe_since is not None:
-                self._pause = min(self._pause * 2, self.rules.longest_pause)
+                self._pause = min(self._pause * 2, self.rules.max_pause)
                 self._open(now)
             return
         self._consecutive_failures = 0 if ok else self._consecutive_failures + 1
         calls, failures = self._count(ok, now)
-        rate_exceeded = calls >= self.rules.least and failures >= self.rules.share * calls
-        if not ok and (self._consecutive_failures >= self.rules.in_a_row or rate_exceeded):
+        rate_exceeded = calls >= self.rules.min_calls and failures >= self.rules.failure_rate * calls
+        if not ok and (self._consecutive_failures >= self.rules.consecutive_failures or rate_exceeded):
             self._open(now)
 
     def allow_probe(self, now: float) -> None:
@@ -124,12 +124,12 @@ class Breaker:
         if self._open_until is not None:
             self._open_until = min(self._open_until, now)
 
-    def forget(self) -> None:
+    def record_canceled(self) -> None:
         """Record a canceled call, which is neither a success nor a failure. Another probe may then start."""
         self._probe_since = None
 
     def _probe_running(self, now: float) -> bool:
-        return self._probe_since is not None and now - self._probe_since < self.rules.probe_patience
+        return self._probe_since is not None and now - self._probe_since < self.rules.probe_timeout
 
     def _open(self, now: float) -> None:
         self._open_until = now + self._pause
@@ -207,15 +207,15 @@ def next_interval(current: float | None, overloaded: bool, minimum: float, maxim
 
 
 def next_start(
-    interval: float, jitter: float, retry_after: float | None = None, most: float = math.inf
+    interval: float, jitter: float, retry_after: float | None = None, max_seconds: float = math.inf
 ) -> float:
     """Return the seconds until the next polling cycle.
 
-    Up to 10% jitter is added to the interval to spread out the cycles, and the result is capped at `most`. It
-    is never less than `retry_after`, even if that exceeds the cap.
+    Up to 10% jitter is added to the interval to spread out the cycles, and the result is capped at
+    `max_seconds`. It is never less than `retry_after`, even if that exceeds the cap.
     """
     spread = 1 + 0.1 * jitter
-    return max(min(interval * spread, most), (retry_after or 0.0) * spread)
+    return max(min(interval * spread, max_seconds), (retry_after or 0.0) * spread)
 
 
 # ---------------------------------------------------------------- quotas and retry budget
@@ -239,7 +239,7 @@ class SharedWindow:
     def wait(self, purpose: Purpose, now: float) -> float:
         """Return the seconds until another call for this purpose is allowed, or 0 if it is allowed now."""
         window = self._by_purpose[purpose]
-        window.limit, self._all.limit = self.room(purpose, now), self.limit
+        window.limit, self._all.limit = self.limit_for(purpose, now), self.limit
         return max(self._all.wait(now), window.wait(now))
 
     def take(self, purpose: Purpose, now: float) -> None:
@@ -249,7 +249,7 @@ class SharedWindow:
     def calls(self, now: float, purpose: Purpose | None = None) -> int:
         return (self._all if purpose is None else self._by_purpose[purpose]).calls(now)
 
-    def room(self, purpose: Purpose, now: float) -> int:
+    def limit_for(self, purpose: Purpose, now: float) -> int:
         """Return the per-minute limit for a purpose, given the current activity of the other purposes."""
         if purpose == "interactive":
             return self.limit
@@ -264,27 +264,29 @@ class SharedWindow:
         return max(1, int(self.limit * SHARES[purpose]))
 
 
-class Traffic:
+class RequestStats:
     """Counts of calls, failures and retries to one system over the last minute, in one-second buckets.
 
     They determine the retry budget, which is one retry per ten calls while the system is failing.
     """
 
-    HORIZON, RECENT = 60, 15  # seconds
-    STRUGGLE, SHARE, RESERVE, LEAST = 0.1, 0.1, 10, 20
+    WINDOW_SECONDS, RECENT_SECONDS = 60, 15
+    FAILURE_RATE = 0.1  # from this recent failure rate on, retries are limited
+    RETRY_RATE, MIN_RETRIES = 0.1, 10
+    MIN_CALLS = 20  # fewer calls do not show whether a system is overloaded
 
     def __init__(self) -> None:
         self._seconds: dict[int, list[int]] = {}  # second -> [calls, failures, retries]
-        self.held_back = 0  # retries denied by the budget since startup
+        self.denied_retries = 0  # retries denied by the budget since startup
 
-    def note(self, now: float, ok: bool, repeat: bool) -> None:
+    def record(self, now: float, ok: bool, repeat: bool) -> None:
         """Record a completed call. A missing response, a 5xx and a 429 count as failures."""
         self._expire(now)
         bucket = self._seconds.setdefault(int(now), [0, 0, 0])
         for index, increment in enumerate((1, not ok, repeat)):
             bucket[index] += increment
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Reset the counts after the system has recovered, because earlier failures no longer apply."""
         self._seconds.clear()
 
@@ -292,16 +294,16 @@ class Traffic:
         """Return whether the retry budget allows a retry.
 
         Retries are unlimited while the recent failure rate is low. Otherwise, they are limited to a tenth of
-        the last minute's calls or to `RESERVE`, whichever is greater.
+        the last minute's calls or to `MIN_RETRIES`, whichever is greater.
         """
         self._expire(now)
-        calls, failures, _ = self._totals_since(int(now) - self.RECENT)
-        if failures < self.STRUGGLE * max(calls, 1):
+        calls, failures, _ = self._totals_since(int(now) - self.RECENT_SECONDS)
+        if failures < self.FAILURE_RATE * max(calls, 1):
             return True
         calls, _, retries = self._totals_since(int(now) - 60)
-        if retries < max(self.RESERVE, self.SHARE * calls):
+        if retries < max(self.MIN_RETRIES, self.RETRY_RATE * calls):
             return True
-        self.held_back += 1
+        self.denied_retries += 1
         return False
 
     def last_minute(self, now: float) -> tuple[int, int, int]:
@@ -314,5 +316,5 @@ class Traffic:
         return sum(b[0] for b in recent), sum(b[1] for b in recent), sum(b[2] for b in recent)
 
     def _expire(self, now: float) -> None:
-        while self._seconds and (oldest := next(iter(self._seconds))) <= int(now) - self.HORIZON:
+        while self._seconds and (oldest := next(iter(self._seconds))) <= int(now) - self.WINDOW_SECONDS:
             del self._seconds[oldest]

@@ -157,7 +157,7 @@ async def open_workbench(
 ) -> AsyncIterator[Workbench]:
     """Yield a workbench for `ends`, with a temporary state database encrypted with a throwaway key."""
     test_context = replace(
-        context, cipher=Cipher(secrets.token_bytes(32)), watch=SchemaWatch(), deadline=10.0, lease=35.0
+        context, cipher=Cipher(secrets.token_bytes(32)), schema_watch=SchemaWatch(), deadline=10.0, lease=35.0
     )
     with PrivateDirectory() as folder:
         database = await SqliteDatabase(Path(folder) / "state.db").open()

@@ -158,7 +158,7 @@ class BookingHandler:
     ) -> _Call | BookingReply:
         if self._is_too_late(hub) or self._is_suspended(tx):
             return BookingReply("later")
-        policy_row = self._context.stored(tx, [policy]).get(policy)
+        policy_row = self._context.load_pairs(tx, [policy]).get(policy)
         schedule_fields = self._directory.schedule(tx, schedule)
         person = identifying_fields(policy_row.pair) if policy_row is not None else None
         if schedule_fields is None or person is None:
@@ -182,8 +182,8 @@ class BookingHandler:
         if self._is_too_late(hub) or self._is_suspended(tx):
             return BookingReply("later")
         pair = refs.pair_id_for(tx, VISIT, G.value, booking)
-        row = self._context.stored(tx, [pair]).get(pair) if pair is not None else None
-        if row is None or row.pair.gosuslugi.now is None:
+        row = self._context.load_pairs(tx, [pair]).get(pair) if pair is not None else None
+        if row is None or row.pair.gosuslugi.current is None:
             return BookingReply("not_found")
         if not self._directory.may_serve(tx, row):
             return BookingReply("later")
@@ -192,7 +192,7 @@ class BookingHandler:
                 return BookingReply("later")
             bookings.join(tx, call.id)
             return _Call(id=call.id, pair=call.pair, action=call.act, ref=booking)
-        if row.pair.gosuslugi.now["status"] != "booked":
+        if row.pair.gosuslugi.current["status"] != "booked":
             return BookingReply(
                 "done" if _has_confirmed_status(row, "cancelled") else "not_cancelled", booking
             )
@@ -234,7 +234,7 @@ class BookingHandler:
             if (
                 visit.presence != Presence.HERE
                 or visit.ref is None
-                or (visit.now or {}).get("status") != "booked"
+                or (visit.current or {}).get("status") != "booked"
             ):
                 continue
             if (call := bookings.call_in_progress(tx, row.pair.id)) is not None:
@@ -335,7 +335,7 @@ class BookingHandler:
         """Store the outcome before it is reported to the hub. After `until`, a call cannot succeed."""
         if result is not None:
             apply_results(tx, self._context, [result])
-        row = self._context.stored(tx, [call.pair]).get(call.pair)
+        row = self._context.load_pairs(tx, [call.pair]).get(call.pair)
         if row is None or not _has_confirmed_status(row, "booked" if call.action == "book" else "cancelled"):
             outcome = _failure_outcome(result)
         elif time.monotonic() >= until:
@@ -351,8 +351,8 @@ class BookingHandler:
     # ------------------------------------------------------------ the Gosuslugi record
     def _roll_back(self, tx: Transaction, pair: int, action: BookingAction) -> None:
         """Revert the Gosuslugi record after a failed call to match what the citizen was told."""
-        row = self._context.stored(tx, [pair]).get(pair)
-        status = None if row is None else (row.pair.gosuslugi.now or {}).get("status")
+        row = self._context.load_pairs(tx, [pair]).get(pair)
+        status = None if row is None else (row.pair.gosuslugi.current or {}).get("status")
         if row is not None and action == "book" and status == "booked":
             self._visits.change(tx, row, status="rejected", cancel_reason=NOT_CONFIRMED)
         elif row is not None and action == "cancel" and status == "cancelled":
@@ -364,7 +364,7 @@ def _has_confirmed_status(row: PairRow, status: str) -> bool:
     state = row.pair.emias
     if row.pair.hold is not None or row.pair.closed or state.sent is not None:
         return False
-    return state.presence == Presence.HERE and (state.now or {}).get("status") == status
+    return state.presence == Presence.HERE and (state.current or {}).get("status") == status
 
 
 def _failure_outcome(result: Outcome | None) -> CallOutcome:

@@ -30,7 +30,9 @@ class CitizenVisits:
         names = [str(schedule[f"doctor_{part}"] or "") for part in ("last_name", "first_name", "patronymic")]
         initials = " ".join(f"{name[0]}." for name in names[1:] if name)
         slot = availability.slot_at(tx, str(schedule["schedule_id"]), at)
-        slot_fields = {} if slot is None else self._context.stored(tx, [slot])[slot].pair.emias.now or {}
+        slot_fields = (
+            {} if slot is None else self._context.load_pairs(tx, [slot])[slot].pair.emias.current or {}
+        )
         return {
             "policy_number": person["policy_number"],
             "organization_oid": schedule["organization_oid"],
@@ -52,7 +54,7 @@ class CitizenVisits:
     def change(self, tx: Transaction, row: PairRow, **changes: Any) -> None:
         """Update fields of a visit on the Gosuslugi side."""
         state = row.pair.gosuslugi
-        doc = self._context.mappings[VISIT].write(G, (state.now or {}) | changes, state.doc)
+        doc = self._context.mappings[VISIT].write(G, (state.current or {}) | changes, state.doc)
         self._ingest(tx, state.ref or "", doc, state.version)
 
     def _ingest(self, tx: Transaction, ref: str, doc: Doc, version: int) -> None:
@@ -65,7 +67,11 @@ class CitizenVisits:
             doc=doc,
             stamp=datetime.fromtimestamp(now, UTC),
         )
-        mapped = msgspec.structs.replace(self._context.map_observation(observation), asked=True)
+        mapped = msgspec.structs.replace(self._context.map_observation(observation), requested=True)
         ingest_mapped(
-            tx, self._context, [mapped], act=CITIZEN_REQUEST, correlation=self._context.new_correlation_id()
+            tx,
+            self._context,
+            [mapped],
+            action=CITIZEN_REQUEST,
+            correlation=self._context.new_correlation_id(),
         )

@@ -274,9 +274,9 @@ class Directory:
         self._row_cache |= rows
         states = ((id_, row.pair.emias) for id_, row in rows.items())
         return {
-            id_: state.now
+            id_: state.current
             for id_, state in states
-            if state.presence == Presence.HERE and state.now is not None
+            if state.presence == Presence.HERE and state.current is not None
         }
 
 

@@ -359,7 +359,7 @@ class FerEndpoint:
 
         def load(tx: Transaction) -> PairRow | None:
             pair = calls.policy_of(tx, _digest(request.session), self._context.clock.now())
-            row = None if pair is None else self._context.stored(tx, [pair]).get(pair)
+            row = None if pair is None else self._context.load_pairs(tx, [pair]).get(pair)
             if row is not None and not self._directory.may_serve(tx, row):
                 raise _Reject("session_over")
             return row

@@ -85,7 +85,7 @@ class ProxiedCallObserver:
 
     def _record_booking(self, tx: Transaction, policy: int, slot: tuple[str, str, int], booking: str) -> None:
         clinic, doctor, at = slot
-        policy_row = self._context.stored(tx, [policy]).get(policy)
+        policy_row = self._context.load_pairs(tx, [policy]).get(policy)
         person = None if policy_row is None else identifying_fields(policy_row.pair)
         schedule = self._directory.schedule_of(tx, clinic, doctor, at)
         if person is not None and schedule is not None:
@@ -93,7 +93,7 @@ class ProxiedCallObserver:
 
     def _record_cancellation(self, tx: Transaction, booking: str) -> None:
         pair = refs.pair_id_for(tx, VISIT, "gosuslugi", booking)
-        row = None if pair is None else self._context.stored(tx, [pair]).get(pair)
+        row = None if pair is None else self._context.load_pairs(tx, [pair]).get(pair)
         if row is not None and not bookings.is_booked_by_medmost(tx, row.pair.id):
             self._visits.change(tx, row, status="cancelled")
 

@@ -120,7 +120,7 @@ def _describe_change(
 def _held_fields(app: App, row: PairRow, side: Side, planned: PlannedWrite | None) -> list[HeldField]:
     if planned is None or planned.op != "put":
         return []
-    kind, current_values = row.pair.kind, row.pair.side(side).now or {}
+    kind, current_values = row.pair.kind, row.pair.side(side).current or {}
     code_labels = coded_value_labels(app, kind)
     return [
         HeldField(

@@ -66,7 +66,7 @@ def _clinic_names(tx: Transaction, context: Context, rows: Iterable[PairRow]) ->
     oids = {str(fields[name]) for fields in records for name in CLINIC_FIELDS if fields.get(name)}
     keys = [context.cipher.blind("key organization", oid) for oid in sorted(oids)]
     ids = [id_ for found in pairs.ids_by_keys(tx, "organization", keys).values() for id_ in found]
-    clinics = (identifying_fields(row.pair) or {} for row in context.stored(tx, ids).values())
+    clinics = (identifying_fields(row.pair) or {} for row in context.load_pairs(tx, ids).values())
     return {
         str(clinic["oid"]): str(name)
         for clinic in clinics
@@ -124,7 +124,9 @@ def _policy(copy: PolicyCopy) -> dict[str, Any]:
 
 
 def _record(record: SentRecord, row: PairRow) -> dict[str, Any]:
-    sides = {side.value: row.pair.side(side).now for side in Side if row.pair.side(side).now is not None}
+    sides = {
+        side.value: row.pair.side(side).current for side in Side if row.pair.side(side).current is not None
+    }
     summary = {
         "kind": record.kind,
         "state": row.state,

@@ -126,7 +126,7 @@ def visible_rows(
     kinds = personal_kinds(context)
     ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, kinds)]
     by_access: dict[Access, list[PairRow]] = {access: [] for access in Access}
-    for row in context.stored(tx, ids).values():
+    for row in context.load_pairs(tx, ids).values():
         access = authorize(work, index, row.pair, viewer=viewer)
         # The remaining copy of a reassigned record is another patient's.
         if row.pair.hold != Hold.REASSIGNED:
@@ -141,7 +141,7 @@ def policy_rows(tx: Transaction, context: Context, choice: PolicyChoice) -> list
     work, viewer = WorkingSet(tx, context), person_of_holder(choice.holder, choice.number)
     index = links.patient_index(context.cipher, choice.number)
     ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, [POLICY])]
-    rows = sorted(context.stored(tx, ids).values(), key=lambda row: row.patient_index != index)
+    rows = sorted(context.load_pairs(tx, ids).values(), key=lambda row: row.patient_index != index)
     return [row for row in rows if authorize(work, index, row.pair, viewer=viewer) is Access.ALLOWED]
 
 
@@ -181,8 +181,8 @@ def _readable_fields(context: Context, row: PairRow) -> Fields:
     """Return the values from EMIAS, or else from Gosuslugi. Of an invalid record, return the valid values."""
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         state = row.pair.side(side)
-        if state.now:
-            return state.now
+        if state.current:
+            return state.current
         if (doc := state.doc) is not None:
             return context.mappings[row.pair.kind].read(side, doc).fields
     return {}

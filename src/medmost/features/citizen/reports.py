@@ -139,7 +139,7 @@ async def make_durable(database: Database, context: Context, id_: int) -> None:
         report = citizen_reports.by_id(tx, context.cipher, id_)
         if report is None or report.topic is not Topic.NOT_MINE:
             return None
-        row = context.stored(tx, [report.pair]).get(report.pair)
+        row = context.load_pairs(tx, [report.pair]).get(report.pair)
         return None if row is None else lost_reports.log_entry(report, row)
 
     if (entry := await database.read(read)) is not None:

@@ -96,10 +96,10 @@ def available_fields(app: App, row: PairRow) -> Fields:
     merged: Fields = {}
     for side in BOTH:
         state = row.pair.side(side)
-        if state.now:
-            return state.now | merged
+        if state.current:
+            return state.current | merged
         valid_fields = app.context.mappings[row.pair.kind].read(side, state.doc).fields if state.doc else {}
-        for fields in (valid_fields, state.settled or {}):
+        for fields in (valid_fields, state.baseline or {}):
             merged = {name: value for name, value in fields.items() if value is not None} | merged
     return merged
 

@@ -30,7 +30,7 @@ def _last_edit(
     if (
         edit is not None
         and conflict.field != WHOLE_RECORD
-        and (state.now or {}).get(conflict.field) == conflict_value
+        and (state.current or {}).get(conflict.field) == conflict_value
     ):
         return LastEdit("field", edit.at.timestamp(), edit.by if include_author else "")
     if state.stamp is None:

@@ -39,10 +39,12 @@ def restorable_sides(app: App, pair: Pair, conflict: StoredConflict) -> list[str
         return []
     if any(side.sent and field.name in side.sent.fields for side in (pair.gosuslugi, pair.emias)):
         return []  # the decision is still being sent
-    current_values = [(pair.side(side).now or {}).get(field.name) for side in BOTH]
-    if any(pair.side(side).now is None for side in BOTH) or _changed_since(field, conflict, current_values):
+    current_values = [(pair.side(side).current or {}).get(field.name) for side in BOTH]
+    if any(pair.side(side).current is None for side in BOTH) or _changed_since(
+        field, conflict, current_values
+    ):
         return []
-    wanted = pair.wanted.get(field.name)
+    wanted = pair.pending_decisions.get(field.name)
     target_values = [wanted.value] if wanted else current_values
     previous_values = {Side.GOSUSLUGI: conflict.gosuslugi, Side.EMIAS: conflict.emias}
     return [

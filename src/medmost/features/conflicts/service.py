@@ -193,7 +193,7 @@ def _baseline_value(row: PairRow | None, field: str) -> Any:
     """Return the baseline of a field, preferring the Gosuslugi side, or None if neither side has one."""
     if row is None:
         return None
-    baselines = [(row.pair.side(side).settled or {}).get(field) for side in BOTH]
+    baselines = [(row.pair.side(side).baseline or {}).get(field) for side in BOTH]
     return baselines[0] if baselines[0] is not None else baselines[1]
 
 
@@ -229,7 +229,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
         )
     chosen = None
     if take:
-        chosen = (row.pair.side(take).now or {}).get(conflict.field)
+        chosen = (row.pair.side(take).current or {}).get(conflict.field)
     elif not leave and request.field != conflict.field:
         raise Fatal("MM-CONFLICT-FIELD", _("the conflict is about {field}").format(field=conflict.field))
     elif value is not None and conflict.field != "*":
@@ -237,7 +237,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if leave and conflict.field == "*":
         raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
     snapshot = msgspec.msgpack.encode(
-        decisions.take_snapshot(row.pair, conflict.field, whole=conflict.field == WHOLE_RECORD)
+        decisions.take_snapshot(row.pair, conflict.field, entire_record=conflict.field == WHOLE_RECORD)
     )
     if leave:
         decisions.accept_difference(row.pair, conflict.field)
@@ -347,13 +347,13 @@ def _decide_presence(row: PairRow, winner: Side | None) -> None:
         raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
     for deleted_side in [side for side in Side if row.pair.side(side).presence != Presence.HERE]:
         # A side where the record no longer exists has no pending decisions.
-        for name in tuple(row.pair.wanted):
+        for name in tuple(row.pair.pending_decisions):
             pairing.mark_decision_delivered(row.pair, name, deleted_side)
     if row.pair.side(winner).presence == Presence.HERE:
         pairing.recreate_side(row.pair, winner.other)
     else:
         state = row.pair.side(winner.other)
-        state.settled = dict(state.now or {})
+        state.baseline = dict(state.current or {})
         row.pair.side(winner).sent = None
         # If the record is created there again, it is merged without a baseline.
-        row.pair.side(winner).settled = None
+        row.pair.side(winner).baseline = None

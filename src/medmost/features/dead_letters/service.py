@@ -86,7 +86,7 @@ def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop
         pair = work.rows[row.pair].pair
         for side in (pair.gosuslugi, pair.emias):
             side.sent = None
-        pair.refused = f"{row.side} dropped: {row.reason}"
+        pair.rejection = f"{row.side} dropped: {row.reason}"
         replan(work, work.rows[row.pair])
     work.commit(ids=ids, actor=actor)
 

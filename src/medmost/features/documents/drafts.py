@@ -78,7 +78,7 @@ class DraftBuilder:
         *,
         samples: bool = True,
     ) -> None:
-        self.shelf = DictionaryCache()
+        self.dictionary_cache = DictionaryCache()
         self.editions = editions
         self._context, self._systems, self._configured = context, systems or {}, dict(chosen or {})
         # Custom templates were written for the newest editions, and switching would silently bypass them.
@@ -131,7 +131,7 @@ class DraftBuilder:
         return self._oids_by_edition[edition.number]
 
     def _dictionaries(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
-        loaded = self.shelf.take(tx, oids)
+        loaded = self.dictionary_cache.take(tx, oids)
         return {oid: item for oid, item in loaded.items() if self._allow_samples or not item.sample}
 
     def _time(self, timestamp: float | None) -> datetime:
@@ -244,7 +244,7 @@ class DraftBuilder:
         Records that are not final yet or have no edition are omitted.
         """
         errors = {}
-        for id_, row in self._context.stored(tx, ids).items():
+        for id_, row in self._context.load_pairs(tx, ids).items():
             with suppress(Refused):
                 draft = self.make(tx, row, 1)
                 if draft.ready:
@@ -261,9 +261,9 @@ class DraftBuilder:
             return PolicyHolder("", {})
         indexes = [patient, *sorted(patients.group(tx, patient) - {patient})]
         for index in indexes:
-            for policy in context.stored(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
-                if not policy.pair.closed and policy.pair.emias.now is not None:
-                    return PolicyHolder(str(policy.pair.id), policy.pair.emias.now)
+            for policy in context.load_pairs(tx, pairs.ids_of_patient(tx, index, ["policy"])).values():
+                if not policy.pair.closed and policy.pair.emias.current is not None:
+                    return PolicyHolder(str(policy.pair.id), policy.pair.emias.current)
         return PolicyHolder("", {})
 
     def _load_organization(self, tx: Transaction, record: Fields) -> Fields | None:
@@ -276,9 +276,9 @@ class DraftBuilder:
         ):
             key = context.key_index(context.kind(kind), {"oid": oid})
             ids = pairs.ids_by_keys(tx, kind, [key]).get(key, []) if key else []
-            for row in context.stored(tx, ids).values():
-                if row.pair.emias.now is not None:
-                    return row.pair.emias.now
+            for row in context.load_pairs(tx, ids).values():
+                if row.pair.emias.current is not None:
+                    return row.pair.emias.current
         return None
 
 

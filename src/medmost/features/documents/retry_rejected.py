@@ -62,8 +62,8 @@ class RejectedRecords:
     def _find_changed(self, tx: Transaction, ids: list[int]) -> dict[int, bytes]:
         """Return pair ID -> file digest for the records whose document is now valid and different."""
         digests = {}
-        for id_, row in self._context.stored(tx, ids).items():
-            if (row.pair.refused or "").startswith(f"{Side.GOSUSLUGI} "):
+        for id_, row in self._context.load_pairs(tx, ids).items():
+            if (row.pair.rejection or "").startswith(f"{Side.GOSUSLUGI} "):
                 digest = self._changed_file_digest(tx, row)
                 if digest is not None and digest != self._retried_digests.get(id_):
                     digests[id_] = digest

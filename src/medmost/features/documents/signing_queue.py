@@ -42,7 +42,7 @@ MISSING_DATA_CODE: Final = "MM-DOC-FIELD"
 
 def row_of(tx: Transaction, context: Context, write: Write) -> PairRow:
     """Return the pair that a write belongs to. Raise Fatal MM-DOC-PAIR if it does not exist."""
-    parsed = context.cipher.marked(write.key.rpartition("-")[0])
+    parsed = context.cipher.parse_origin_id(write.key.rpartition("-")[0])
     rows = pairs.by_ids(tx, context.cipher, [parsed[0]] if parsed else [])
     if parsed is None or parsed[0] not in rows:
         raise Fatal("MM-DOC-PAIR", _("the document's record was not found"))
@@ -250,10 +250,10 @@ def release(tx: Transaction, context: Context, ids: Sequence[int], code: str = "
     work = UnitOfWork(tx, context, "document.again")
     work.load(ids)
     rejected = [
-        row for row in work.rows.values() if (row.pair.refused or "").startswith(f"{Side.GOSUSLUGI} {code}")
+        row for row in work.rows.values() if (row.pair.rejection or "").startswith(f"{Side.GOSUSLUGI} {code}")
     ]
     for row in rejected:
-        row.pair.refused = None
+        row.pair.rejection = None
         replan(work, row)
     if rejected:
         work.commit(again=len(rejected))

@@ -109,7 +109,7 @@ def entry_line(tx: Transaction, context: Context, comparison: EntryComparison) -
 
 
 def _common_fields(tx: Transaction, context: Context, comparison: EntryComparison) -> dict[str, Any]:
-    row = context.stored(tx, [comparison.pair]).get(comparison.pair)
+    row = context.load_pairs(tx, [comparison.pair]).get(comparison.pair)
     key_fields = identifying_fields(row.pair) if row else None
     return {
         "id": comparison.id,
@@ -157,7 +157,7 @@ def corrections(
     page = comparisons.page(
         tx, USER_ERRORS, kinds, organization=organization, unmended=True, after=after, limit=limit
     )
-    rows = context.stored(tx, {comparison.pair for comparison in page})
+    rows = context.load_pairs(tx, {comparison.pair for comparison in page})
     pending = []
     for comparison in page:
         result = (

@@ -149,7 +149,7 @@ def _name(tx: Transaction, app: App, policies: list[int]) -> str:
     """Return the patient's name, or an empty string if it is unknown."""
     for row in pairs.by_ids(tx, app.context.cipher, policies).values():
         for side in BOTH:
-            fields = row.pair.side(side).now or {}
+            fields = row.pair.side(side).current or {}
             name = " ".join(
                 str(fields[part]) for part in ("last_name", "first_name", "patronymic") if fields.get(part)
             )
@@ -166,7 +166,7 @@ def _erase(
     patients = numbers_of_patient(tx, app.context, certificate.policy)
     ids = list(erasure.pairs_of(tx, patients))
     marks = erasure.erase(tx, cipher, patients, certificate.id, now, actor)
-    app.context.behind.take(ids)  # also remove the pairs from memory
+    app.context.pending_pairs.pop(ids)  # also remove the pairs from memory
     cache.clear_caches()
     entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)

@@ -96,7 +96,7 @@ class PolicyChecker:
             return
         refs = await self._database.read(lambda tx: records_to_read(tx, self._context, request_id, response))
         if refs:
-            await self._poller.backlog(refs)
+            await self._poller.read_records(refs)
         await self._database.write(
             lambda tx: apply_response(tx, self._context, request_id, response, self._check_interval)
         )

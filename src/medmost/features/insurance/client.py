@@ -185,6 +185,6 @@ def create_ferzl_client(config: Config) -> FerzlClient | None:
     overrides = config.folder / TEMPLATES_DIR
     statuses = load_statuses(overrides)
     transport = AiohttpTransport(
-        connections=1, connect=config.systems.gosuslugi.connect, way=connection_options("", "", ferzl.ca)
+        connections=1, connect=config.systems.gosuslugi.connect, options=connection_options("", "", ferzl.ca)
     )
     return FerzlClient(ferzl, transport, Templates(overrides), statuses)

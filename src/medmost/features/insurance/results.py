@@ -45,7 +45,7 @@ def records_to_read(
     if pending is None:
         return []
     _, row = pending
-    comparison = compare_policy(row.pair.emias.now or {}, person)
+    comparison = compare_policy(row.pair.emias.current or {}, person)
     if comparison.finding not in DIFFERENCES:
         return []
     rows = [row, *_policies_with_number(tx, context, comparison.other)]
@@ -70,12 +70,12 @@ def apply_response(
     check, row = pending
     if person.deceased:
         report_death(tx, context, check.link)
-    comparison = compare_policy(row.pair.emias.now or {}, person)
+    comparison = compare_policy(row.pair.emias.current or {}, person)
     if comparison.finding is RegisterFinding.OTHER_POLICY:
         new_policy = extend_confirmed_link(tx, context, row.pair.id, comparison.other, "ferzl")
         if new_policy is not None:
             snapshot_policy(context, check, new_policy)
-            comparison = compare_policy(new_policy.pair.emias.now or {}, person)
+            comparison = compare_policy(new_policy.pair.emias.current or {}, person)
     _store_finding(tx, context, check, comparison, person, every)
     entry = {"act": "policy.answer", "finding": comparison.finding.value}
     journal.append(tx, context.writer, context.clock.now(), entry, [row.pair.id])
@@ -118,8 +118,8 @@ def _pending_check(tx: Transaction, context: Context, request_id: str) -> tuple[
     check = policy_checks.by_request_id(tx, request_id)
     if check is None or check.pair is None:
         return None
-    row = context.stored(tx, [check.pair]).get(check.pair)
-    return None if row is None or row.pair.emias.now is None or row.pair.hold else (check, row)
+    row = context.load_pairs(tx, [check.pair]).get(check.pair)
+    return None if row is None or row.pair.emias.current is None or row.pair.hold else (check, row)
 
 
 def _policies_with_number(tx: Transaction, context: Context, number: str) -> list[PairRow]:
@@ -127,4 +127,4 @@ def _policies_with_number(tx: Transaction, context: Context, number: str) -> lis
     if not number:
         return []
     ids = pairs.ids_of_patient(tx, patient_index(context.cipher, number), [POLICY])
-    return [row for row in context.stored(tx, ids).values() if row.pair.emias.now is not None]
+    return [row for row in context.load_pairs(tx, ids).values() if row.pair.emias.current is not None]

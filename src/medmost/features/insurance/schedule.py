@@ -80,7 +80,7 @@ def schedule_checks(tx: Transaction, context: Context, every: float, news: LinkC
         ],
     )
     checks = policy_checks.of_links(tx, news.changed)
-    rows = context.stored(tx, [check.pair for check in checks if check.pair is not None])
+    rows = context.load_pairs(tx, [check.pair for check in checks if check.pair is not None])
     changed_links = []
     for check in checks:
         row = rows.get(check.pair or 0)
@@ -105,7 +105,7 @@ def next_query(tx: Transaction, context: Context) -> PolicyQuery | None:
             policy_checks.save(tx, [check])
             return PolicyQuery(request=check.request, number="", token=check.token)
         row = current_policy(tx, context, check.link)
-        number = str((row.pair.emias.now or {}).get("policy_number")) if row is not None else ""
+        number = str((row.pair.emias.current or {}).get("policy_number")) if row is not None else ""
         check.request = check.token = None
         check.next_at = now + (DAY if row is not None else _retry_delay(tx, context, check.link))
         if row is None or not (
@@ -149,12 +149,14 @@ def current_policy(tx: Transaction, context: Context, link: int) -> PairRow | No
     ids = [id_ for number in sorted(numbers) for id_ in pairs.ids_of_patient(tx, number, [POLICY])]
     candidates = [
         row
-        for row in context.stored(tx, ids).values()
-        if row.pair.emias.presence == Presence.HERE and row.pair.emias.now is not None and not row.pair.hold
+        for row in context.load_pairs(tx, ids).values()
+        if row.pair.emias.presence == Presence.HERE
+        and row.pair.emias.current is not None
+        and not row.pair.hold
     ]
     return max(
         candidates,
-        key=lambda row: (row.pair.emias.now["status"] != "closed", row.pair.id),  # type: ignore[index]  # rows without fields were filtered out
+        key=lambda row: (row.pair.emias.current["status"] != "closed", row.pair.id),  # type: ignore[index]  # rows without fields were filtered out
         default=None,
     )
 
@@ -165,7 +167,7 @@ def snapshot_policy(context: Context, check: PolicyCheck, row: PairRow) -> None:
 
 
 def _policy_digest(context: Context, row: PairRow) -> str:
-    policy = row.pair.emias.now or {}
+    policy = row.pair.emias.current or {}
     return digest_of(context.cipher, "|".join(str(policy.get(name)) for name in _COMPARED_FIELDS))
 
 

@@ -126,7 +126,9 @@ class CheckpointService:
 
         def build_statement(tx: Transaction) -> str:
             on_snapshot(tx)
-            return checkpoints.current_statement(tx, app.context.cipher, now, int(app.context.keep.journal))
+            return checkpoints.current_statement(
+                tx, app.context.cipher, now, int(app.context.retention.journal)
+            )
 
         statement = await app.database.read(build_statement)
         public_key, signature = await asyncio.to_thread(_sign, self._key, statement.encode())

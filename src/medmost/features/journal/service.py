@@ -117,7 +117,7 @@ async def _archive_month(app: App, anchoring: CheckpointService, file: JournalFi
     context = app.context
 
     def write(tx: Transaction) -> tuple[checkpoints.Statement, list[checkpoints.Checkpoint]]:
-        keep_days = int(context.keep.journal)
+        keep_days = int(context.retention.journal)
         statement = checkpoints.month_statement(tx, context.cipher, context.clock.now(), keep_days, month)
         file.write_month(tx, statement)
         return statement, checkpoints.created_in(tx, month)

@@ -134,7 +134,7 @@ def _revoke_previous_accounts(
 
 def _stored_holder(tx: Transaction, context: Context, number: str) -> Person | None:
     ids = pairs.ids_of_patient(tx, links.patient_index(context.cipher, number), [POLICY])
-    rows = [row for row in context.stored(tx, ids).values() if not is_deleted(row)]
+    rows = [row for row in context.load_pairs(tx, ids).values() if not is_deleted(row)]
     return person_on(context, rows[0]) if rows else None
 
 

@@ -58,5 +58,5 @@ def _known_refs(tx: Transaction, context: Context, side: Side, number: str) -> l
     """Return the references of the stored policies that have or had this number."""
     group = patients.group(tx, links.patient_index(context.cipher, number))
     ids = [id_ for patient in sorted(group) for id_ in pairs.ids_of_patient(tx, patient, (POLICY,))]
-    rows = context.stored(tx, ids).values()
+    rows = context.load_pairs(tx, ids).values()
     return [ref for row in rows if row.state != PairState.CLOSED and (ref := row.pair.side(side).ref)]

@@ -76,7 +76,7 @@ def about(amendment: Amendment) -> tuple[str, ...]:
 
 async def _heed(app: App) -> None:
     """Reload the amendments, remap the stored records and deliver the resulting changes."""
-    await app.amended.check()
+    await app.amended_mappings.check()
     await check_mapping_versions(app.context, app.database)
     await deliver(app)
 

@@ -61,7 +61,7 @@ def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
 
     This modifies `pair`, so the caller must discard it.
     """
-    before = {side: (pair.side(side).now, bool(pair.side(side).problems)) for side in BOTH}
+    before = {side: (pair.side(side).current, bool(pair.side(side).problems)) for side in BOTH}
     planned = merge(pair, old)
     if not remap_pair(pair, new):
         return []
@@ -72,8 +72,8 @@ def outcomes_of(pair: Pair, old: Kind, new: KindMapping) -> list[str]:
             effects += [f"unreadable {side.value} {problem.field}" for problem in state.problems]
         elif broken and not state.problems:
             effects.append(f"readable {side.value}")
-        elif now is not None and state.now is not None:
-            names = [name for name, value in state.now.items() if value != now.get(name)]
+        elif now is not None and state.current is not None:
+            names = [name for name, value in state.current.items() if value != now.get(name)]
             effects += [f"value {side.value} {name}" for name in names]
     return effects + _plans(planned, merge(pair, new.kind))
 

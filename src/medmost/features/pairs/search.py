@@ -66,7 +66,8 @@ def patients_with_snils(tx: Transaction, app: App, snils: str) -> set[bytes]:
     return {
         row.patient_index
         for row in candidates
-        if row.patient_index and any((row.pair.side(side).now or {}).get("snils") == snils for side in BOTH)
+        if row.patient_index
+        and any((row.pair.side(side).current or {}).get("snils") == snils for side in BOTH)
     }
 
 

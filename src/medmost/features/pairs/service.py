@@ -103,7 +103,7 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         _reject_duplicates(rows)
         work.preload(kind.name, observations)
         for row in held:
-            row.pair.hold = row.pair.refused = None
+            row.pair.hold = row.pair.rejection = None
             if row.pair.disputed:  # only a decision on the citizen's report ends this block
                 reports = citizen_reports.of_pair(tx, app.context.cipher, row.pair.id)
                 row.pair.disputed = any(report.blocks_record for report in reports)
@@ -165,7 +165,7 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> Line:
         key=masked_key(app, row),
         state=row.state,
         hold=review_reason(pair),
-        refused=pair.refused,
+        refused=pair.rejection,
         problems=problems,
         gosuslugi=gosuslugi,
         emias=emias,
@@ -256,7 +256,7 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "kind": row.pair.kind,
         "state": row.state,
         "hold": review_reason(row.pair),
-        "refused": row.pair.refused,
+        "refused": row.pair.rejection,
         "sides": {side.value: _card_side(row.pair.side(side), include_values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
         "conflicts": sorted(merged.conflicts),
@@ -270,7 +270,7 @@ def _history(pair: Pair, kind: Kind) -> list[SentRow]:
     """Return the statuses from both systems, oldest first, each with the channel that it was sent through."""
     rows = []
     for name in (field.name for field in kind.fields if field.style is Style.GROW):
-        gosuslugi_rows, emias_rows = ((pair.side(side).now or {}).get(name) or [] for side in BOTH)
+        gosuslugi_rows, emias_rows = ((pair.side(side).current or {}).get(name) or [] for side in BOTH)
         for row in history.merge_rows(gosuslugi_rows, emias_rows):
             # A row with an origin ID was written through the exchange channel.
             default_channel = EXCHANGE if row in gosuslugi_rows and row.get("origin") else ""
@@ -286,7 +286,7 @@ def _card_side(state: SideState, include_values: bool) -> CardSide:
         for problem in state.problems
     ]
     unconfirmed_op = state.sent.op if state.sent else None
-    value_fields = {"now": state.now, "settled": state.settled} if include_values else {}
+    value_fields = {"now": state.current, "settled": state.baseline} if include_values else {}
     return CardSide(state.ref, state.version, state.presence, unconfirmed_op, problems, **value_fields)
 
 
@@ -350,14 +350,16 @@ async def _fetch_held_records(app: App, kind: str, ids: list[int]) -> list[Mappe
         with request_purpose("interactive"):  # a user is waiting for the result
             record = await app.systems[side].read(kind, ref)
         if record is not None and record.ref == ref:
-            observations.append(structs.replace(app.context.map_observation(record), vouched=vouched))
+            observations.append(
+                structs.replace(app.context.map_observation(record), identity_confirmed=vouched)
+            )
     return observations
 
 
 def _needs_review(row: PairRow) -> bool:
     return bool(
         review_reason(row.pair) not in (None, Hold.REASSIGNED)
-        or row.pair.refused
+        or row.pair.rejection
         or row.state == PairState.INVALID
     )
 

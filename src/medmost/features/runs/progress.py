@@ -142,7 +142,7 @@ async def hold_run_lease(app: App, what: runs.RunType, request: AuditNow | Migra
     finally:
         stop.set()
         await renewal
-        await (leader if app.engine.running else leaders).give_up()
+        await (leader if app.engine.running else leaders).release()
 
 
 def report_stall(tx: Transaction, now: float) -> None:

@@ -26,14 +26,14 @@ from medmost.logging import mask_user_text
 from medmost.store.records import cursors, inbox
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import live_settings
-from medmost.sync.engine.live_settings import Change
+from medmost.sync.engine.live_settings import Override
 from medmost.translation import gettext as _
 
 
 async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
     """Return the next poll time of each kind, the current limits and the maintenance windows."""
     now, engine = app.context.clock.now(), app.engine
-    await app.agreed.check()
+    await app.live_settings.check()
     finish_times, overrides, last_webhooks, paused = await app.database.read(
         lambda tx: (
             cursors.cycle_finish_times(tx),
@@ -51,7 +51,7 @@ async def show_schedule(app: App, _: ShowSchedule) -> Schedule:
             engine.schedule.intervals.get((side, kind)),
         )
 
-    config = app.agreed.config
+    config = app.live_settings.config
     systems = {Side.GOSUSLUGI: config.systems.gosuslugi, Side.EMIAS: config.systems.emias}
     return Schedule(
         kinds={kind: {side.value: poll_times(side, kind) for side in BOTH} for kind in app.context.mappings},
@@ -84,7 +84,7 @@ async def read_now(app: App, request: ReadNow) -> dict[str, list[str]]:
         append_journal_entry(tx, app, {"act": "schedule.hurry", "kinds": kinds, "actor": request.actor})
 
     await app.database.write(write)
-    await app.agreed.check()
+    await app.live_settings.check()
     return {"hurried": kinds}
 
 
@@ -98,7 +98,7 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
     """
     section, reason = request.place, mask_user_text(request.reason[:500])
     values = msgspec.to_builtins(limits.validate_limits(app.config, section, request.values))
-    change = Change(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
+    change = Override(values=values, by=request.actor, at=app.context.clock.now(), why=reason)
 
     def write(tx: Transaction) -> None:
         live_settings.store_override(tx, section, change)
@@ -108,7 +108,7 @@ async def set_limits(app: App, request: SetLimits) -> PlaceLimits:
         )
 
     await app.database.write(write)
-    await app.agreed.check()
+    await app.live_settings.check()
     return PlaceLimits(section, values)
 
 
@@ -125,5 +125,5 @@ async def reset_limits(app: App, request: ResetLimits) -> dict[str, str]:
         append_journal_entry(tx, app, {"act": "limits.reset", "place": request.place, "actor": request.actor})
 
     await app.database.write(write)
-    await app.agreed.check()
+    await app.live_settings.check()
     return {"place": request.place}

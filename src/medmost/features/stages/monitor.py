@@ -123,7 +123,7 @@ def _draw_sample(
     tx: Transaction, context: Context, trial: Trial, planned: list[tuple[int, Side]], size: int
 ) -> int:
     chosen = context.random.sample(planned, min(size, len(planned)))
-    rows = context.stored(tx, [pair for pair, _ in chosen])
+    rows = context.load_pairs(tx, [pair for pair, _ in chosen])
     return sum(_request_review(tx, context, trial, rows[pair], side) for pair, side in chosen if pair in rows)
 
 
@@ -137,7 +137,7 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
     if planned is None:
         return False
     now = context.clock.now()
-    observed_at, source = row.seen.get(side.other.value), row.pair.side(side.other)
+    observed_at, source = row.observed_at.get(side.other.value), row.pair.side(side.other)
     comparison = EntryComparison(
         kind=kind.name,
         round=trial.round,
@@ -148,8 +148,8 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
         opened_at=now,
         due_at=0.0,
         answered=True,
-        fields=tuple(double_entry.non_empty(planned.fields, planned.fields, state.now)),
-        organization=double_entry.organization(source.now),
+        fields=tuple(double_entry.non_empty(planned.fields, planned.fields, state.current)),
+        organization=double_entry.organization(source.current),
         patient_index=row.patient_index,
         lag=max(0.0, observed_at - source.stamp.timestamp()) if observed_at and source.stamp else None,
     )
@@ -158,7 +158,7 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
         if planned.op == "delete"
         else round_trip(context.mappings[kind.name], comparison, planned.fields, state)
     )
-    remote_values = state.now or {}
+    remote_values = state.current or {}
     comparison = comparisons.save(tx, comparison)
     values = ComparedValues(
         expected={name: expected.get(name) for name in comparison.fields},

@@ -73,7 +73,7 @@ async def current_conditions(app: App) -> Conditions:
 async def save_activity(app: App, *, samples_backlog: bool) -> None:
     """Store the failed requests of this process since the last call, and optionally the current backlog."""
     backlog = await app.database.read(activity.backlog) if samples_backlog else {}
-    errors = app.pulse.take_errors()
+    errors = app.throughput.take_errors()
     if errors or backlog:
         now = app.context.clock.now()
         await app.database.write(partial(activity.add, at=now, errors=errors, backlogs=backlog))

@@ -35,7 +35,7 @@ async def sync_now(app: App, request: SyncNow, progress: Progress) -> SyncResult
 async def until_delivered(app: App) -> None:
     """Wait until the engine is idle. If it is not running, send the deliveries in this task."""
     if app.engine.running:
-        await app.engine.quiet()
+        await app.engine.wait_until_idle()
     else:
         await app.engine.run_until_idle()
         if app.engine.pending_reads:  # delivering a visit changes slots, which must be read again

@@ -46,16 +46,16 @@ class ServerConnection:
         self,
         url: str,
         password: str | None,
-        greet: Callable[[psycopg.Connection], None] | None = None,
+        on_connect: Callable[[psycopg.Connection], None] | None = None,
         silence: float | None = None,
     ) -> None:
         """Store the connection parameters without connecting.
 
-        `greet` is called with each new connection. `silence` is the idle transaction timeout in seconds, or
-        None for a read-only connection, which blocks no other process. A change to `password` applies from
+        `on_connect` is called with each new connection. `silence` is the idle transaction timeout in seconds,
+        or None for a read-only connection, which blocks no other process. A change to `password` applies from
         the next connection.
         """
-        self._url, self.password, self._greet = url, password, greet
+        self._url, self.password, self._greet = url, password, on_connect
         self._settings = {
             "application_name": f"medmost {os.getpid()}{'' if silence else ' reads'}",
             **SETTINGS,

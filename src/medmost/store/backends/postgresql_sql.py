@@ -199,14 +199,14 @@ class PostgresqlTransaction:
             row = cursor.fetchone()
             self._mark = None if row is None else row[0]
 
-    def alone(self) -> None:
+    def lock_exclusively(self) -> None:
         if self._alone is not None and not self._exclusive:
             self._alone()
             self._exclusive = True
 
     def creates_by_key(self) -> bool:
         if self._old_releases.connected:  # their creates assume that no other create runs concurrently
-            self.alone()
+            self.lock_exclusively()
         return not self._exclusive
 
     def allows_old_releases(self) -> bool:

@@ -22,12 +22,12 @@ _IS_DUE = "state || '' = 'due'"
 """State condition for queries by pair ID. A plain `state = 'due'` makes SQLite scan the entire backlog."""
 
 
-def mark_published(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, most: int) -> list[int]:
+def mark_published(tx: Transaction, side: str, kinds: Iterable[str], *, now: float, limit: int) -> list[int]:
     """Mark due deliveries as published and return their pair IDs, parents first.
 
-    At most `most` deliveries for a side are in the broker at a time.
+    At most `limit` deliveries for a side are in the broker at a time.
     """
-    capacity = most - count_published(tx, side, now)
+    capacity = limit - count_published(tx, side, now)
     marked: list[int] = []
     for kind in kinds:
         if capacity <= len(marked):

@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.brakes import FieldFlip
-from medmost.domain.record import BOTH, Pair, SideState, Wanted
+from medmost.domain.record import BOTH, Pair, PendingDecision, SideState
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
@@ -40,16 +40,26 @@ AWAITS_READ = (
 """The condition for a pair whose body may be read because of `link`, but has not been read yet."""
 
 
-class Decisions(msgspec.Struct):
+_STORED_NAMES = {
+    "review_fields": "unsure",
+    "pending_decisions": "wanted",
+    "rejection": "refused",
+    "recent_flips": "turns",
+    "requested": "asked",
+}
+"""The keys under which the fields of `Decisions` are stored. Changing one requires a migration."""
+
+
+class Decisions(msgspec.Struct, rename=_STORED_NAMES):
     """The state of a pair that is not specific to either side."""
 
-    unsure: list[str] = []
-    wanted: dict[str, Wanted] = {}
+    review_fields: list[str] = []
+    pending_decisions: dict[str, PendingDecision] = {}
     hold: Hold | None = None
-    refused: str | None = None
-    turns: dict[str, list[FieldFlip]] = {}
+    rejection: str | None = None
+    recent_flips: dict[str, list[FieldFlip]] = {}
     may_follow: int | None = None
-    asked: bool = False
+    requested: bool = False
     row_channels: dict[str, str] = {}
     undo_until: float = 0.0
     read_by: str = ""
@@ -86,7 +96,7 @@ class PairRow(msgspec.Struct):
     behind: str = ""
     expires_at: float | None = None
     row_version: int = 0
-    seen: dict[str, float] = {}
+    observed_at: dict[str, float] = {}
     snils: frozenset[str] = frozenset()  # SNILS values of the policy that are known to be indexed
     stored: StoredSnapshot | None = None  # None if the pair has not been saved yet
     # The mapping version that remapped this pair before the background job reached it (`sync.engine.remap`).
@@ -158,13 +168,13 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
         kind=kind,
         gosuslugi=unpack_side(stored.gosuslugi),
         emias=unpack_side(stored.emias),
-        unsure=decisions.unsure,
-        wanted=decisions.wanted,
+        review_fields=decisions.review_fields,
+        pending_decisions=decisions.pending_decisions,
         hold=decisions.hold,
-        refused=decisions.refused,
-        turns=decisions.turns,
+        rejection=decisions.rejection,
+        recent_flips=decisions.recent_flips,
         may_follow=decisions.may_follow,
-        asked=decisions.asked,
+        requested=decisions.requested,
         row_channels=decisions.row_channels,
         undo_until=decisions.undo_until,
         disputed=decisions.disputed,
@@ -502,13 +512,13 @@ def _encrypt_row(
         )
 
     decisions = Decisions(
-        pair.unsure,
-        pair.wanted,
+        pair.review_fields,
+        pair.pending_decisions,
         pair.hold,
-        pair.refused,
-        pair.turns,
+        pair.rejection,
+        pair.recent_flips,
         pair.may_follow,
-        pair.asked,
+        pair.requested,
         pair.row_channels,
         pair.undo_until,
         row.read_by,
@@ -529,12 +539,12 @@ def _encrypt_row(
         g.ref,
         g.version,
         _ENUM_VALUES[g.presence],
-        row.seen.get(_GOSUSLUGI),
+        row.observed_at.get(_GOSUSLUGI),
         encrypt("g", current.gosuslugi, previous and previous.gosuslugi, g_dictionary),
         e.ref,
         e.version,
         _ENUM_VALUES[e.presence],
-        row.seen.get(_EMIAS),
+        row.observed_at.get(_EMIAS),
         encrypt("e", current.emias, previous and previous.emias, e_dictionary),
         None if has_no_decisions else encrypt("decisions", _pack(decisions)),
         g.modified_ms,
@@ -545,16 +555,16 @@ def _encrypt_row(
 def pack_side(state: SideState, *, uncompacted: bool = False) -> bytes:
     """Serialize the state of a side. Return empty bytes if the side has never been seen.
 
-    Unless `uncompacted` is true, `settled` is omitted if it equals `now`.
+    Unless `uncompacted` is true, `baseline` is omitted if it equals `current`.
     """
     if state == _BLANK:
         return b""
-    settled = state.settled
-    if uncompacted or not settled or settled != state.now:
+    settled = state.baseline
+    if uncompacted or not settled or settled != state.current:
         return _pack(state)
-    state.settled, state.settled_as_now = None, True  # the usual case for a pair in sync
+    state.baseline, state.baseline_is_current = None, True  # the usual case for a pair in sync
     body = _pack(state)
-    state.settled, state.settled_as_now = settled, False
+    state.baseline, state.baseline_is_current = settled, False
     return body
 
 
@@ -563,8 +573,8 @@ def unpack_side(body: bytes) -> SideState:
     if not body:
         return SideState()
     state = _decode_side(body)
-    if state.settled_as_now:
-        state.settled, state.settled_as_now = dict(state.now or {}), False
+    if state.baseline_is_current:
+        state.baseline, state.baseline_is_current = dict(state.current or {}), False
     return state
 
 

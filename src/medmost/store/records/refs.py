@@ -54,10 +54,10 @@ def pair_id_for(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
 class RefState(NamedTuple):
     """The stored state of a record, looked up by its ref."""
 
-    place: RefLocation
-    level: int | None
+    location: RefLocation
+    synced_version: int | None
     """The record's version if it exists and its pair is in sync. Ingesting that version changes nothing."""
-    followed: bool
+    tracked: bool
     """Whether a pair has ingested every version that the system has reported.
 
     This is False if the record was never read or if its pair is quarantined or closed.
@@ -78,7 +78,7 @@ def ref_states(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> di
         "WHERE alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
     )
     return {
-        ref: RefState((pair, gone_version), level, followed=bool(followed))
+        ref: RefState((pair, gone_version), level, tracked=bool(followed))
         for ref, pair, gone_version, level, followed in query_in(tx, query, (kind, side), refs)
     }
 

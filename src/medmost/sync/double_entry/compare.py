@@ -98,14 +98,14 @@ def _entered_fields(
     work: UnitOfWork, row: PairRow, observation: Observation, before: Fields | None
 ) -> list[str]:
     """Return the compared fields that this version changed or, if it is invalid, its invalid fields."""
-    state, compared = row.pair.side(observation.side), work.context.compared(observation.kind)
+    state, compared = row.pair.side(observation.side), work.context.compared_fields(observation.kind)
     if observation.gone:
         return []
-    if state.now is None:
+    if state.current is None:
         return [name for name in compared if name in invalid_field_names(state)]
     return [
         name
-        for name in double_entry.changed_fields(work.context.kind(observation.kind), before, state.now)
+        for name in double_entry.changed_fields(work.context.kind(observation.kind), before, state.current)
         if name in compared
     ]
 
@@ -115,7 +115,7 @@ def _open_comparison(
 ) -> None:
     """Open a comparison that waits for the second entry, if one is expected."""
     current, other_side, source = (
-        row.pair.side(observation.side).now,
+        row.pair.side(observation.side).current,
         row.pair.side(observation.side.other),
         observation.side,
     )
@@ -125,8 +125,10 @@ def _open_comparison(
         )  # the record already exists on the other side, so this is the second entry
     elif operation != "create" and other_side.presence != Presence.HERE:
         return  # the record has not been created on the other side, or belongs on this side only
-    elif operation == "update" and current is not None and other_side.now is not None:
-        names = double_entry.differing(work.context.kind(observation.kind), names, current, other_side.now)
+    elif operation == "update" and current is not None and other_side.current is not None:
+        names = double_entry.differing(
+            work.context.kind(observation.kind), names, current, other_side.current
+        )
         if not names:
             return  # the update only made this record match the other one
     comparison = EntryComparison(
@@ -135,12 +137,14 @@ def _open_comparison(
         pair=row.pair.id,
         source=source,
         operation=operation,
-        fields=tuple(names if current is None else double_entry.non_empty(names, current, other_side.now)),
-        organization=double_entry.organization(current or other_side.now),
+        fields=tuple(
+            names if current is None else double_entry.non_empty(names, current, other_side.current)
+        ),
+        organization=double_entry.organization(current or other_side.current),
         patient_index=row.patient_index,
         opened_at=work.now,
         lag=None if observation.stamp is None else max(0.0, work.now - observation.stamp.timestamp()),
-        due_at=work.now + work.context.grace,
+        due_at=work.now + work.context.entry_grace_seconds,
     )
     comparison = comparisons.save(work.tx, comparison)
     if source is not observation.side:
@@ -156,7 +160,7 @@ def _update_first_entry(
         return
     new_fields = tuple(name for name in names if name not in comparison.fields)
     comparison = replace(
-        comparison, fields=comparison.fields + new_fields, due_at=work.now + work.context.grace
+        comparison, fields=comparison.fields + new_fields, due_at=work.now + work.context.entry_grace_seconds
     )
     comparisons.save(work.tx, comparison)
     if comparison.answered:

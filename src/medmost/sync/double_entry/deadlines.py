@@ -27,7 +27,7 @@ def close_due(tx: Transaction, context: Context) -> set[tuple[Side, str]]:
     An entry is not reported as missing until its side has been polled after the deadline.
     """
     overdue, stages = comparisons.due(tx, context.clock.now()), kind_stages.stages(tx)
-    rows = context.stored(tx, [comparison.pair for comparison in overdue])
+    rows = context.load_pairs(tx, [comparison.pair for comparison in overdue])
     to_poll: set[tuple[Side, str]] = set()
     verdicts: dict[int, str] = {}
     for comparison in overdue:
@@ -92,15 +92,15 @@ def _match_mistyped_key(
 
     If there is a single best match, merge the two comparisons and return the result.
     """
-    entered = row.pair.side(comparison.source).now
+    entered = row.pair.side(comparison.source).current
     others = {
         other.pair: other for other in comparisons.without_counterpart(tx, comparison.kind, comparison.target)
     }
-    rows = context.stored(tx, others)
+    rows = context.load_pairs(tx, others)
     kind = context.kind(comparison.kind)
     names, candidates = double_entry.shared_fields(kind), []
     for other in rows.values():
-        other_fields = other.pair.side(comparison.target).now
+        other_fields = other.pair.side(comparison.target).current
         if entered is None or other_fields is None or other.pair.closed:
             continue
         distance = double_entry.typo_distance(kind, entered, other_fields)

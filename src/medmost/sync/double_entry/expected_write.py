@@ -50,11 +50,11 @@ def compare_entry(context: Context, row: PairRow, comparison: EntryComparison) -
         )
     if invalid_fields := invalid_field_names(source) or invalid_field_names(target):
         return ComparedEntry(comparison.fields, tuple(invalid_fields), ComparedValues())
-    if source.now is None:
+    if source.current is None:
         return None
     if target.presence != Presence.HERE:
         return ComparedEntry(comparison.fields, (RECORD,), ComparedValues())
-    return None if target.now is None else compare_values(context, comparison, source.now, target)
+    return None if target.current is None else compare_values(context, comparison, source.current, target)
 
 
 def compare_values(
@@ -64,10 +64,10 @@ def compare_values(
 
     `target` must be readable.
     """
-    kind, actual = context.kind(comparison.kind), target.now or {}
+    kind, actual = context.kind(comparison.kind), target.current or {}
     names = comparison.fields
     if comparison.operation == "create":
-        names = tuple(double_entry.non_empty(context.compared(comparison.kind), entered, actual))
+        names = tuple(double_entry.non_empty(context.compared_fields(comparison.kind), entered, actual))
     expected = round_trip(
         context.mappings[comparison.kind], comparison, {name: entered.get(name) for name in names}, target
     )

@@ -96,7 +96,7 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
     work.load(ids)
     for row in (work.rows[id_] for id_ in ids):
         reset_side(row.pair, G)
-        row.seen.pop(G.value, None)
+        row.observed_at.pop(G.value, None)
         if row.pair.hold in (
             Hold.DUPLICATE,
             Hold.SURPLUS,

@@ -34,7 +34,7 @@ from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.sync.engine.lists import ListReaders
 from medmost.sync.engine.outages import OutageMonitor, Subscribe
 from medmost.sync.engine.roles import ALL
-from medmost.sync.engine.schedule import Freshness, PollInterval, Schedule
+from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.guards.environment import EnvironmentGuard
 from medmost.sync.inbound.patient_links import read_pending_records
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
@@ -62,14 +62,14 @@ class Engine:
         database: Database,
         systems: Mapping[Side, System],
         wakeup: Wakeup,
-        pace: PollInterval,
+        poll_interval: PollInterval,
         *,
         in_flight: int = 64,
         subscribe: Subscribe | None = None,
-        told: Callable[[list[Outcome]], None] = lambda _: None,
-        count_pass: Callable[[Side, str, PollResult, float], None] = lambda *_: None,
-        lookout: EnvironmentGuard | None = None,
-        alarm: float = 300.0,
+        on_results: Callable[[list[Outcome]], None] = lambda _: None,
+        on_poll: Callable[[Side, str, PollResult, float], None] = lambda *_: None,
+        environment_guard: EnvironmentGuard | None = None,
+        stale_grace_seconds: float = 300.0,
         queue: Queue | None = None,
         leaders: Leaders | None = None,
     ) -> None:
@@ -83,24 +83,24 @@ class Engine:
                 system,
                 wakeup,
                 in_flight=in_flight,
-                told=told,
+                on_results=on_results,
                 feed=None if queue is None else BrokerFeed(context, queue, side, wakeup),
             )
             for side, system in systems.items()
         }
         self.relay = None if queue is None else Relay(context, database, queue, wakeup)
-        self.count_pass = count_pass
-        self.schedule = Schedule(context, pace)
+        self.on_poll = on_poll
+        self.schedule = PollSchedule(context, poll_interval)
         self.next_poll = self.schedule.next_poll
-        self.freshness = Freshness(context, database, pace, alarm)
-        self.presence = OutageMonitor(context, database, systems, wakeup, self._resume, subscribe)
-        self.reachable = self.presence.reachable
-        self.pending_reads = context.watch.to_read
+        self.freshness = Freshness(context, database, poll_interval, stale_grace_seconds)
+        self.outage_monitor = OutageMonitor(context, database, systems, wakeup, self._resume, subscribe)
+        self.reachable = self.outage_monitor.reachable
+        self.pending_reads = context.schema_watch.to_read
         self._clock_monitor = ClockMonitor(
             context, database, self.leaders.leader_for("clock"), self.schedule.clock_set_back
         )
         self.running = False
-        self._environment_guard = lookout or EnvironmentGuard(context, database, systems)
+        self._environment_guard = environment_guard or EnvironmentGuard(context, database, systems)
 
     async def run(self, stop: asyncio.Event, roles: Collection[str] = ALL) -> None:
         """Run the loops for `roles` until `stop` is set.
@@ -122,7 +122,7 @@ class Engine:
                 for side in BOTH
                 for loop in (self._poll_loop, self._watch_loop)
             ]
-            self.schedule.begin()
+            self.schedule.start()
         if self.relay is not None and "relay" in roles:
             loops.append(self.relay.run(stop))
         self.running = True
@@ -140,7 +140,7 @@ class Engine:
         errors = [error for task in tasks if (error := task.exception()) is not None]
         if errors:  # any other errors usually have the same cause
             raise errors[0]
-        await self.leaders.give_up()
+        await self.leaders.release()
         await housekeeping.checkpoint(self.context, self.database)
 
     async def _wake_on_stop(self, stop: asyncio.Event) -> None:
@@ -151,25 +151,25 @@ class Engine:
         )
 
     # ------------------------------------------------------------ one-time runs
-    async def run_until_idle(self, patience: float | None = None) -> None:
+    async def run_until_idle(self, timeout_seconds: float | None = None) -> None:
         """Deliver to both sides until nothing is due. Use this if the loops are not running.
 
-        Wait up to `patience` seconds for postponed deliveries and for those that another process has in
-        flight.
+        Wait up to `timeout_seconds` seconds for postponed deliveries and for those that another process has
+        in flight.
         """
         while True:
             await asyncio.gather(
-                *(deliverer.run_until_idle(patience) for deliverer in self.deliverers.values())
+                *(deliverer.run_until_idle(timeout_seconds) for deliverer in self.deliverers.values())
             )
             if await self.database.write(wakeups.release_next_batch):
                 continue
             if not await self.database.read(partial(self._count_sendable, states=("due",))):
                 return
 
-    async def quiet(self) -> bool:
+    async def wait_until_idle(self) -> bool:
         """Wait until no delivery is due or in flight. Use this while the loops are running.
 
-        Return False if there is no progress for `context.patience` seconds.
+        Return False if there is no progress for `context.wait_timeout` seconds.
         """
         min_remaining, deadline = math.inf, 0.0
         while True:
@@ -177,11 +177,11 @@ class Engine:
             if not (
                 remaining
                 or await self.database.read(deliveries.next_wake) is not None
-                or self.context.rereading
+                or self.context.active_remaps
             ):
                 return True
             if remaining < min_remaining:
-                min_remaining, deadline = remaining, self.context.clock.now() + self.context.patience
+                min_remaining, deadline = remaining, self.context.clock.now() + self.context.wait_timeout
             elif self.context.clock.now() > deadline:
                 return False
             await self.wakeup.wait("quiet", pause_seconds)
@@ -239,18 +239,20 @@ class Engine:
         self,
         side: Side,
         kind: str,
-        leads: Leadership | None = None,
+        leadership: Leadership | None = None,
         on_page: ProgressCallback = lambda _, __: None,
     ) -> PollResult:
         skew_seconds = self.systems[side].health().skew_seconds
         if skew_seconds is not None:
             self.context.skews[side] = skew_seconds
         started_at = self.context.clock.now()
-        result = await self.pollers[side].poll_once(kind, leads=leads or SoleProcess(), told=on_page)
-        self.count_pass(side, kind, result, self.context.clock.now() - started_at)
+        result = await self.pollers[side].poll_once(
+            kind, leadership=leadership or SoleProcess(), on_progress=on_page
+        )
+        self.on_poll(side, kind, result, self.context.clock.now() - started_at)
         if result.error is not None:
             log.warning("poll stopped", system=side.value, kind=kind, code=result.error.code)
-        await self.presence.after_poll(side, kind, result.error)
+        await self.outage_monitor.after_poll(side, kind, result.error)
         return result
 
     async def _poll_loop(self, side: Side, stop: asyncio.Event) -> None:
@@ -290,11 +292,11 @@ class Engine:
         return elsewhere
 
     async def _poll_on_schedule(
-        self, side: Side, kind: str, leads: Leadership, on_page: ProgressCallback
+        self, side: Side, kind: str, leadership: Leadership, on_page: ProgressCallback
     ) -> None:
-        result = await self._poll_kind(side, kind, leads, on_page)
+        result = await self._poll_kind(side, kind, leadership, on_page)
         overloaded = self.systems[side].health().overloaded
-        self.schedule.after(side, kind, result.error, overloaded, reachable=self.reachable[side])
+        self.schedule.reschedule(side, kind, result.error, overloaded, reachable=self.reachable[side])
 
     def poll_now(self, side: Side, kinds: list[str] | None = None) -> None:
         self.schedule.make_due(side, kinds)
@@ -303,14 +305,14 @@ class Engine:
     async def _resume(self, side: Side) -> None:
         """Resume polling and delivery immediately after a system becomes available again."""
         self.schedule.after_outage(side)
-        self.pollers[side].resting.clear()
+        self.pollers[side].read_backoff.clear()
         self.wakeup.notify(f"poll.{side}", f"deliver.{side}")
         await self._read_pending_records(side)
 
     async def _watch_loop(self, side: Side, stop: asyncio.Event) -> None:
         while not stop.is_set():
             await self._clock_monitor.check()
-            await self.presence.check(side)
+            await self.outage_monitor.check(side)
             if side in self.pending_reads and self.reachable[side]:
                 await self._read_pending_records(side)
             await self.wakeup.wait(f"watch.{side}", WATCH_SECONDS)
@@ -330,7 +332,7 @@ class Engine:
             if is_leader := may_lead and await leader.is_leader():
                 await housekeeping.run_housekeeping(self.context, self.database, leader)
             await self._environment_guard.check()
-            if is_leader and await self.freshness.check(self.presence.since()):
+            if is_leader and await self.freshness.check(self.outage_monitor.available_since()):
                 self.wakeup.notify("notify")
             for side in BOTH if is_leader else ():
                 await self._read_pending_records(side)
@@ -347,7 +349,7 @@ class Engine:
         """
         self.pending_reads.discard(side)  # clear the flag first, because more work may arrive during the read
         requested = set() if requested is None else requested
-        requested |= self.pollers[side].resting.now()
+        requested |= self.pollers[side].read_backoff.active_refs()
         try:
             more = (
                 await read_pending_records(self.context, self.database, {side: self.pollers[side]}, requested)
@@ -360,7 +362,7 @@ class Engine:
             code = failures.contained(error, "reading single records failed", system=side.value).code
             log.warning("reading single records failed, will retry", system=side.value, code=code)
             return False
-        if more or self.pollers[side].resting.ends_soon():
+        if more or self.pollers[side].read_backoff.ends_soon():
             self.pending_reads.add(side)
         return more
 

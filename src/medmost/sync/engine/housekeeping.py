@@ -24,19 +24,19 @@ MAX_PRUNE_BATCHES = 200
 """The maximum number of batches per kind in one round of housekeeping."""
 
 
-async def run_housekeeping(context: Context, database: Database, leads: Leadership) -> None:
+async def run_housekeeping(context: Context, database: Database, leadership: Leadership) -> None:
     """Purge expired data, one batch per transaction, while this process holds the leader lease."""
-    now, periods = context.clock.now(), context.keep
+    now, periods = context.clock.now(), context.retention
     journal_cutoff = now - periods.journal * DAY
 
     async def in_batches(purge: Callable[[Transaction], int]) -> None:
-        while await database.write(lambda tx: purge(tx) if leads.holds(tx) else 0):
+        while await database.write(lambda tx: purge(tx) if leadership.holds(tx) else 0):
             continue
 
     await prepare_clinics(context, database)
     await in_batches(lambda tx: _purge_expired_pairs(tx, now))
     for kind in context.horizons:
-        await _prune(context, database, leads, kind)
+        await _prune(context, database, leadership, kind)
     await in_batches(lambda tx: retention.purge_journal(tx, context.cipher, journal_cutoff))
 
     def purge_old(tx: Transaction) -> int:
@@ -49,10 +49,10 @@ async def run_housekeeping(context: Context, database: Database, leads: Leadersh
     await in_batches(purge_old)
 
 
-async def _prune(context: Context, database: Database, leads: Leadership, kind: str) -> None:
+async def _prune(context: Context, database: Database, leadership: Leadership, kind: str) -> None:
     """Prune a limited number of batches, so that a new horizon does not delay other housekeeping."""
     for _ in range(MAX_PRUNE_BATCHES):
-        if not await database.write(lambda tx: leads.holds(tx) and prune_batch(tx, context, kind)):
+        if not await database.write(lambda tx: leadership.holds(tx) and prune_batch(tx, context, kind)):
             return
 
 

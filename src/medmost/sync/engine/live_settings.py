@@ -35,7 +35,7 @@ RELOAD_SECONDS: Final = 5.0
 """The interval at which a process checks for changes made by other processes."""
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True):
+class Override(msgspec.Struct, frozen=True, kw_only=True):
     """An override of one section in `config.limits.PLACES`, with its author, time and reason."""
 
     values: dict[str, Any]
@@ -44,10 +44,10 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     why: str = ""
 
 
-def changes(tx: Transaction) -> dict[str, Change]:
+def changes(tx: Transaction) -> dict[str, Override]:
     """Return the overrides of the configuration files, by section."""
     stored = settings.setting(tx, LIMITS)
-    return msgspec.json.decode(stored, type=dict[str, Change]) if stored else {}
+    return msgspec.json.decode(stored, type=dict[str, Override]) if stored else {}
 
 
 def request_poll(tx: Transaction, kinds: list[str], at: float) -> None:
@@ -55,7 +55,7 @@ def request_poll(tx: Transaction, kinds: list[str], at: float) -> None:
     settings.set_setting(tx, POLL_REQUEST_KEY, msgspec.json.encode((at, kinds)).decode())
 
 
-def store_override(tx: Transaction, place: str, change: Change | None) -> bool:
+def store_override(tx: Transaction, place: str, change: Override | None) -> bool:
     """Store an override, or remove it if `change` is None. Return False if there was nothing to remove."""
     overrides = changes(tx)
     existed = overrides.pop(place, None) is not None
@@ -81,7 +81,7 @@ class LiveSettings:
     def __init__(self, config: Config, engine: Engine, mappings: AmendedMappings | None = None) -> None:
         self.config = self._file_config = config
         self._engine, self._mappings = engine, mappings
-        self._changes: Mapping[str, Change] = {}
+        self._changes: Mapping[str, Override] = {}
         self._poll_request: str | None = None
 
     async def check(self) -> None:
@@ -98,7 +98,7 @@ class LiveSettings:
         if overrides != self._changes:
             self._apply_overrides(overrides)
 
-    def _apply_overrides(self, overrides: Mapping[str, Change]) -> None:
+    def _apply_overrides(self, overrides: Mapping[str, Override]) -> None:
         self._changes, valid = overrides, {}
         for section, change in overrides.items():
             try:
@@ -113,8 +113,8 @@ class LiveSettings:
         context, config = self._engine.context, self.config
         for name, value in msgspec.structs.asdict(limits_of(config)).items():
             setattr(context.limits, name, value)
-        pace = self._engine.freshness.pace = PollInterval(config.poll.min, config.poll.max)
-        self._engine.schedule.set_interval(pace)
+        poll_interval = self._engine.freshness.poll_interval = PollInterval(config.poll.min, config.poll.max)
+        self._engine.schedule.set_interval(poll_interval)
         self._engine.wakeup.notify(*(f"poll.{side}" for side in BOTH))
         for side, system_config in (
             (Side.GOSUSLUGI, config.systems.gosuslugi),

@@ -74,7 +74,7 @@ class OutageMonitor:
         self._in_maintenance: set[Side] = set()
         self._page_errors: set[tuple[Side, str]] = set()
 
-    def since(self) -> dict[Side, float | None]:
+    def available_since(self) -> dict[Side, float | None]:
         """Return the time since which each system has been available for polling, or None if it is not."""
         unavailable = {
             side

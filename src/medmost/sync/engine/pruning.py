@@ -48,7 +48,7 @@ def prune_batch(tx: Transaction, context: Context, kind: str) -> int:
     if after := settings.setting(tx, _undated_setting(kind)):
         ids = pairs.ids_in_states(tx, [kind], list(PairState), horizon.BATCH_SIZE, int(after))
         since = float(settings.setting(tx, f"horizon.since.{kind}") or 0)
-        days = {id_: _day_of(row, limit, since) for id_, row in context.stored(tx, ids).items()}
+        days = {id_: _day_of(row, limit, since) for id_, row in context.load_pairs(tx, ids).items()}
         horizon.save_days(tx, kind, {id_: day for id_, day in days.items() if day is not None})
         settings.set_setting(tx, _undated_setting(kind), str(ids[-1]) if ids else "")
         return 1
@@ -62,12 +62,12 @@ def _day_of(row: PairRow, limit: Horizon, since: float) -> int | None:
     A record that was ingested after `since`, when the horizon was set, already has its exact date.
     """
     states = [row.pair.side(side) for side in BOTH]
-    if records := [state.now for state in states if state.now is not None]:
+    if records := [state.current for state in states if state.current is not None]:
         return max((day for fields in records if (day := limit.day_of(fields)) is not None), default=None)
-    if row.seen and min(row.seen.values()) >= since:
+    if row.observed_at and min(row.observed_at.values()) >= since:
         return None
     changed_at = [state.modified_ms / 1000 for state in states if state.modified_ms is not None]
-    return int(max(changed_at or row.seen.values() or [since]) // DAY_SECONDS) + MAX_DAYS_AHEAD
+    return int(max(changed_at or row.observed_at.values() or [since]) // DAY_SECONDS) + MAX_DAYS_AHEAD
 
 
 def _undated_setting(kind: str) -> str:

@@ -2,7 +2,7 @@
 
 There may be a million records, so each transaction remaps one batch and other writers can run in between.
 Progress is stored in the database and survives a restart. A record that is needed before its batch is
-remapped on demand (`Context.read_again`), because its old values must not be compared with new values
+remapped on demand (`Context.remap_rows`), because its old values must not be compared with new values
 (rule: present-reading).
 
 No writes are sent for the kind until all of its records are remapped (`store.controls.stages`). A record that
@@ -54,7 +54,7 @@ def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
         only_invalid = fully_remapped and previous is not None and only_widens(previous.rule, encoded(rule))
         mapping_versions.set_remap_progress(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
     elif last_id is None:
-        context.rereading.pop(kind, None)
+        context.active_remaps.pop(kind, None)
         return
     enable_lazy_remap(context, kind)
 
@@ -67,7 +67,7 @@ def only_widens(old: bytes, new: bytes) -> bool:
 def enable_lazy_remap(context: Context, kind: str) -> None:
     """Make this process remap the records of a kind with the current mapping before it uses them."""
     version = kind_hash(context.mappings[kind].rule)
-    context.rereading[kind] = ActiveRemap(
+    context.active_remaps[kind] = ActiveRemap(
         version, partial(_remap_rows, context=context, kind=kind, version=version)
     )
 
@@ -91,21 +91,21 @@ async def remap_next_batch(context: Context, database: Database) -> bool:
 
     Processes that share a database take turns.
     """
-    for kind, rereading in tuple(context.rereading.items()):
+    for kind, rereading in tuple(context.active_remaps.items()):
         stored_version, last_id = await database.read(partial(mapping_versions.remap_progress, kind=kind))
         if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != rereading.version:
             continue  # another process has changed the mapping and is about to record it
         if last_id is not None:
             await database.write(partial(_remap_batch, context=context, kind=kind))
             return True
-        context.rereading.pop(kind, None)
+        context.active_remaps.pop(kind, None)
         log.info("finished remapping stored records", kind=kind)
     return False
 
 
 def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     stored_version, last_id = mapping_versions.remap_progress(tx, kind, locks=True)
-    active = context.rereading.get(kind)
+    active = context.active_remaps.get(kind)
     if (
         active is None
         or last_id is None

@@ -39,21 +39,21 @@ ACCESS = ("MM-SYS-TOKEN", "MM-SYS-CREDENTIALS")
 class PollInterval(msgspec.Struct, frozen=True):
     """The bounds of the adaptive polling interval, in seconds. Equal bounds give a fixed interval."""
 
-    least: float = 300.0
-    most: float = 900.0
+    min_seconds: float = 300.0
+    max_seconds: float = 900.0
 
 
-class Schedule:
+class PollSchedule:
     """The polling interval and the next poll time (UTC seconds) of each system and kind."""
 
-    def __init__(self, context: Context, pace: PollInterval) -> None:
-        self.context, self.pace = context, pace
+    def __init__(self, context: Context, poll_interval: PollInterval) -> None:
+        self.context, self.poll_interval = context, poll_interval
         self.next_poll: dict[tuple[Side, str], float] = {}
         self._delays: dict[tuple[Side, str], float] = {}
         self.intervals: dict[tuple[Side, str], float] = {}
         self._failures: dict[tuple[Side, str], int] = {}  # consecutive failures while reachable
 
-    def begin(self) -> None:
+    def start(self) -> None:
         """Make every kind due immediately."""
         now = self.context.clock.now()
         for side in BOTH:
@@ -61,16 +61,16 @@ class Schedule:
                 self.next_poll[side, kind] = now
 
     def due(
-        self, side: Side, ended: Mapping[tuple[str, str], float | None] = MappingProxyType({})
+        self, side: Side, completed_at: Mapping[tuple[str, str], float | None] = MappingProxyType({})
     ) -> list[str]:
         """Return the kinds that are due, least recently polled first.
 
-        This order lets a process that restarts repeatedly still reach every kind. `ended` contains the
+        This order lets a process that restarts repeatedly still reach every kind. `completed_at` contains the
         completion time of the last polling cycle by (system, kind). Among kinds that were never polled,
         parents come first.
         """
         due = [kind for kind in self.context.mappings if self._is_due(side, kind)]
-        return sorted(due, key=lambda kind: ended.get((side.value, kind)) or 0.0)
+        return sorted(due, key=lambda kind: completed_at.get((side.value, kind)) or 0.0)
 
     def _is_due(self, side: Side, kind: str) -> bool:
         """Return whether a kind is due.
@@ -86,7 +86,7 @@ class Schedule:
         times = (self.next_poll[side, kind] for kind in self.context.mappings if kind not in ignored)
         return min(times, default=math.inf) - self.context.clock.now()
 
-    def after(
+    def reschedule(
         self, side: Side, kind: str, error: MedmostError | None, overloaded: bool, *, reachable: bool = True
     ) -> None:
         """Schedule the next poll of a kind after a successful or failed polling cycle.
@@ -98,10 +98,17 @@ class Schedule:
         is_overloaded = error.code in OVERLOAD if error is not None else overloaded
         interval = self.intervals.get((side, kind))
         if error is None or is_overloaded:
-            base_interval = self.pace.least if interval is None and is_overloaded else interval
-            interval = next_interval(base_interval, is_overloaded, self.pace.least, self.pace.most)
+            base_interval = self.poll_interval.min_seconds if interval is None and is_overloaded else interval
+            interval = next_interval(
+                base_interval, is_overloaded, self.poll_interval.min_seconds, self.poll_interval.max_seconds
+            )
             self.intervals[side, kind] = interval
-        delay = next_start(interval or self.pace.least, self.context.jitter(), retry_after, self.pace.most)
+        delay = next_start(
+            interval or self.poll_interval.min_seconds,
+            self.context.jitter(),
+            retry_after,
+            self.poll_interval.max_seconds,
+        )
         if error is None or not reachable:
             self._failures.pop((side, kind), None)
         elif error.code not in RATE_LIMIT_CODES:
@@ -118,14 +125,14 @@ class Schedule:
 
     def postpone(self, side: Side, kind: str) -> None:
         """Skip the poll of a kind and schedule the next poll after the minimum interval."""
-        self._schedule_in(side, kind, self.pace.least)
+        self._schedule_in(side, kind, self.poll_interval.min_seconds)
 
-    def set_interval(self, pace: PollInterval) -> None:
+    def set_interval(self, poll_interval: PollInterval) -> None:
         """Set new interval bounds, and shorten any wait that exceeds the new maximum."""
-        self.pace, latest = pace, self.context.clock.now() + pace.most
+        self.poll_interval, latest = poll_interval, self.context.clock.now() + poll_interval.max_seconds
         for (side, kind), at in self.next_poll.items():
             if at > latest:
-                self._schedule_in(side, kind, pace.most)
+                self._schedule_in(side, kind, poll_interval.max_seconds)
 
     def make_due(self, side: Side, kinds: list[str] | None = None) -> None:
         """Make `kinds` (by default, all) due now. This has no effect in a process without the `poll` role."""
@@ -157,22 +164,26 @@ FRESHNESS_TARGET_SECONDS = 900.0
 class Freshness:
     """A monitor that detects kinds that have not been polled recently enough.
 
-    `alarm` is the grace period in seconds before an alert. It is added to the freshness target or to the
+    `stale_grace_seconds` is the grace period before an alert. It is added to the freshness target or to the
     maximum polling interval (plus 10%), whichever is greater.
     """
 
     def __init__(
-        self, context: Context, database: Database, pace: PollInterval, alarm: float = 300.0
+        self,
+        context: Context,
+        database: Database,
+        poll_interval: PollInterval,
+        stale_grace_seconds: float = 300.0,
     ) -> None:
         self.context, self.database = context, database
-        self.pace, self._grace_seconds = pace, alarm
+        self.poll_interval, self._grace_seconds = poll_interval, stale_grace_seconds
         self.stale: set[tuple[Side, str]] = set()
         self._has_checked = False
 
     @property
     def limit(self) -> float:
         """Return the age in seconds at which polled data is considered stale."""
-        return max(FRESHNESS_TARGET_SECONDS, 1.1 * self.pace.most) + self._grace_seconds
+        return max(FRESHNESS_TARGET_SECONDS, 1.1 * self.poll_interval.max_seconds) + self._grace_seconds
 
     async def check(self, since: Mapping[Side, float | None]) -> bool:
         """Emit an event for each kind that became stale or fresh. Return whether any event was emitted.

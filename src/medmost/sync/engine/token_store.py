@@ -36,7 +36,7 @@ class TokenStore:
         self._database, self._cipher = database, cipher
         self._leaders = leaders if database.shared else None
 
-    def turn(self, name: str) -> Leader | None:
+    def renewal_lease(self, name: str) -> Leader | None:
         """Return the leader lease for renewing a token, or None if no coordination is needed."""
         return None if self._leaders is None else self._leaders.leader_for(name)
 
@@ -44,7 +44,7 @@ class TokenStore:
         return await self._database.read(lambda tx: settings.credential(tx, self._cipher, name))
 
     async def save(self, name: str, secret: bytes | None) -> None:
-        leader = self.turn(name)
+        leader = self.renewal_lease(name)
 
         def store(tx: Transaction) -> None:
             # If the lease was lost, another process has stored a newer token, so this token stays in memory

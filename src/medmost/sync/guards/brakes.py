@@ -33,7 +33,7 @@ def check_brakes(work: UnitOfWork) -> None:
 
     Kinds that expire are skipped, because their records are removed automatically.
     """
-    for (side, kind), page_counts in work.tallies.items():
+    for (side, kind), page_counts in work.brake_counts.items():
         if not any(page_counts) or work.context.kind(kind).expires:
             continue
         totals = cursors.add_to_counters(work.tx, side.value, kind, CycleCounters(*page_counts))

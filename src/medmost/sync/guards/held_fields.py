@@ -26,14 +26,14 @@ from medmost.sync.pairs.schema_profiles import SideKind
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
-def record_finding(work: UnitOfWork, where: SideKind, found: SchemaChange) -> None:
+def record_finding(work: UnitOfWork, side_kind: SideKind, found: SchemaChange) -> None:
     """Store a drift finding unless it is already stored.
 
     For a breaking finding, hold the field starting with the current page and notify operators.
     """
-    side, kind = where
+    side, kind = side_kind
     breaking = found.risk == "breaking"
-    held = found.field in work.context.watch.held.get(where, frozenset())
+    held = found.field in work.context.schema_watch.held.get(side_kind, frozenset())
     if breaking and held and drift.is_field_held(work.tx, side.value, kind, found.field):
         # The database is checked too, because the transaction that held the field may have been rolled
         # back. In that case, the finding must be recorded again.
@@ -53,13 +53,13 @@ def record_finding(work: UnitOfWork, where: SideKind, found: SchemaChange) -> No
     )
     if not drift.find(work.tx, drifted):
         if breaking:  # another process stored the finding first
-            work.context.watch.hold(where, found.field)
+            work.context.schema_watch.hold(side_kind, found.field)
         return
-    work.note("drift", f"{found.code} {side.value} {kind} {found.field or found.at}")
+    work.add_journal_note("drift", f"{found.code} {side.value} {kind} {found.field or found.at}")
     if breaking:
-        work.context.watch.hold(where, found.field)
+        work.context.schema_watch.hold(side_kind, found.field)
         work.emit_event("drift", side.value, kind, found.code)
-        _remap_invalid_records(work, where)
+        _remap_invalid_records(work, side_kind)
 
 
 def mapping_signature(context: Context, kind: str, side: Side, field: str) -> str:
@@ -77,9 +77,9 @@ def mapping_signature(context: Context, kind: str, side: Side, field: str) -> st
     ).decode()
 
 
-def _remap_invalid_records(work: UnitOfWork, where: SideKind) -> None:
+def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
     """Remap the records that were invalid because of the field before it was held."""
-    side, kind = where
+    side, kind = side_kind
     query = "SELECT id FROM pair WHERE kind = ? AND state = 'invalid' ORDER BY id LIMIT 1000"
     ids = [row[0] for row in work.tx.execute(query, (kind,))]
     work.load(ids)
@@ -87,21 +87,24 @@ def _remap_invalid_records(work: UnitOfWork, where: SideKind) -> None:
         state = work.rows[id_].pair.side(side)
         if state.problems and (doc := state.doc) is not None:
             reading = work.context.mappings[kind].read(side, doc)
-            adjusted = with_held_values(work.context, where, reading, work.rows[id_])
-            state.problems, state.now = adjusted.problems, (None if adjusted.problems else adjusted.fields)
+            adjusted = with_held_values(work.context, side_kind, reading, work.rows[id_])
+            state.problems, state.current = (
+                adjusted.problems,
+                (None if adjusted.problems else adjusted.fields),
+            )
             replan(work, work.rows[id_])
 
 
-def with_held_values(context: Context, where: SideKind, reading: Reading, row: PairRow) -> Reading:
+def with_held_values(context: Context, side_kind: SideKind, reading: Reading, row: PairRow) -> Reading:
     """Return a reading in which missing or invalid held fields have their last known values."""
-    held, state = context.watch.held.get(where, frozenset()), row.pair.side(where[0])
-    # For fields in `unshown`, accept the new reading even if it has no value.
-    retained = context.watch.kept(where, state.ref) - set(state.unshown)
+    held, state = context.schema_watch.held.get(side_kind, frozenset()), row.pair.side(side_kind[0])
+    # For fields in `omitted_fields`, accept the new reading even if it has no value.
+    retained = context.schema_watch.retained_fields(side_kind, state.ref) - set(state.omitted_fields)
     if state.sent is not None:
         retained -= state.sent.fields.keys()  # medmost's own write may have cleared these fields
     if not held and not retained:
         return reading
-    last_known = state.now or state.settled or {}
+    last_known = state.current or state.baseline or {}
     invalid = {problem.field.split("[")[0] for problem in reading.problems}
 
     def is_missing(name: str) -> bool:
@@ -139,16 +142,16 @@ def omitted_values(work: UnitOfWork, row: PairRow, side: Side) -> Fields:
     A write that replaces the record must include these values, because the system may clear fields that the
     document omits.
     """
-    where, state, watch = (side, row.pair.kind), row.pair.side(side), work.context.watch
-    held = watch.held.get(where, frozenset())
-    names = set(watch.kept(where, state.ref)) - held
+    side_kind, state, watch = (side, row.pair.kind), row.pair.side(side), work.context.schema_watch
+    held = watch.held.get(side_kind, frozenset())
+    names = set(watch.retained_fields(side_kind, state.ref)) - held
     if held:
         names |= {
             finding.field
             for finding in drift.active(work.tx)
-            if (finding.system, finding.kind, finding.what) == (*where, "lost")
+            if (finding.system, finding.kind, finding.what) == (*side_kind, "lost")
         }
-    last_known = state.now or {}
+    last_known = state.current or {}
     return {name: last_known[name] for name in names if last_known.get(name) is not None}
 
 
@@ -157,7 +160,7 @@ def must_wait(context: Context, kind: str, side: Side, op: str) -> bool:
 
     A create would be incomplete. If the patient field is held, the patient cannot be verified for any write.
     """
-    held = context.watch.held.get((side, kind))
+    held = context.schema_watch.held.get((side, kind))
     return held is not None and (op == "create" or context.mappings[kind].kind.patient in held)
 
 
@@ -165,16 +168,18 @@ def release_fields(work: UnitOfWork, findings: Sequence[DriftRow], by: str) -> N
     """End these findings, resume propagating their fields and reprocess the affected records."""
     drift.end(work.tx, [finding.id for finding in findings], by, work.now)
     for finding in findings:
-        where = Side(finding.system), finding.kind
+        side_kind = Side(finding.system), finding.kind
         if finding.risk == "breaking":
-            work.context.watch.let_go(where, finding.field)
-            work.context.watch.back.pop((*where, finding.field), None)
+            work.context.schema_watch.release(side_kind, finding.field)
+            work.context.schema_watch.returned_refs.pop((*side_kind, finding.field), None)
             code = f"MM-DRIFT-{finding.what.upper()}"
             if finding.found_at == work.now:  # one outlier in an otherwise valid page does not need an alert
                 work.drop_event("drift", finding.system, finding.kind, code)
             else:
                 work.emit_event("drift-ok", finding.system, finding.kind, code)
-        work.note("drift-ended", f"{finding.system} {finding.kind} {finding.field or finding.at} {by}")
+        work.add_journal_note(
+            "drift-ended", f"{finding.system} {finding.kind} {finding.field or finding.at} {by}"
+        )
     for finding in findings:  # use a second loop so that all holds are released first
         if finding.risk == "breaking":
             since = work.now if finding.found_at == work.now else drift.missing_since(work.tx, finding)
@@ -186,9 +191,9 @@ def reload_holds(tx: Transaction, context: Context) -> None:
     held: dict[SideKind, frozenset[str]] = {}
     for finding in drift.active(tx):
         if finding.risk == "breaking" and finding.kind in context.mappings:
-            where = Side(finding.system), finding.kind
-            held[where] = held.get(where, frozenset()) | {finding.field}
-    context.watch.held = held
+            side_kind = Side(finding.system), finding.kind
+            held[side_kind] = held.get(side_kind, frozenset()) | {finding.field}
+    context.schema_watch.held = held
 
 
 def restore_holds(work: UnitOfWork) -> None:
@@ -201,13 +206,13 @@ def restore_holds(work: UnitOfWork) -> None:
             and mapping_signature(work.context, finding.kind, side, finding.field) == finding.place
         ):
             if finding.risk == "breaking":
-                work.context.watch.hold((side, finding.kind), finding.field)
+                work.context.schema_watch.hold((side, finding.kind), finding.field)
         else:
             resolved.append(finding)
     drift.end(work.tx, [finding.id for finding in resolved], "mapping", work.now)
     for finding in resolved:
         if finding.risk == "breaking":
-            work.context.watch.let_go((Side(finding.system), finding.kind), finding.field)
+            work.context.schema_watch.release((Side(finding.system), finding.kind), finding.field)
             work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
             missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
     if resolved:

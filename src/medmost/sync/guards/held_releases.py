@@ -76,10 +76,10 @@ def _save_tasks(tx: Transaction, pending: list[Task]) -> None:
 
 def _finish(work: UnitOfWork, side: Side, kind: str) -> None:
     """Resume the deliveries that waited for the field, if no task remains for this side and kind."""
-    work.context.watch.to_read.add(side)
+    work.context.schema_watch.to_read.add(side)
     if not any((task.side, task.kind) == (side, kind) for task in tasks(work.tx)):
         wakeups.release(work.tx, side.value, [WaitReason.HELD_FIELD])
-        work.owed.add(side)
+        work.due_sides.add(side)
 
 
 def _process_batch(work: UnitOfWork, task: Task) -> Task | None:
@@ -108,15 +108,20 @@ def _drop_stale_body(work: UnitOfWork, task: Task, id_: int) -> None:
     if doc is None or state.presence != Presence.HERE:
         return
     reading = work.context.mappings[task.kind].read(task.side, doc)
-    known_value, doc_value = (state.now or {}).get(task.field), reading.fields.get(task.field)
-    if state.now is not None and not reading.problems and doc_value is not None and doc_value == known_value:
+    known_value, doc_value = (state.current or {}).get(task.field), reading.fields.get(task.field)
+    if (
+        state.current is not None
+        and not reading.problems
+        and doc_value is not None
+        and doc_value == known_value
+    ):
         return
-    dropped = pairing.was_never_stored(pair, task.side, task.field) and task.field not in state.unkept
+    dropped = pairing.was_never_stored(pair, task.side, task.field) and task.field not in state.dropped_fields
     # Earlier releases recorded an operator's decision only in the conflict.
     if dropped and not conflicts.was_resolved(work.tx, pair.id, task.field):
-        state.unkept = (*state.unkept, task.field)
-    had_value = known_value is not None or task.field in state.unkept
-    if had_value and doc_value is None and task.field not in state.unshown:
-        state.unshown = (*state.unshown, task.field)
-    state.doc, state.now, state.problems = None, None, ()
-    work.context.watch.to_read.add(task.side)
+        state.dropped_fields = (*state.dropped_fields, task.field)
+    had_value = known_value is not None or task.field in state.dropped_fields
+    if had_value and doc_value is None and task.field not in state.omitted_fields:
+        state.omitted_fields = (*state.omitted_fields, task.field)
+    state.doc, state.current, state.problems = None, None, ()
+    work.context.schema_watch.to_read.add(task.side)

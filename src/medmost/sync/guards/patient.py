@@ -44,12 +44,12 @@ def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObserv
         )
     if (
         not work.context.is_person(kind)
-        or mapped.vouched
+        or mapped.identity_confirmed
         or mapped.reading is None
         or mapped.reading.problems
     ):
         return False
-    stored_fields = row.pair.side(mapped.observation.side).now
+    stored_fields = row.pair.side(mapped.observation.side).current
     # The patient's identity is already in question, and a corrected record resolves it.
     under_review = row.pair.hold == Hold.IDENTITY
     return (
@@ -101,7 +101,7 @@ def check_same_person(work: UnitOfWork, row: PairRow, mapped: MappedObservation)
     new_fields = mapped.reading.fields if mapped.reading is not None and not mapped.reading.problems else None
     other = row.pair.side(mapped.observation.side.other)
     if other.presence == Presence.HERE and may_be_different_patients(
-        work.context.is_person(kind), other.now, new_fields
+        work.context.is_person(kind), other.current, new_fields
     ):
         row.pair.hold = Hold.IDENTITY
         work.emit_event("ambiguous", mapped.observation.side.value, kind.name, "MM-IDENTITY")
@@ -114,8 +114,8 @@ def run_deferred_identity_check(
     if (
         first
         and not row.pair.hold
-        and not mapped.vouched
-        and all(row.pair.side(side).settled is None for side in BOTH)
+        and not mapped.identity_confirmed
+        and all(row.pair.side(side).baseline is None for side in BOTH)
     ):
         check_same_person(work, row, mapped)
     release_identity_hold(row)
@@ -123,7 +123,7 @@ def run_deferred_identity_check(
 
 def release_identity_hold(row: PairRow) -> None:
     """Release an identity hold automatically if the records match after a correction."""
-    gosuslugi_fields, emias_fields = row.pair.gosuslugi.now, row.pair.emias.now
+    gosuslugi_fields, emias_fields = row.pair.gosuslugi.current, row.pair.emias.current
     if (
         row.pair.hold == Hold.IDENTITY
         and row.pair.kind == "policy"
@@ -143,7 +143,7 @@ def response_has_other_patient(row: PairRow, side: Side, response: Reading | Non
     if sent.op == "create" and None not in numbers and numbers[0] != numbers[1]:
         # A new record must have the number that it was created with, even if the patients are similar.
         return True
-    return is_other_person({**(row.pair.side(side).now or {}), **sent.fields}, response.fields)
+    return is_other_person({**(row.pair.side(side).current or {}), **sent.fields}, response.fields)
 
 
 # ---------------------------------------------------------------- outbound writes
@@ -156,7 +156,7 @@ def is_for_this_patient(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, 
     name = context.patient_field(kind)
     if name is None:
         return not kind.personal
-    field_sets = [row.pair.side(pair_side).now for pair_side in BOTH]
+    field_sets = [row.pair.side(pair_side).current for pair_side in BOTH]
     # If the policy number has moved to another path, a record with a known ref still belongs to its patient.
     if doc is not None:
         patient = context.mappings[kind.name].read_field(name, side, doc)
@@ -179,7 +179,7 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
     if row.pair.hold != Hold.QUARANTINED:
         row.pair.hold = Hold.QUARANTINED
         work.emit_event("quarantined", side.value, row.pair.kind, OTHER_PERSON)
-        work.note("incident", f"{OTHER_PERSON} {side.value}")
+        work.add_journal_note("incident", f"{OTHER_PERSON} {side.value}")
     replan(work, row)
 
 

@@ -16,20 +16,20 @@ from medmost.domain.record import Pair, Side, SideState
 def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, now: float) -> bool:
     """Record the direction of each propagated field, and return whether any has flipped too often.
 
-    Such a field is added to `pair.unsure`. A value that an operator chose is always propagated and resets the
-    field's history.
+    Such a field is added to `pair.review_fields`. A value that an operator chose is always propagated and
+    resets the field's history.
     """
     flipped = False
     if planned.op != "put":
         return False
-    target_fields = pair.side(side).now or {}
+    target_fields = pair.side(side).current or {}
     for name, value in planned.fields.items():
-        if name in pair.wanted:
-            pair.turns.pop(name, None)
+        if name in pair.pending_decisions:
+            pair.recent_flips.pop(name, None)
             continue
         if kind.field(name).style is not Style.REPLACE:
             continue
-        history, current_digest = tuple(pair.turns.get(name) or ()), _digest(target_fields.get(name))
+        history, current_digest = tuple(pair.recent_flips.get(name) or ()), _digest(target_fields.get(name))
         if history and history[-1].to == side.value and history[-1].value == current_digest:
             history = ()  # only one side is changing this value, so there is no loop
         # Skip this flip if the write is only a retry of a value that never arrived.
@@ -37,12 +37,12 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
             history = brakes.add_flip(history, current_digest, now)
         turns = brakes.add_flip(history, _digest(value), now, side.value)
         if brakes.too_many_flips(turns).stops:
-            pair.turns.pop(name, None)
-            if name not in pair.unsure:
-                pair.unsure.append(name)
+            pair.recent_flips.pop(name, None)
+            if name not in pair.review_fields:
+                pair.review_fields.append(name)
             flipped = True
         else:
-            pair.turns[name] = list(turns)
+            pair.recent_flips[name] = list(turns)
     return flipped
 
 
@@ -51,7 +51,7 @@ def _changed_since_baseline(state: SideState, name: str) -> bool:
 
     A field without a baseline was never delivered to this side, so it cannot have been reverted.
     """
-    return name in (state.settled or {}) and changed(state, name)
+    return name in (state.baseline or {}) and changed(state, name)
 
 
 def _digest(value: Any) -> bytes:

@@ -57,31 +57,31 @@ def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
         return
     if mapped.observation.gone:  # an earlier release delivered a record that is now read as withdrawn
         state.doc = None
-    if state.now is None or reading is None:
+    if state.current is None or reading is None:
         return
-    changed_fields = [name for name, value in reading.fields.items() if value != state.now.get(name)]
+    changed_fields = [name for name, value in reading.fields.items() if value != state.current.get(name)]
     if not changed_fields and not reading.problems:
         return
-    discard_baseline(pair, [name for name in changed_fields if state.now.get(name) is not None])
+    discard_baseline(pair, [name for name in changed_fields if state.current.get(name) is not None])
     state.doc = None
 
 
 def discard_baseline(pair: Pair, fields: Sequence[str]) -> None:
     """Discard the baselines of these fields, so that they are merged as in an initial match."""
     for side in BOTH:
-        baseline = pair.side(side).settled
+        baseline = pair.side(side).baseline
         if baseline is not None:
-            pair.side(side).settled = {name: value for name, value in baseline.items() if name not in fields}
+            pair.side(side).baseline = {name: value for name, value in baseline.items() if name not in fields}
 
 
 def repair_pairs(
-    tx: Transaction, context: Context, act: str, tasks: Sequence[RepairTask], correlation: str
+    tx: Transaction, context: Context, action: str, tasks: Sequence[RepairTask], correlation: str
 ) -> dict[int, RepairResult]:
     """Repair the differences that the merge did not resolve, and return the results by pair ID.
 
     Call this after the current versions of these records have been ingested.
     """
-    work = UnitOfWork(tx, context, act, correlation)
+    work = UnitOfWork(tx, context, action, correlation)
     work.load(task.pair for task in tasks)
     for task in tasks:
         row = work.rows.get(task.pair)
@@ -117,7 +117,7 @@ def _can_reset(state: SideState, now: float) -> bool:
 
 
 def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
-    gosuslugi_fields, emias_fields = pair.gosuslugi.now, pair.emias.now
+    gosuslugi_fields, emias_fields = pair.gosuslugi.current, pair.emias.current
     return (
         []
         if gosuslugi_fields is None or emias_fields is None

@@ -68,28 +68,28 @@ def check_schema(work: UnitOfWork, observations: Sequence[MappedObservation]) ->
         observation = mapped.observation
         if observation.doc is not None and HELD not in observation.doc:
             groups.setdefault((observation.side, observation.kind), []).append(mapped)
-    for where, page in groups.items():
-        if where[0] not in work.context.kind(where[1]).asks:
-            _check_page(work, where, page)
+    for side_kind, page in groups.items():
+        if side_kind[0] not in work.context.kind(side_kind[1]).asks:
+            _check_page(work, side_kind, page)
 
 
-def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]) -> None:
-    side, rule = where[0], work.context.mappings[where[1]].rule
-    profile = _profile(work, where)
+def _check_page(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservation]) -> None:
+    side, rule = side_kind[0], work.context.mappings[side_kind[1]].rule
+    profile = _profile(work, side_kind)
     docs = [mapped.observation.doc or {} for mapped in page]
-    system_members = _own_members(work, where)
+    system_members = _own_members(work, side_kind)
     previous = [(mapped, known) for mapped in page if (known := _previous_state(work, mapped)) is not None]
-    lost = _page_losses(work, where, profile, previous)
-    signatures, new_signatures = profile.observe(docs, work.context.watch.sections(where, rule))
+    lost = _page_losses(work, side_kind, profile, previous)
+    signatures, new_signatures = profile.observe(docs, work.context.schema_watch.sections(side_kind, rule))
     for mapped, loss in lost:
-        _classify_loss(work, where, mapped, loss)
-    _count_cleared_fields(work, where, profile, previous, lost)
-    moved = _moved_to(work, where) if new_signatures else frozenset()
+        _classify_loss(work, side_kind, mapped, loss)
+    _count_cleared_fields(work, side_kind, profile, previous, lost)
+    moved = _moved_to(work, side_kind) if new_signatures else frozenset()
     for signature, doc in new_signatures.items():
         for finding in classify_record(
             rule, side, profile.schema, system_members, doc, profile.known[signature], moved
         ):
-            record_finding(work, where, finding)
+            record_finding(work, side_kind, finding)
     invalid_docs = [
         (doc, typed_paths(doc))
         for mapped, doc in zip(page, docs, strict=True)
@@ -97,40 +97,40 @@ def _check_page(work: UnitOfWork, where: SideKind, page: list[MappedObservation]
     ]
     for doc, paths in [*profile.types(docs), *invalid_docs]:
         for finding in classify_types(rule, side, profile.schema, doc, paths):
-            record_finding(work, where, finding)
-    _count_missing(work, where, profile, page, signatures, lost)
-    _count_invalid(work, where, rule, page)
-    if work.context.watch.held.get(where):
-        _release_returned_fields(work, where, page)
-    _save_profile(work, where, profile)
+            record_finding(work, side_kind, finding)
+    _count_missing(work, side_kind, profile, page, signatures, lost)
+    _count_invalid(work, side_kind, rule, page)
+    if work.context.schema_watch.held.get(side_kind):
+        _release_returned_fields(work, side_kind, page)
+    _save_profile(work, side_kind, profile)
 
 
-def _profile(work: UnitOfWork, where: SideKind) -> SchemaLearner:
-    watch = work.context.watch
-    if where not in watch.profiles:
-        body = drift.load_profile(work.tx, where[0].value, where[1])
-        watch.profiles[where] = SchemaLearner(_decode(body) if body is not None else None)
-        watch.saved_at[where] = work.now
-    return watch.profiles[where]
+def _profile(work: UnitOfWork, side_kind: SideKind) -> SchemaLearner:
+    watch = work.context.schema_watch
+    if side_kind not in watch.profiles:
+        body = drift.load_profile(work.tx, side_kind[0].value, side_kind[1])
+        watch.profiles[side_kind] = SchemaLearner(_decode(body) if body is not None else None)
+        watch.saved_at[side_kind] = work.now
+    return watch.profiles[side_kind]
 
 
-def _save_profile(work: UnitOfWork, where: SideKind, profile: SchemaLearner) -> None:
-    unsaved_count, watch = profile.fresh.total(), work.context.watch
+def _save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) -> None:
+    unsaved_count, watch = profile.fresh.total(), work.context.schema_watch
     is_new, unconfirmed = (
         profile.schema.records < SAVE_AFTER_RECORDS,
-        missing_fields.missing_refs(watch, where),
+        missing_fields.missing_refs(watch, side_kind),
     )
     due = (
         is_new
         or unsaved_count >= SAVE_AFTER_RECORDS
-        or work.now - watch.saved_at[where] >= SAVE_AFTER_SECONDS
+        or work.now - watch.saved_at[side_kind] >= SAVE_AFTER_SECONDS
     )
     if not due and unconfirmed == profile.schema.doubts:
         return
     profile.flush()
     profile.schema.doubts = unconfirmed
-    watch.saved_at[where] = work.now
-    drift.save_profile(work.tx, where[0].value, where[1], msgspec.json.encode(profile.schema))
+    watch.saved_at[side_kind] = work.now
+    drift.save_profile(work.tx, side_kind[0].value, side_kind[1], msgspec.json.encode(profile.schema))
 
 
 def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> None:
@@ -150,18 +150,18 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
         or reading is None
     ):
         return
-    written = {**(state.now or {} if state.sent.op == "put" else {}), **state.sent.fields}
+    written = {**(state.current or {} if state.sent.op == "put" else {}), **state.sent.fields}
     lost = [name for name, value in written.items() if value is not None and reading.fields.get(name) is None]
     if not lost or reading.problems:
         return
     if is_result_of_update(state, work.context.kind(observation.kind), observation.version, reading.fields):
         record_dropped_fields(state, reading.fields)
-    where = observation.side, observation.kind
-    profile, held = _profile(work, where), work.context.watch.held.get(where, frozenset())
+    side_kind = observation.side, observation.kind
+    profile, held = _profile(work, side_kind), work.context.schema_watch.held.get(side_kind, frozenset())
     moved = {
         loss.field.name: loss
         for loss in _record_losses(
-            work, where, profile, observation.doc or {}, (written, reading.fields), state
+            work, side_kind, profile, observation.doc or {}, (written, reading.fields), state
         )
         if loss.to
     }
@@ -170,21 +170,21 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
         if field in held or rule.rows or not source_paths(rule, observation.side):
             continue
         if field in moved:  # the system stores the written value under another name
-            _classify_loss(work, where, mapped, moved[field])
+            _classify_loss(work, side_kind, mapped, moved[field])
             continue
-        refs = work.context.watch.doubts.setdefault((*where, field), set())
+        refs = work.context.schema_watch.suspect_refs.setdefault((*side_kind, field), set())
         if not refs and not missing_fields.always_had_value(
             profile.schema, source_paths(rule, observation.side)
         ):
             profile.schema.asked.append(field)
         refs.add(observation.ref)
         # The value disappeared through medmost's own write, so no user cleared it.
-        if len(refs) >= MIN_RUN and field in state.unkept:
-            record_finding(work, where, _missing_field_finding(rule, observation.side, mapped))
+        if len(refs) >= MIN_RUN and field in state.dropped_fields:
+            record_finding(work, side_kind, _missing_field_finding(rule, observation.side, mapped))
         else:
-            _count_absence(work, where, profile, rule, {observation.ref}, mapped)
-    _sample_other_records(work, where, profile)
-    _save_profile(work, where, profile)
+            _count_absence(work, side_kind, profile, rule, {observation.ref}, mapped)
+    _sample_other_records(work, side_kind, profile)
+    _save_profile(work, side_kind, profile)
 
 
 # ---------------------------------------------------------------- values that disappeared from a record
@@ -197,7 +197,7 @@ class PreviousState(NamedTuple):
 
 def _page_losses(
     work: UnitOfWork,
-    where: SideKind,
+    side_kind: SideKind,
     profile: SchemaLearner,
     previous: list[tuple[MappedObservation, PreviousState]],
 ) -> list[tuple[MappedObservation, Loss]]:
@@ -207,7 +207,7 @@ def _page_losses(
         if mapped.reading is None or mapped.reading.problems:
             continue
         doc, fields = mapped.observation.doc or {}, (known.fields, mapped.reading.fields)
-        found = _record_losses(work, where, profile, doc, fields, known.state)
+        found = _record_losses(work, side_kind, profile, doc, fields, known.state)
         observation = mapped.observation
         # A reused version number is a different edit, so it proves no loss (rule: restored-system).
         reused = observation.version == known.state.version and compare_times(
@@ -219,14 +219,14 @@ def _page_losses(
 
 def _record_losses(
     work: UnitOfWork,
-    where: SideKind,
+    side_kind: SideKind,
     profile: SchemaLearner,
     doc: Doc,
     fields: tuple[Fields, Fields],
     before: SideState,
 ) -> list[Loss]:
     """Return the values that one record lost. `fields` contains its previous and current fields."""
-    (side, kind), (known, current) = where, fields
+    (side, kind), (known, current) = side_kind, fields
     changes = [(value, current.get(name)) for name, value in known.items() if value != current.get(name)]
     if all(lost_member(*values) is None for values in changes):
         return []
@@ -234,30 +234,32 @@ def _record_losses(
     recent = {
         finding.at
         for finding in drift.active(work.tx)
-        if finding.what == "new" and _belongs_to(finding, where)
+        if finding.what == "new" and _belongs_to(finding, side_kind)
     }
-    unknown = frozenset(unknown_paths(rule, side, shape, _own_members(work, where), typed_paths(doc)))
+    unknown = frozenset(unknown_paths(rule, side, shape, _own_members(work, side_kind), typed_paths(doc)))
     # Until enough records are sampled, a path can be unknown even though other records have it.
     learned = shape.records >= LEARNED
     return losses(rule, side, known, current, before.doc, doc, unknown if learned else (), recent | unknown)
 
 
-def _own_members(work: UnitOfWork, where: SideKind) -> frozenset[str]:
+def _own_members(work: UnitOfWork, side_kind: SideKind) -> frozenset[str]:
     """Return the document members that are protocol metadata and not record data."""
-    rule = work.context.mappings[where[1]].rule
-    return work.context.own_members[where[0]] | {name for name in (rule.moved_from, rule.moved_to) if name}
+    rule = work.context.mappings[side_kind[1]].rule
+    return work.context.own_members[side_kind[0]] | {
+        name for name in (rule.moved_from, rule.moved_to) if name
+    }
 
 
 def _previous_state(work: UnitOfWork, mapped: MappedObservation) -> PreviousState | None:
     """Return the previous state of a record, or None if it is unknown or a newer version is stored."""
     observation = mapped.observation
-    if work.late:
+    if work.may_be_outdated:
         work.alias(observation.kind, observation.side, observation.ref)
     row = work.loaded_pair(observation.kind, observation.side, observation.ref)
     state = row.pair.side(observation.side) if row is not None else None
     if state is None or state.ref != observation.ref or observation.version < state.version:
         return None
-    fields = state.settled if state.now is None and state.problems else state.now
+    fields = state.baseline if state.current is None and state.problems else state.current
     if fields is None:
         return None
     if state.sent is not None:
@@ -265,29 +267,31 @@ def _previous_state(work: UnitOfWork, mapped: MappedObservation) -> PreviousStat
     return PreviousState(fields, state)
 
 
-def _classify_loss(work: UnitOfWork, where: SideKind, mapped: MappedObservation, loss: Loss) -> None:
+def _classify_loss(work: UnitOfWork, side_kind: SideKind, mapped: MappedObservation, loss: Loss) -> None:
     """Hold a field that has moved to another path, or that disappeared although the record was not edited."""
     observation, name = mapped.observation, loss.field.name
     if not loss.to and (loss.emptied or not _same_version(work, mapped, loss)):
         return
-    refs = work.context.watch.doubts.setdefault((*where, name), set())
+    refs = work.context.schema_watch.suspect_refs.setdefault((*side_kind, name), set())
     if len(refs) < MAX_TRACKED_REFS:
         refs.add(observation.ref)  # this record is read again before the hold is released
     drift_type: What = "renamed" if loss.to else "lost"
     record_finding(
-        work, where, SchemaChange(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to)
+        work, side_kind, SchemaChange(what=drift_type, risk="breaking", field=name, at=loss.at, to=loss.to)
     )
     superseded = [
         finding
         for finding in drift.active(work.tx)
-        if finding.what == "new" and finding.at == loss.to.removesuffix("[]") and _belongs_to(finding, where)
+        if finding.what == "new"
+        and finding.at == loss.to.removesuffix("[]")
+        and _belongs_to(finding, side_kind)
     ]
     drift.end(work.tx, [finding.id for finding in superseded], "renamed", work.now)
 
 
 def _count_cleared_fields(
     work: UnitOfWork,
-    where: SideKind,
+    side_kind: SideKind,
     profile: SchemaLearner,
     previous: list[tuple[MappedObservation, PreviousState]],
     lost: list[tuple[MappedObservation, Loss]],
@@ -308,11 +312,11 @@ def _count_cleared_fields(
         stats.add(count, len(changed & losses_by_field.get(name, {}).keys()), work.now)
     for name, losses_by_ref in losses_by_field.items():
         if name in profile.schema.emptyings and profile.schema.emptyings[name].by_system():
-            work.context.watch.doubts.setdefault((*where, name), set()).update(
+            work.context.schema_watch.suspect_refs.setdefault((*side_kind, name), set()).update(
                 list(losses_by_ref)[:MAX_TRACKED_REFS]
             )
             path = next(iter(losses_by_ref.values())).at
-            record_finding(work, where, SchemaChange(what="lost", risk="breaking", field=name, at=path))
+            record_finding(work, side_kind, SchemaChange(what="lost", risk="breaking", field=name, at=path))
 
 
 def _same_version(work: UnitOfWork, mapped: MappedObservation, loss: Loss) -> bool:
@@ -326,43 +330,43 @@ def _same_version(work: UnitOfWork, mapped: MappedObservation, loss: Loss) -> bo
     )
 
 
-def _moved_to(work: UnitOfWork, where: SideKind) -> frozenset[str]:
+def _moved_to(work: UnitOfWork, side_kind: SideKind) -> frozenset[str]:
     """Return the new paths that contain values of known fields. They must not be classified as safe."""
     return frozenset(
         finding.moved_to.removesuffix("[]")
         for finding in drift.active(work.tx)
-        if finding.moved_to and _belongs_to(finding, where)
+        if finding.moved_to and _belongs_to(finding, side_kind)
     )
 
 
-def _belongs_to(finding: DriftRow, where: SideKind) -> bool:
-    return (finding.system, finding.kind) == (where[0].value, where[1])
+def _belongs_to(finding: DriftRow, side_kind: SideKind) -> bool:
+    return (finding.system, finding.kind) == (side_kind[0].value, side_kind[1])
 
 
 # ---------------------------------------------------------------- missing and invalid fields
 def _count_missing(
     work: UnitOfWork,
-    where: SideKind,
+    side_kind: SideKind,
     profile: SchemaLearner,
     page: list[MappedObservation],
     signatures: list[Hashable],
     lost: list[tuple[MappedObservation, Loss]],
 ) -> None:
-    side, kind = where
-    watch, held = work.context.watch, work.context.watch.held.get(where, frozenset())
+    side, kind = side_kind
+    watch, held = work.context.schema_watch, work.context.schema_watch.held.get(side_kind, frozenset())
     missing_by_signature = [
         find_missing_fields(work.context.mappings[kind].rule, side, profile, signature)
         for signature in dict.fromkeys(signatures)
     ]
     missing_from_all = frozenset.intersection(*missing_by_signature)
-    for key in [key for key in watch.lacking if key[:2] == where and key[2] not in missing_from_all]:
-        if key in watch.doubts and not _any_has_value(work, page, key[2]):
+    for key in [key for key in watch.missing_refs if key[:2] == side_kind and key[2] not in missing_from_all]:
+        if key in watch.suspect_refs and not _any_has_value(work, page, key[2]):
             # The sample is too small to expect the field. Only a record that contains it resolves the
             # question.
             continue
-        del watch.lacking[key]
+        del watch.missing_refs[key]
         if key[2] not in held:
-            missing_fields.accept_missing(work, where, key[2])
+            missing_fields.accept_missing(work, side_kind, key[2])
     refs_by_field: dict[str, set[str]] = {}
     for mapped, loss in lost:
         if not loss.to and not loss.emptied:
@@ -377,44 +381,44 @@ def _count_missing(
             continue
         always_present = missing_fields.always_had_value(profile.schema, source_paths(rule, side))
         if field in refs_by_field or always_present:
-            first = not watch.doubts.get((side, kind, field))
-            watch.doubts.setdefault((side, kind, field), set()).update(refs)
+            first = not watch.suspect_refs.get((side, kind, field))
+            watch.suspect_refs.setdefault((side, kind, field), set()).update(refs)
             if first and not (always_present and profile.schema.records >= LEARNED):
                 profile.schema.asked.append(field)
             if field in profile.schema.asked:
-                watch.asked_at.pop((side, kind, field), None)
-        _count_absence(work, where, profile, rule, refs, page[-1])
-    _sample_other_records(work, where, profile)
+                watch.sampled_at.pop((side, kind, field), None)
+        _count_absence(work, side_kind, profile, rule, refs, page[-1])
+    _sample_other_records(work, side_kind, profile)
 
 
-def _sample_other_records(work: UnitOfWork, where: SideKind, profile: SchemaLearner) -> None:
+def _sample_other_records(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) -> None:
     """Schedule reads of other records to check a missing field that not every record has.
 
     A field that every record had needs no sampling, because the next incoming records confirm whether it is
     lost.
     """
-    watch, shape = work.context.watch, profile.schema
-    shape.asked = [field for field in shape.asked if watch.doubts.get((*where, field))]
+    watch, shape = work.context.schema_watch, profile.schema
+    shape.asked = [field for field in shape.asked if watch.suspect_refs.get((*side_kind, field))]
     for field in shape.asked:
-        if field not in watch.held.get(where, ()):
-            watch.ask(where, field, frozenset(), work.now)
+        if field not in watch.held.get(side_kind, ()):
+            watch.request_sample(side_kind, field, frozenset(), work.now)
 
 
 def _count_absence(
     work: UnitOfWork,
-    where: SideKind,
+    side_kind: SideKind,
     profile: SchemaLearner,
     rule: FieldRule,
     refs: set[str],
     last: MappedObservation,
 ) -> None:
     """Count the records that omit the field, and hold it after enough consecutive omissions."""
-    key: tuple[Side, str, str] = (*where, rule.name)
-    streak = work.context.watch.lacking.setdefault(key, set())
+    key: tuple[Side, str, str] = (*side_kind, rule.name)
+    streak = work.context.schema_watch.missing_refs.setdefault(key, set())
     streak.update(refs)
-    share = profile.schema.share(source_paths(rule, where[0]))
-    if is_lost(share, len(streak), always=key in work.context.watch.doubts):
-        record_finding(work, where, _missing_field_finding(rule, where[0], last))
+    share = profile.schema.share(source_paths(rule, side_kind[0]))
+    if is_lost(share, len(streak), always=key in work.context.schema_watch.suspect_refs):
+        record_finding(work, side_kind, _missing_field_finding(rule, side_kind[0], last))
 
 
 def _any_has_value(work: UnitOfWork, page: list[MappedObservation], field: str) -> bool:
@@ -444,9 +448,11 @@ def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation)
     )
 
 
-def _count_invalid(work: UnitOfWork, where: SideKind, rule: KindRule, page: list[MappedObservation]) -> None:
-    watch, (side, kind) = work.context.watch, where
-    tracking = any(key[:2] == where for key in watch.unfit)
+def _count_invalid(
+    work: UnitOfWork, side_kind: SideKind, rule: KindRule, page: list[MappedObservation]
+) -> None:
+    watch, (side, kind) = work.context.schema_watch, side_kind
+    tracking = any(key[:2] == side_kind for key in watch.invalid_refs)
     if not tracking and not any(mapped.reading is not None and mapped.reading.problems for mapped in page):
         return
     for mapped in page:
@@ -456,39 +462,45 @@ def _count_invalid(work: UnitOfWork, where: SideKind, rule: KindRule, page: list
         invalid = {
             problem.field: problem for problem in problems if problem.reason not in ("missing", "unmapped")
         }
-        for key in [key for key in watch.unfit if key[:2] == where and key[2] not in invalid]:
-            del watch.unfit[key]
+        for key in [key for key in watch.invalid_refs if key[:2] == side_kind and key[2] not in invalid]:
+            del watch.invalid_refs[key]
         for field, problem in invalid.items():
             if problem.reason == "unknown_code":
-                _record_unknown_code(work, where, mapped, field)
-            streak = watch.unfit.setdefault((side, kind, field), set())
+                _record_unknown_code(work, side_kind, mapped, field)
+            streak = watch.invalid_refs.setdefault((side, kind, field), set())
             streak.add(mapped.observation.ref)
             tracking = True
-            if len(streak) >= INVALID_STREAK_THRESHOLD and field not in watch.held.get(where, frozenset()):
-                _report_invalid(work, where, rule, mapped, problem)
+            if len(streak) >= INVALID_STREAK_THRESHOLD and field not in watch.held.get(
+                side_kind, frozenset()
+            ):
+                _report_invalid(work, side_kind, rule, mapped, problem)
 
 
 def _report_invalid(
-    work: UnitOfWork, where: SideKind, rule: KindRule, mapped: MappedObservation, problem: Problem
+    work: UnitOfWork, side_kind: SideKind, rule: KindRule, mapped: MappedObservation, problem: Problem
 ) -> None:
     field = next((field for field in rule.fields if field.name == problem.field), None)
-    if field is None or not source_paths(field, where[0]):
+    if field is None or not source_paths(field, side_kind[0]):
         return
-    path = source_paths(field, where[0])[0]
+    path = source_paths(field, side_kind[0])[0]
     drift_type, formats = (
-        ("code", ()) if problem.reason == "unknown_code" else ("format", _formats(field, where, mapped, path))
+        ("code", ())
+        if problem.reason == "unknown_code"
+        else ("format", _formats(field, side_kind, mapped, path))
     )
     finding = SchemaChange(what=drift_type, risk="breaking", field=field.name, at=path, formats=formats)  # type: ignore[arg-type]  # always "code" or "format"
-    record_finding(work, where, finding)
+    record_finding(work, side_kind, finding)
 
 
-def _formats(field: FieldRule, where: SideKind, mapped: MappedObservation, path: str) -> tuple[str, ...]:
-    return formats_for(field, where[0], wire_at(mapped.observation.doc, path))
+def _formats(field: FieldRule, side_kind: SideKind, mapped: MappedObservation, path: str) -> tuple[str, ...]:
+    return formats_for(field, side_kind[0], wire_at(mapped.observation.doc, path))
 
 
-def _record_unknown_code(work: UnitOfWork, where: SideKind, mapped: MappedObservation, field: str) -> None:
+def _record_unknown_code(
+    work: UnitOfWork, side_kind: SideKind, mapped: MappedObservation, field: str
+) -> None:
     """Record a code that is missing from the dictionary. Such codes never contain personal data."""
-    side, kind = where
+    side, kind = side_kind
     row_match, doc, name = _ROW.fullmatch(field), mapped.observation.doc, field
     rule = _rule(work, kind, row_match[1] if row_match else field)
     place = rule.location(side)
@@ -502,27 +514,27 @@ def _record_unknown_code(work: UnitOfWork, where: SideKind, mapped: MappedObserv
         drift.count_unknown_code(work.tx, side.value, kind, name, str(code), work.now)
         if place is not None:
             path = place.at if row_place is None else f"{place.at}[].{row_place.at}"
-            record_finding(work, where, SchemaChange(what="code", risk="risky", field=name, at=path))
+            record_finding(work, side_kind, SchemaChange(what="code", risk="risky", field=name, at=path))
 
 
 def _rule(work: UnitOfWork, kind: str, field: str) -> FieldRule:
     return next(rule for rule in work.context.mappings[kind].rule.fields if rule.name == field)
 
 
-def _release_returned_fields(work: UnitOfWork, where: SideKind, page: list[MappedObservation]) -> None:
+def _release_returned_fields(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservation]) -> None:
     """Release a held field after enough records contain it again.
 
     A schema change can reach records gradually, so some records may still contain the field. The records that
     lost it are therefore read again before the hold ends.
     """
-    (side, kind), watch = where, work.context.watch
-    for name in sorted(watch.held.get(where, ())):
-        rule, streak = _rule(work, kind, name), watch.back.setdefault((side, kind, name), set())
-        findings = [finding for finding in drift.active(work.tx) if _is_for_field(finding, where, name)]
+    (side, kind), watch = side_kind, work.context.schema_watch
+    for name in sorted(watch.held.get(side_kind, ())):
+        rule, streak = _rule(work, kind, name), watch.returned_refs.setdefault((side, kind, name), set())
+        findings = [finding for finding in drift.active(work.tx) if _is_for_field(finding, side_kind, name)]
         path = next((finding.at for finding in findings if ROWS in finding.at), None) or _main_path(
             rule, side
         )
-        lost, still_missing = watch.doubts.get((side, kind, name), set()), False
+        lost, still_missing = watch.suspect_refs.get((side, kind, name), set()), False
         for mapped in page:
             invalid = {problem.field for problem in mapped.reading.problems} if mapped.reading else {name}
             value = mapped.reading.fields.get(name) if mapped.reading else None  # whitespace is not a value
@@ -536,10 +548,10 @@ def _release_returned_fields(work: UnitOfWork, where: SideKind, page: list[Mappe
         if len(streak) < RELEASE_STREAK_THRESHOLD:
             continue
         if lost and not lost & streak and any(finding.what in ("renamed", "lost") for finding in findings):
-            watch.ask(where, name, frozenset(lost), work.now)
+            watch.request_sample(side_kind, name, frozenset(lost), work.now)
             continue
         release_fields(work, findings, "returned")
-        missing_fields.accept_missing(work, where, name)
+        missing_fields.accept_missing(work, side_kind, name)
 
 
 def _main_path(rule: FieldRule, side: Side) -> str:
@@ -547,5 +559,5 @@ def _main_path(rule: FieldRule, side: Side) -> str:
     return "" if place is None else place.at
 
 
-def _is_for_field(finding: DriftRow, where: SideKind, field: str) -> bool:
-    return (finding.system, finding.kind, finding.field) == (where[0].value, where[1], field)
+def _is_for_field(finding: DriftRow, side_kind: SideKind, field: str) -> bool:
+    return (finding.system, finding.kind, finding.field) == (side_kind[0].value, side_kind[1], field)

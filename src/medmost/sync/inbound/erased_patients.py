@@ -16,7 +16,7 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
     marked as erased. The ID of a blocked record is stored, so that a new link can read the record.
     """
     tx, cipher, patient = work.tx, work.context.cipher, record.patient_index
-    if not cipher.has_erasures or patient is None or record.asked or work.linked(patient):
+    if not cipher.has_erasures or patient is None or record.requested or work.linked(patient):
         return False
     observation, number_erased = record.observation, cipher.was_erased(patient)
     if record.reading is not None and work.context.is_person(work.context.kind(observation.kind)):

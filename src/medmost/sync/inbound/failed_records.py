@@ -37,8 +37,8 @@ class IsolatedIngest:
 
     async def ingest(self, observations: Sequence[Observation]) -> IngestResult:
         parts = await failures.in_halves(observations, self._ingest, self._hold, self._expected)
-        owed = frozenset(side for part in parts for side in part.owed)
-        return IngestResult(sum(part.number for part in parts), owed)
+        owed = frozenset(side for part in parts for side in part.due_sides)
+        return IngestResult(sum(part.new_count for part in parts), owed)
 
     def error(self) -> Transient | None:
         """Return the error that reports the skipped records, if there are any."""

@@ -62,14 +62,14 @@ def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> boo
     decide which to retain.
     """
     side, adopted = created.side, row.pair.side(created.side)
-    if work.context.cipher.marked(adopted.origin) is not None:
+    if work.context.cipher.parse_origin_id(adopted.origin) is not None:
         return False
     assert adopted.ref is not None
     adopted_row = work.new_pair(row.pair.kind)
     adopted_row.pair.put(side, pairing.replace_adopted(row.pair, side, created.ref))
-    if not work.context.kind(row.pair.kind).key_released(adopted.now):
+    if not work.context.kind(row.pair.kind).key_released(adopted.current):
         adopted_row.pair.hold = Hold.DUPLICATE  # until either record releases the shared natural key
-    adopted_row.seen[side.value] = row.seen.get(side.value, work.now)
+    adopted_row.observed_at[side.value] = row.observed_at.get(side.value, work.now)
     work.bind(row.pair.kind, side, adopted.ref, adopted_row.pair.id)
     work.index_patient(adopted_row, row.patient_index)
     replan(work, adopted_row)
@@ -78,7 +78,7 @@ def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> boo
 
 def _by_origin(work: UnitOfWork, observation: Observation) -> PairRow | None:
     """Return the pair that created this record according to its origin ID, or None if there is none."""
-    origin = work.context.cipher.marked(observation.origin)
+    origin = work.context.cipher.parse_origin_id(observation.origin)
     if origin is None:
         return None
     work.load([origin[0]])
@@ -190,9 +190,13 @@ def follow_moved_visit(
         work.bind(observation.kind, observation.side, successor, row.pair.id)
         _vacate(row.pair, observation.side, successor)
         state = row.pair.side(observation.side)
-        state.presence, state.now, state.doc = Presence.HERE, None, None  # exists, but has not been read yet
+        state.presence, state.current, state.doc = (
+            Presence.HERE,
+            None,
+            None,
+        )  # exists, but has not been read yet
     elif _is_empty(row.pair) or merge_halves(
-        work, row, work.rows[successor_pair_id], but=observation.side
+        work, row, work.rows[successor_pair_id], except_side=observation.side
     ):  # the successor was ingested first
         work.bind(observation.kind, observation.side, observation.ref, successor_pair_id)
         state = row.pair.side(observation.side)
@@ -201,7 +205,7 @@ def follow_moved_visit(
     else:
         return False
     if key is not None:
-        work.former_key(row.pair.kind, key, successor_pair_id)
+        work.add_previous_key(row.pair.kind, key, successor_pair_id)
     replan(work, row)
     if key is not None:  # a successor with the same key, such as a merged patient, is not a duplicate now
         release_key_duplicates(work, row.pair.kind, key)
@@ -274,7 +278,7 @@ def _is_number_of_other_policy(work: UnitOfWork, record: MappedObservation, read
     )
     if row is None or reading.problems:
         return False
-    stored_fields = row.pair.side(observation.side).now
+    stored_fields = row.pair.side(observation.side).current
     return stored_fields is not None and not patient.is_other_person(stored_fields, reading.fields)
 
 
@@ -299,20 +303,20 @@ def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, readin
     a new booking, so the records match and disagree. A visit that this system rejected never existed in it.
     """
     other = pair.side(observation.side.other)
-    if other.now is None:
+    if other.current is None:
         return True
-    ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.now)
+    ended_here, ended_there = kind.key_released(reading.fields), kind.key_released(other.current)
     rejected_here, rejected_there = (
-        is_rejected_record(kind, fields) for fields in (reading.fields, other.now)
+        is_rejected_record(kind, fields) for fields in (reading.fields, other.current)
     )
     if rejected_here != rejected_there:
         # Without a record on this side, only the write-back of a rejection can have set a baseline.
-        written_back = rejected_there and other.settled is not None
+        written_back = rejected_there and other.baseline is not None
         if (ended_here and ended_there) or (written_back and pair.side(observation.side).ref is None):
             return False
     if ended_here == ended_there:
         return True
-    if not kind.has_initial_status(other.now if ended_here else reading.fields):
+    if not kind.has_initial_status(other.current if ended_here else reading.fields):
         return True
     if observation.stamp is None or other.stamp is None:
         return False

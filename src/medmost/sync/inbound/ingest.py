@@ -57,8 +57,8 @@ T = TypeVar("T")
 class IngestResult(NamedTuple):
     """The number of observations that contained new data, and the sides that now have deliveries due."""
 
-    number: int
-    owed: frozenset[Side] = frozenset()
+    new_count: int
+    due_sides: frozenset[Side] = frozenset()
 
 
 def sample(unchanged: Sequence[T]) -> Sequence[T]:
@@ -74,18 +74,18 @@ def delivery_topics(sides: Iterable[Side]) -> list[str]:
 def ingest_mapped(
     tx: Transaction,
     context: Context,
-    seen: Sequence[MappedObservation],
+    records: Sequence[MappedObservation],
     *,
-    act: str,
+    action: str,
     correlation: str = "",
 ) -> IngestResult:
-    """Ingest the already mapped observations in `seen` in one transaction.
+    """Ingest the already mapped observations in `records` in one transaction.
 
-    `act` is the action that produced the observations. It is recorded in the journal.
+    `action` is the action that produced the observations. It is recorded in the journal.
     """
-    context.refresh_indexes(seen)
-    work = UnitOfWork(tx, context, act, correlation, late=act in (WEBHOOK, READ))
-    return _ingest(work, seen, _may_be_new(work, [record.observation for record in seen]), len(seen))
+    context.refresh_indexes(records)
+    work = UnitOfWork(tx, context, action, correlation, may_be_outdated=action in (WEBHOOK, READ))
+    return _ingest(work, records, _may_be_new(work, [record.observation for record in records]), len(records))
 
 
 def ingest_list_page(
@@ -93,7 +93,7 @@ def ingest_list_page(
     context: Context,
     page: Sequence[Observation],
     *,
-    act: str,
+    action: str,
     correlation: str = "",
     cursor: tuple[str, str, dict[str, Any]] | None = None,
     mapped: dict[int, MappedObservation] | None = None,
@@ -111,7 +111,7 @@ def ingest_list_page(
         unchanged: The number of unchanged records that were left out of the page, by side and kind. These
             records are only counted.
     """
-    work = UnitOfWork(tx, context, act, correlation)
+    work = UnitOfWork(tx, context, action, correlation)
     maybe_new = _may_be_new(work, page)
     if cursor is not None:
         cursors.move_cursor(tx, *cursor)
@@ -151,7 +151,7 @@ def _ingest(
     if changed_count:
         release_children(work)
         match_changed_policies(work)
-    return IngestResult(changed_count, frozenset(work.owed))
+    return IngestResult(changed_count, frozenset(work.due_sides))
 
 
 def _mark_unknown_keys(work: UnitOfWork, records: Sequence[MappedObservation]) -> None:
@@ -172,7 +172,7 @@ def _pair_id(work: UnitOfWork, observation: Observation) -> int | None:
 def _ingest_with_correlation(work: UnitOfWork, record: MappedObservation, correlation: str) -> bool:
     """Ingest one observation under its own correlation ID, which its deliveries inherit."""
     work.correlation = record.correlation or correlation
-    if work.act != REPAIR and is_new_record(work, record):
+    if work.action != REPAIR and is_new_record(work, record):
         ingest_new_record(work, record)
         return True
     return ingest_record(work, record)
@@ -184,7 +184,7 @@ def _may_be_new(work: UnitOfWork, page: Sequence[Observation]) -> list[bool]:
     Every polling cycle reads some records again. Most of them are in sync and have the stored version, so
     they can be skipped.
     """
-    if work.act == REPAIR:
+    if work.action == REPAIR:
         return [True] * len(page)
     versions: defaultdict[tuple[Side, str], ListedVersions] = defaultdict(ListedVersions)
     for observation in page:
@@ -239,7 +239,7 @@ def _map(
         records = context.map_page([page[index] for index in unmapped], indexed=indexed)
         mapped.update(zip(unmapped, records, strict=True))
 
-    schema_stable = not unchanged or context.watch.calm((page[0].side, page[0].kind))
+    schema_stable = not unchanged or context.schema_watch.is_stable((page[0].side, page[0].kind))
     sampled = sample(unchanged) if schema_stable else unchanged
     candidates = [index for index, new in enumerate(maybe_new) if new]
     map_indexes(candidates, indexed=True)
@@ -257,7 +257,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     """
     observation = record.observation
     work.count(observation.side, observation.kind, "detected")
-    reconcile_history(work, record, repairing=work.act == REPAIR)
+    reconcile_history(work, record, repairing=work.action == REPAIR)
     row = find_or_create_pair(work, record)
     # No pair was found or created. The record is an outdated version of a deleted record, a duplicate that
     # needs manual review, or a record of an erased patient.
@@ -280,10 +280,10 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     # their stored values.
     schema_drift.check_schema_after_write(work, row, record)
     apply_field_holds(work.context, record, row)
-    row.pair.asked = row.pair.asked or record.asked
+    row.pair.requested = row.pair.requested or record.requested
     readable = authorize(work, record.patient_index or row.patient_index, row.pair).consented
     is_newer = observation.version > state.version
-    if work.act == REPAIR:
+    if work.action == REPAIR:
         reset_if_content_changed(row.pair, record)
     other_patient = patient.refers_to_other_patient(work, row, record)
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
@@ -291,7 +291,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     if not is_newer and not mixed_up and not _needs_reprocessing(state, record.reading, readable):
         if (
             observation.version < state.version
-            and not work.late
+            and not work.may_be_outdated
             and _observed_before_cycle(work, row, observation)
         ):
             # The version is older than the one stored before this polling cycle started. The system has been
@@ -332,7 +332,7 @@ def _store_version(
     if row.patient_index is None:
         work.index_patient(row, record.patient_index)
     old_fields, old_presence, pending_write, was_known = (
-        state.now,
+        state.current,
         state.presence,
         state.sent,
         state.version >= 0,
@@ -342,12 +342,12 @@ def _store_version(
         kind,
         observation,
         record.reading if readable else None,
-        flying=work.is_in_flight(row.pair.id, observation.side),
+        in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)
-    row.seen[observation.side.value] = work.now
+    row.observed_at[observation.side.value] = work.now
     if row.key_index is None:
         work.index_key(row, record.key_index, live=not row.pair.hold)
     if record.reading is not None and kind.key_released(record.reading.fields):
@@ -364,7 +364,7 @@ def _store_version(
 
 def _observed_before_cycle(work: UnitOfWork, row: PairRow, observation: Observation) -> bool:
     """Return whether the record was last observed before the current polling cycle started."""
-    return row.seen.get(observation.side.value, work.now) < work.cycle_started_at(
+    return row.observed_at.get(observation.side.value, work.now) < work.cycle_started_at(
         observation.side, observation.kind
     )
 
@@ -389,11 +389,11 @@ def _count_update(
 ) -> None:
     """Count an external update to a known record, at most once per polling cycle."""
     state = row.pair.side(observation.side)
-    if old_fields is not None and state.settled is not None and state.now != old_fields:
+    if old_fields is not None and state.baseline is not None and state.current != old_fields:
         work.count_for_brakes(
             observation.side,
             observation.kind,
-            change=row.seen.get(observation.side.value, 0.0)
+            change=row.observed_at.get(observation.side.value, 0.0)
             < work.cycle_started_at(observation.side, observation.kind),
         )
 

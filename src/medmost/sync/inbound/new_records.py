@@ -26,7 +26,7 @@ def is_new_record(work: UnitOfWork, record: MappedObservation) -> bool:
         and work.is_unknown(observation.kind, observation.side, observation.ref, record.key_index)
         and record.moved_from is None
         and record.moved_to is None
-        and context.cipher.marked(observation.origin) is None
+        and context.cipher.parse_origin_id(observation.origin) is None
         and not context.cipher.has_erasures
     )
 
@@ -37,13 +37,13 @@ def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     assert reading is not None  # guaranteed by `is_new_record`
     kind = work.context.kind(observation.kind)
     row = work.new_pair(observation.kind)
-    row.pair.side(observation.side).ref, row.pair.asked = observation.ref, record.asked
+    row.pair.side(observation.side).ref, row.pair.requested = observation.ref, record.requested
     work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
     work.index_patient(row, record.patient_index)
     work.index_key(row, record.key_index, live=not kind.key_released(reading.fields))
     readable = authorize(work, record.patient_index, row.pair).consented
     apply_version(row.pair, kind, observation, reading if readable else None)
-    row.seen[observation.side.value] = work.now
+    row.observed_at[observation.side.value] = work.now
     plan_new_pair(work, row, kind, observation.side, readable=readable)
     compare.record_entry(work, row, observation, None, Presence.NEVER)
     work.count(observation.side, observation.kind, "detected")

@@ -64,9 +64,9 @@ def _is_too_old(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether a record without a pair is past its end of life and cannot belong to any pair."""
     kind, side = record.observation.kind, record.observation.side
     assert record.reading is not None
-    if record.asked or not work.context.is_past(kind, record.reading.fields, work.now):
+    if record.requested or not work.context.is_past(kind, record.reading.fields, work.now):
         return False
-    origin = work.context.cipher.marked(record.observation.origin)
+    origin = work.context.cipher.parse_origin_id(record.observation.origin)
     return not (
         (origin is not None and origin[0] in work.rows)
         or work.with_key(kind, record.key_index)
@@ -97,4 +97,4 @@ def _restore_pairs(work: UnitOfWork, kind: str, side: Side, records: Sequence[Ma
         work.bind(kind, side, ref, row.pair.id)
         work.bind(kind, side.other, other_ref, row.pair.id)
         horizon.delete_counterparts(work.tx, kind, {side: pruned_ref, side.other: other_ref})
-        work.context.watch.to_read.add(side.other)
+        work.context.schema_watch.to_read.add(side.other)

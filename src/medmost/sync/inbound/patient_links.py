@@ -75,7 +75,7 @@ async def read_backlog(
 ) -> int:
     """Read the records that accumulated before the link. They are then delivered like other changes."""
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
-    count = sum([await pollers[side].backlog(refs[side]) for side in Side])
+    count = sum([await pollers[side].read_records(refs[side]) for side in Side])
     if context.cipher.has_erasures:
         count += sum([await _read_erased_records(context, database, pollers[side], set()) for side in Side])
     return count
@@ -93,7 +93,7 @@ async def _read_erased_records(
     refs = [ref for ref in pending if ref not in requested]
     if refs:
         requested.update(refs)
-        await poller.backlog(refs)
+        await poller.read_records(refs)
         await database.write(lambda tx: erased_records.finish_reads(tx, side, refs))
         requested.difference_update(refs)  # they are read again only if they are requested again
     return len(refs)
@@ -130,7 +130,7 @@ async def read_pending_records(
     requested = set() if requested is None else requested
     pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
     requested.update(*pending.values())
-    backlog_count = sum([await poller.backlog(pending[side]) for side, poller in pollers.items()])
+    backlog_count = sum([await poller.read_records(pending[side]) for side, poller in pollers.items()])
     if context.cipher.has_erasures:
         for poller in pollers.values():
             backlog_count += await _read_erased_records(context, database, poller, requested)
@@ -164,33 +164,32 @@ async def read_probe_records(context: Context, database: Database, poller: Polle
     other records that had the field distinguishes the two cases. The responses are checked like any other
     page (`sync.guards.schema_drift`).
     """
-    side, watch = poller.side, context.watch
-    questions = {question: refs for question, refs in watch.sample_requests.items() if question[0] is side}
+    side, watch = poller.side, context.schema_watch
+    questions = {probe: refs for probe, refs in watch.sample_requests.items() if probe[0] is side}
     if not questions:
         return 0
     probe_refs = {
-        question: refs
-        or await database.read(lambda tx, question=question: find_refs_with_field(tx, context, question))  # type: ignore[misc]  # lambda defaults are untyped
-        for question, refs in questions.items()
+        probe: refs or await database.read(lambda tx, probe=probe: find_refs_with_field(tx, context, probe))  # type: ignore[misc]  # lambda defaults are untyped
+        for probe, refs in questions.items()
     }
-    to_read = sorted({(question[1], ref) for question, refs in probe_refs.items() for ref in refs})
-    await poller.backlog(to_read)
-    for question, refs in probe_refs.items():
-        watch.sample_requests.pop(question, None)
+    to_read = sorted({(probe[1], ref) for probe, refs in probe_refs.items() for ref in refs})
+    await poller.read_records(to_read)
+    for probe, refs in probe_refs.items():
+        watch.sample_requests.pop(probe, None)
         if not refs:  # no other record has the field, so assume that a user cleared it
-            await database.write(lambda tx, question=question: _accept_cleared_field(tx, context, question))  # type: ignore[misc]  # as above
+            await database.write(lambda tx, probe=probe: _accept_cleared_field(tx, context, probe))  # type: ignore[misc]  # as above
     return len(to_read)
 
 
-def find_refs_with_field(tx: Transaction, context: Context, question: FieldProbe) -> frozenset[str]:
+def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -> frozenset[str]:
     """Return the IDs of a few records that had the field when last read and are not suspect themselves."""
-    side, kind, field = question
-    suspect_refs, refs, after = context.watch.doubts.get(question, set()), set[str](), 0
+    side, kind, field = probe
+    suspect_refs, refs, after = context.schema_watch.suspect_refs.get(probe, set()), set[str](), 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
         ids = pairs.ids_in_states(tx, [kind], [PairState.LEVEL], PROBE_SCAN_BATCH_SIZE, after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():
             state = row.pair.side(side)
-            if state.ref and state.ref not in suspect_refs and (state.now or {}).get(field) is not None:
+            if state.ref and state.ref not in suspect_refs and (state.current or {}).get(field) is not None:
                 refs.add(state.ref)
         if len(refs) >= PROBE_COUNT or len(ids) < PROBE_SCAN_BATCH_SIZE:
             break
@@ -198,9 +197,9 @@ def find_refs_with_field(tx: Transaction, context: Context, question: FieldProbe
     return frozenset(sorted(refs)[:PROBE_COUNT])
 
 
-def _accept_cleared_field(tx: Transaction, context: Context, question: FieldProbe) -> None:
-    side, kind, field = question
+def _accept_cleared_field(tx: Transaction, context: Context, probe: FieldProbe) -> None:
+    side, kind, field = probe
     work = UnitOfWork(tx, context, "drift.believed")
-    context.watch.lacking.pop(question, None)
+    context.schema_watch.missing_refs.pop(probe, None)
     missing_fields.accept_missing(work, (side, kind), field)
     work.commit()

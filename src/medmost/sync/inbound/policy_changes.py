@@ -45,7 +45,7 @@ def match_changed_policies(work: UnitOfWork) -> None:
     changed = [work.rows[id_] for id_ in sorted(work.dirty)]
     policies = [row for row in changed if row.pair.kind == POLICY]
     if policies and links.any_active(work.tx):
-        work.owed |= compare_policies(work.tx, work.context, policies).owed
+        work.due_sides |= compare_policies(work.tx, work.context, policies).due_sides
 
 
 def compare_policies(tx: Transaction, context: Context, policies: Iterable[PairRow]) -> UnitOfWork:
@@ -144,7 +144,7 @@ def _verdict(row: PairRow, other: PairRow) -> IdentityVerdict:
 
 def _last_known_fields(row: PairRow) -> Fields | None:
     """Return the policy's current fields, or its baseline if it was deleted."""
-    return identifying_fields(row.pair) or row.pair.emias.settled or row.pair.gosuslugi.settled
+    return identifying_fields(row.pair) or row.pair.emias.baseline or row.pair.gosuslugi.baseline
 
 
 def ended(row: PairRow) -> bool:
@@ -171,7 +171,7 @@ def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
     for id_ in ids:
         if work.rows[id_].state == PairState.NO_CONSENT:
             replan(work, work.rows[id_])
-    work.context.watch.to_read.update(BOTH)
+    work.context.schema_watch.to_read.update(BOTH)
     return [link.id for link in links.of_patients(work.tx, work.context.cipher, group)]
 
 
@@ -283,7 +283,7 @@ def extend_confirmed_link(
         or _decided(work, row, linked_row)
     ):
         return None
-    holder, linked_holder = (person_of(policy.pair.emias.now or {}) for policy in (row, linked_row))
+    holder, linked_holder = (person_of(policy.pair.emias.current or {}) for policy in (row, linked_row))
     same_identity = (holder.snils, holder.birth_date) == (linked_holder.snils, linked_holder.birth_date)
     if not same_identity or holder.snils is None or holder.birth_date is None:
         return None

@@ -75,7 +75,7 @@ class PollResult(msgspec.Struct):
     live: int = 0  # records read that are not tombstones
     new: int = 0
     error: MedmostError | None = None
-    handed_over: bool = False  # another process holds the lease and reads the remaining pages
+    lease_lost: bool = False  # another process holds the lease and reads the remaining pages
 
 
 class Poller:
@@ -84,32 +84,32 @@ class Poller:
     def __init__(self, context: Context, database: Database, system: System, wakeup: Wakeup) -> None:
         self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
         self.side: Side = system.side
-        self.resting = ReadBackoff(context)
+        self.read_backoff = ReadBackoff(context)
 
     async def poll_once(
         self,
         kind: str,
-        how: Literal["changes", "everything"] = "changes",
-        leads: Leadership = ALWAYS,
-        told: ProgressCallback = lambda _, __: None,
+        mode: Literal["changes", "everything"] = "changes",
+        leadership: Leadership = ALWAYS,
+        on_progress: ProgressCallback = lambda _, __: None,
     ) -> PollResult:
-        """Read the changes to one kind since the last polling cycle, and call `told` after each page.
+        """Read the changes to one kind since the last polling cycle, and call `on_progress` after each page.
 
         If the system returns an error or another process acquires the lease, only this cycle ends. The cursor
         remains after the last committed page, and the next cycle resumes from there.
         """
         result = PollResult()
         try:
-            await self._run_cycle(kind, how, leads, result, told)
+            await self._run_cycle(kind, mode, leadership, result, on_progress)
         except Unusable:  # the local database rejects writes, so no polling can continue
             raise
         except PollLeaseLost:
-            result.handed_over = True
+            result.lease_lost = True
         except Exception as error:
             result.error = failures.contained(error, "polling failed", system=self.side.value, kind=kind)
         return result
 
-    async def poll_to_end(self, kind: str, told: ProgressCallback = lambda _, __: None) -> PollResult:
+    async def poll_to_end(self, kind: str, on_progress: ProgressCallback = lambda _, __: None) -> PollResult:
         """Repeat polling cycles until the end of the list is reached, even if the system is rate limited.
 
         Committed pages are retained between attempts. A prolonged outage or a non-transient error ends the
@@ -118,13 +118,15 @@ class Poller:
         total, failures = PollResult(), 0
         while True:
             previously_read = total.read
-            result = await self.poll_once(kind, told=partial(_report_cumulative, told, previously_read))
+            result = await self.poll_once(
+                kind, on_progress=partial(_report_cumulative, on_progress, previously_read)
+            )
             total.read, total.live, total.new = (
                 previously_read + result.read,
                 total.live + result.live,
                 total.new + result.new,
             )
-            total.error, total.handed_over = result.error, result.handed_over
+            total.error, total.lease_lost = result.error, result.lease_lost
             failures = 1 if result.read else failures + 1
             delay_seconds = _retry_delay(result.error, failures)
             if delay_seconds is None:
@@ -134,42 +136,44 @@ class Poller:
     async def _run_cycle(
         self,
         kind: str,
-        how: Literal["changes", "everything"],
-        leads: Leadership,
+        mode: Literal["changes", "everything"],
+        leadership: Leadership,
         result: PollResult,
         on_progress: ProgressCallback,
     ) -> None:
         side, now = self.side.value, self.context.clock.now
-        await self._write(leads, lambda tx: cursors.start_cycle(tx, side, kind, now()))
+        await self._write(leadership, lambda tx: cursors.start_cycle(tx, side, kind, now()))
         position = await self.database.read(lambda tx: cursors.cursor(tx, side, kind))
-        full_read = how == "everything" or position is None
+        full_read = mode == "everything" or position is None
         known = (
             await self.database.read(partial(count_at_side, side=self.side, kind=kind)) if full_read else None
         )
         correlation = self.context.new_correlation_id()
-        pages = self.system.changes(kind, position) if how == "changes" else self.system.everything(kind)
+        pages = self.system.changes(kind, position) if mode == "changes" else self.system.everything(kind)
         with headers_only_for(self._unchanged):
             await self._ingest_pages(
                 kind,
                 pages,
                 result,
-                f"poll.{how}",
+                f"poll.{mode}",
                 correlation,
-                save_cursor=how == "changes",
-                leads=leads,
+                save_cursor=mode == "changes",
+                leadership=leadership,
                 on_progress=on_progress,
             )
-        if await self._write(leads, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)):
+        if await self._write(
+            leadership, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)
+        ):
             self.wakeup.notify(*delivery_topics([self.side]))
 
-    async def _write(self, leads: Leadership, work: Work[T]) -> T:
+    async def _write(self, leadership: Leadership, work: Work[T]) -> T:
         """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.
 
         The lease is checked inside the same transaction.
         """
 
         def write_as_leader(tx: Transaction) -> T:
-            if not leads.holds(tx):
+            if not leadership.holds(tx):
                 raise PollLeaseLost
             return work(tx)
 
@@ -194,40 +198,42 @@ class Poller:
         kind: str,
         pages: AsyncIterator[Page],
         result: PollResult,
-        act: str,
+        action: str,
         correlation: str,
         *,
         save_cursor: bool,
-        leads: Leadership,
+        leadership: Leadership,
         on_progress: ProgressCallback,
     ) -> None:
-        ingest = partial(ingest_list_page, context=self.context, act=act, correlation=correlation)
+        ingest = partial(ingest_list_page, context=self.context, action=action, correlation=correlation)
         empty_pages = EmptyPages(self.side)
 
         async def ingest_part(observations: Sequence[Observation]) -> IngestResult:
-            return await self._write(leads, partial(ingest, page=observations))
+            return await self._write(leadership, partial(ingest, page=observations))
 
         async for page in pages:
-            if not await leads.is_leader():
+            if not await leadership.is_leader():
                 raise PollLeaseLost
             cursor = (self.side.value, kind, dict(page.cursor)) if save_cursor else None
             commit = partial(ingest, unchanged={(self.side, kind): page.unchanged}, cursor=cursor)
             try:
-                ingested = await self._write(leads, partial(commit, page=page.observations, mapped={}))
+                ingested = await self._write(leadership, partial(commit, page=page.observations, mapped={}))
             except (MedmostError, PollLeaseLost):
                 raise
             except Exception:  # find the records that fail, and move the cursor after all others are stored
                 isolated = IsolatedIngest(ingest_part, (MedmostError, PollLeaseLost))
                 ingested = await isolated.ingest(page.observations)
                 if isolated.skipped:
-                    await self._write(leads, lambda tx: cursors.mark_unknown_keys(tx, self.side.value, kind))
-                await self._write(leads, partial(commit, page=()))
+                    await self._write(
+                        leadership, lambda tx: cursors.mark_unknown_keys(tx, self.side.value, kind)
+                    )
+                await self._write(leadership, partial(commit, page=()))
                 result.error = result.error or isolated.error()
             result.read += page.unchanged + len(page.observations)
             result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
-            result.new += ingested.number
+            result.new += ingested.new_count
             on_progress(result.read, page.total)
-            self.wakeup.notify(*delivery_topics(ingested.owed))
+            self.wakeup.notify(*delivery_topics(ingested.due_sides))
             empty_pages.count(page.unchanged + len(page.observations))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
@@ -236,7 +242,7 @@ class Poller:
         A sample is still read, and no record is skipped while a field of the kind is held or suspect. The
         reason is that a schema change first appears in unchanged records (rule: held-field).
         """
-        if not self.context.watch.calm((self.side, kind)):
+        if not self.context.schema_watch.is_stable((self.side, kind)):
             return set()
         query = partial(record_refs.unchanged_refs, kind=kind, side=self.side.value, versions=versions)
         # With SQLite, use the write connection because its page cache is still valid. A read connection has
@@ -245,7 +251,7 @@ class Poller:
         in_sync = await run_query(query)
         return in_sync.difference(sample([ref for ref in versions if ref in in_sync]))
 
-    async def backlog(self, refs: list[tuple[str, str]]) -> int:
+    async def read_records(self, refs: list[tuple[str, str]]) -> int:
         """Read individual records, such as those of a newly linked patient, and ingest them in batches.
 
         `refs` contains kinds and record IDs. A failed read does not block the other records, because a small
@@ -262,14 +268,14 @@ class Poller:
             observations = [response for response in responses if isinstance(response, Observation)]
             isolated = IsolatedIngest(self._ingest_read)
             ingested = await isolated.ingest(observations)
-            new_count += ingested.number
-            self.wakeup.notify(*delivery_topics(ingested.owed))
+            new_count += ingested.new_count
+            self.wakeup.notify(*delivery_topics(ingested.due_sides))
             errors = {
                 ref: response
                 for ref, response in zip(batch, responses, strict=True)
                 if isinstance(response, BaseException)
             }
-            self.resting.after(batch, {*errors, *isolated.skipped})
+            self.read_backoff.record_results(batch, {*errors, *isolated.skipped})
             first_error = first_error or next(iter(errors.values()), None)
             if len(errors) == len(batch):  # every read failed, so the system itself is probably down
                 break
@@ -279,7 +285,9 @@ class Poller:
 
     async def _ingest_read(self, observations: Sequence[Observation]) -> IngestResult:
         records = [self.context.map_observation(observation) for observation in observations]
-        return await self.database.write(partial(ingest_mapped, context=self.context, seen=records, act=READ))
+        return await self.database.write(
+            partial(ingest_mapped, context=self.context, records=records, action=READ)
+        )
 
     async def _read(self, kind: str, ref: str, semaphore: asyncio.Semaphore) -> Observation | None:
         async with semaphore:
@@ -310,7 +318,7 @@ class ReadBackoff:
         self._context = context
         self._backoffs: dict[Ref, tuple[int, float]] = {}  # consecutive failures, retry timestamp
 
-    def after(self, requested: Collection[Ref], failed: Collection[Ref]) -> None:
+    def record_results(self, requested: Collection[Ref], failed: Collection[Ref]) -> None:
         """Start or extend the backoff of the failed records, and reset it for the other requested records."""
         now = self._context.clock.now()
         for ref in requested:
@@ -319,7 +327,7 @@ class ReadBackoff:
                 delay_seconds = min(MIN_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 10), MAX_BACKOFF_SECONDS)
                 self._backoffs[ref] = failures, now + delay_seconds
 
-    def now(self) -> set[Ref]:
+    def active_refs(self) -> set[Ref]:
         """Return the records that are in backoff and must not be requested yet."""
         now = self._context.clock.now()
         return {ref for ref, (_, until) in self._backoffs.items() if now < until <= now + MAX_BACKOFF_SECONDS}

@@ -68,8 +68,10 @@ async def read_legacy_quarantined(context: Context, database: Database, poller: 
         return ids, [(kind, ref) for side, kind, ref in refs_of(tx, context, ids) if side is poller.side]
 
     ids, refs = await database.read(next_batch)
-    in_backoff = poller.resting.now()  # skip records in backoff so that they do not block the batch
-    await poller.backlog([ref for ref in refs if ref not in in_backoff])
+    in_backoff = (
+        poller.read_backoff.active_refs()
+    )  # skip records in backoff so that they do not block the batch
+    await poller.read_records([ref for ref in refs if ref not in in_backoff])
 
     def save_progress(tx: Transaction) -> None:
         _release_deleted(tx, context, ids)
@@ -86,25 +88,30 @@ def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> N
     for row in list(work.rows.values()):
         for side in BOTH:
             if row.pair.hold == Hold.QUARANTINED and row.pair.side(side).presence == Presence.GONE:
-                end_quarantine(row.pair, side, known=row.pair.side(side).settled is not None)
+                end_quarantine(row.pair, side, known=row.pair.side(side).baseline is not None)
                 replan(work, row)
     work.commit()
 
 
 # ---------------------------------------------------------------- repair requested by an operator
 def release_corrected(
-    tx: Transaction, context: Context, ids: Sequence[int], seen: Sequence[MappedObservation], correlation: str
+    tx: Transaction,
+    context: Context,
+    ids: Sequence[int],
+    records: Sequence[MappedObservation],
+    correlation: str,
 ) -> int:
     """Ingest new reads of these quarantined pairs, and return the number of pairs released.
 
     A corrected record moves to the correct patient. A pair is released if all its records have the expected
     patient again. Only an operator can decide who holds a policy (`medmost pairs release`).
     """
-    ingest_mapped(tx, context, seen, act=REPAIR, correlation=correlation)
+    ingest_mapped(tx, context, records, action=REPAIR, correlation=correlation)
     work = UnitOfWork(tx, context, REPAIR, correlation)
     work.load(ids)
     by_key = {
-        (record.observation.side, record.observation.kind, record.observation.ref): record for record in seen
+        (record.observation.side, record.observation.kind, record.observation.ref): record
+        for record in records
     }
     for row in list(work.rows.values()):
         reads = [by_key.get(record_key) for record_key in _record_keys(row)]

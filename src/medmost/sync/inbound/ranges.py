@@ -23,8 +23,8 @@ class RangePoller(Poller):
     async def _run_cycle(
         self,
         kind: str,
-        how: Literal["changes", "everything"],
-        leads: Leadership,
+        mode: Literal["changes", "everything"],
+        leadership: Leadership,
         result: PollResult,
         on_progress: ProgressCallback,
     ) -> None:
@@ -32,9 +32,9 @@ class RangePoller(Poller):
             kind,
             self._pages(),
             result,
-            f"poll.{how}",
+            f"poll.{mode}",
             self.context.new_correlation_id(),
             save_cursor=False,
-            leads=leads,
+            leadership=leadership,
             on_progress=on_progress,
         )

@@ -30,8 +30,8 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     different identifying fields. If the two records of a pair never belonged to the same patient, an operator
     must decide which is correct.
 
-    If an operator has reviewed and released the record (`record.vouched`), fields other than the patient may
-    have been corrected too, and two records may have been swapped.
+    If an operator has reviewed and released the record (`record.identity_confirmed`), fields other than the
+    patient may have been corrected too, and two records may have been swapped.
     """
     observation, kind, state = (
         record.observation,
@@ -49,11 +49,11 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         for candidate in work.with_key(observation.kind, record.key_index)
         if candidate is not row and _may_own_body(candidate, observation.side, ended=ended)
     ]
-    if any(candidate.pair.hold != Hold.QUARANTINED or not record.vouched for candidate in rivals):
+    if any(candidate.pair.hold != Hold.QUARANTINED or not record.identity_confirmed for candidate in rivals):
         return False
     if state.version < 0:
         # medmost created the record for the previous patient, and it was corrected afterward.
-        origin = work.context.cipher.marked(observation.origin)
+        origin = work.context.cipher.parse_origin_id(observation.origin)
         created_by_pair = origin is not None and origin[0] == row.pair.id
         # The system moved the record and corrected it before medmost read it. It references the pair's
         # previous record.
@@ -64,16 +64,16 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
         return (
             created_by_pair
             or moved
-            or record.vouched
+            or record.identity_confirmed
             or row.pair.side(observation.side.other).presence == Presence.NEVER
         )
-    if record.vouched:
+    if record.identity_confirmed:
         return True
     if observation.version <= state.version:
         return False
-    if state.now is None:  # for an unlinked patient, only the blind index of the key is stored
+    if state.current is None:  # for an unlinked patient, only the blind index of the key is stored
         return kind.patient in kind.key or row.key_index == record.key_index
-    return same_key_except_patient(kind, state.now, record.reading.fields)
+    return same_key_except_patient(kind, state.current, record.reading.fields)
 
 
 def _may_own_body(other: PairRow, side: Side, *, ended: bool) -> bool:
@@ -95,11 +95,11 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     observation, pair = record.observation, row.pair
     kind, old_fields, other = (
         work.context.kind(observation.kind),
-        pair.side(observation.side).now,
+        pair.side(observation.side).current,
         pair.side(observation.side.other),
     )
     work.emit_event("reassigned", observation.side.value, observation.kind, CORRECTED)
-    work.note("incident", f"{CORRECTED} {observation.side.value}")
+    work.add_journal_note("incident", f"{CORRECTED} {observation.side.value}")
     if other.presence == Presence.HERE:
         work.count_for_brakes(observation.side, observation.kind, delete=True)
     if kind.source is observation.side.other:
@@ -107,7 +107,9 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
         recreate_copy(pair, observation.side)
         replan(work, row)
     else:
-        detach_record(pair, observation.side, copied=work.context.cipher.marked(other.origin) is not None)
+        detach_record(
+            pair, observation.side, copied=work.context.cipher.parse_origin_id(other.origin) is not None
+        )
         replan(work, row)
         compare.record_entry(
             work, row, msgspec.structs.replace(observation, doc=None), old_fields, Presence.HERE

@@ -46,7 +46,7 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
         return
     if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
         return
-    if state.presence == Presence.GONE and work.late and not _is_current(work, row, record):
+    if state.presence == Presence.GONE and work.may_be_outdated and not _is_current(work, row, record):
         return  # one faulty response must not revive a deleted record, so the list has to confirm it
     order = compare_times(state.modified_ms, observation.modified_ms)
     different = order > 0 and _is_different_record(work, row, record)
@@ -72,12 +72,14 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
 def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: int) -> bool:
     """Return whether a version that is not newer is the record's current state and not a delayed response."""
     observation = record.observation
-    state, stored_at = row.pair.side(observation.side), row.seen.get(observation.side.value, work.now)
+    state, stored_at = row.pair.side(observation.side), row.observed_at.get(observation.side.value, work.now)
     current = record.read_at >= stored_at
     if observation.version == state.version:
-        believed = order > 0 or (order < 0 and (current or not work.late))
+        believed = order > 0 or (order < 0 and (current or not work.may_be_outdated))
         return believed and not _has_same_content(work, row, record)
-    listed = not work.late and stored_at < work.cycle_started_at(observation.side, observation.kind)
+    listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
+        observation.side, observation.kind
+    )
     return current or (order > 0 and listed)
 
 
@@ -86,15 +88,15 @@ def _has_same_content(work: UnitOfWork, row: PairRow, record: MappedObservation)
     state = row.pair.side(observation.side)
     if reading is None or state.presence != Presence.HERE:
         return False
-    if state.now is None:  # only the blind indexes are stored
+    if state.current is None:  # only the blind indexes are stored
         return (
             not state.problems
             and record.key_index == row.key_index
             and not is_for_other_patient(work, row, record)
         )
-    held = work.context.watch.held.get((observation.side, observation.kind), ())
+    held = work.context.schema_watch.held.get((observation.side, observation.kind), ())
     return not reading.problems and all(
-        value == reading.fields.get(name) for name, value in state.now.items() if name not in held
+        value == reading.fields.get(name) for name, value in state.current.items() if name not in held
     )
 
 
@@ -114,14 +116,21 @@ def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservatio
     """Return whether another patient's new record has an ID that this pair has stopped using."""
     state = row.pair.side(record.observation.side)
     later = compare_times(state.modified_ms, record.observation.modified_ms) > 0
-    return later and not work.late and record.moved_to is None and is_for_other_patient(work, row, record)
+    return (
+        later
+        and not work.may_be_outdated
+        and record.moved_to is None
+        and is_for_other_patient(work, row, record)
+    )
 
 
 def _is_current(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
     """Return whether the record was read after the pair's record on that side was last stored."""
     observation = record.observation
-    stored_at = row.seen.get(observation.side.value, work.now)
-    listed = not work.late and stored_at < work.cycle_started_at(observation.side, observation.kind)
+    stored_at = row.observed_at.get(observation.side.value, work.now)
+    listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
+        observation.side, observation.kind
+    )
     return listed or record.read_at >= stored_at
 
 
@@ -162,7 +171,7 @@ def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     if state.modified_ms == observation.modified_ms:
         if row.state == PairState.LEVEL:
             refs.backfill_modified(work.tx, row.pair.id, observation.side.value, state.modified_ms)
-    elif not work.late:
+    elif not work.may_be_outdated:
         state.stamp, state.skew_ms = observation.stamp, observation.skew_ms
         work.dirty.add(row.pair.id)
 
@@ -174,7 +183,7 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
     """
     side, kind = record.observation.side, record.observation.kind
     work.count_for_brakes(side, kind, older=True)
-    work.note("incident", f"{RESTORED} {side.value}")
+    work.add_journal_note("incident", f"{RESTORED} {side.value}")
     if not _recently_restored(work, side):
         settings.set_setting(work.tx, rescan_setting(side), str(work.now))
         cursors.rewind_system(work.tx, side.value)

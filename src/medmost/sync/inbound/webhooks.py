@@ -97,7 +97,7 @@ class Receiver:
                     return True
         return False
 
-    async def take(self, headers: Mapping[str, str], body: bytes) -> Verdict:
+    async def receive(self, headers: Mapping[str, str], body: bytes) -> Verdict:
         """Process one webhook. Invalid requests and errors produce a verdict, not an exception."""
         if not self._is_signed(dict(headers), body):
             return "bad_signature"
@@ -128,7 +128,7 @@ class Receiver:
 
     async def _ingest(self, webhook_id: str, kind: str, payload: dict[str, Any]) -> Verdict:
         webhook = _WebhookEvent(webhook_id, kind, payload)
-        verdict = await self._batcher.one(webhook)
+        verdict = await self._batcher.submit(webhook)
         if verdict is not None:
             return verdict
         observation = await self.system.read(kind, webhook.ref)
@@ -139,7 +139,7 @@ class Receiver:
             return "later"
         predecessors = await self._read_predecessors(kind, observation)
         return (
-            await self._batcher.one(
+            await self._batcher.submit(
                 webhook._replace(fetched=True, observation=observation, predecessors=predecessors)
             )
             or "later"
@@ -176,16 +176,18 @@ class Receiver:
 
         async def ingest(observations: Sequence[Observation]) -> IngestResult:
             records = [self.context.map_observation(observation) for observation in observations]
-            return await self.database.write(lambda tx: ingest_mapped(tx, self.context, records, act=WEBHOOK))
+            return await self.database.write(
+                lambda tx: ingest_mapped(tx, self.context, records, action=WEBHOOK)
+            )
 
         isolated = IsolatedIngest(ingest)
         ingested = await isolated.ingest([*webhook.predecessors, *filter(None, [webhook.observation])])
-        self.wakeup.notify(*delivery_topics(ingested.owed))
+        self.wakeup.notify(*delivery_topics(ingested.due_sides))
         return ["later" if isolated.skipped else "accepted"]
 
     async def _commit(self, webhooks: Sequence[_WebhookEvent]) -> list[Verdict | None]:
         verdicts, ingested = await self.database.write(lambda tx: self._ingest_batch(tx, webhooks))
-        self.wakeup.notify(*delivery_topics(ingested.owed))
+        self.wakeup.notify(*delivery_topics(ingested.due_sides))
         return verdicts
 
     def _ingest_batch(
@@ -216,7 +218,7 @@ class Receiver:
             for observation in observations
             if observation is not None
         ]
-        ingested = ingest_mapped(tx, self.context, page, act=WEBHOOK) if page else IngestResult(0)
+        ingested = ingest_mapped(tx, self.context, page, action=WEBHOOK) if page else IngestResult(0)
         return [
             ("accepted" if webhook.id in new_ids else "duplicate") if webhook else None for webhook in ready
         ], ingested
@@ -265,8 +267,8 @@ def _load_known(tx: Transaction, side: str, webhooks: Sequence[_WebhookEvent]) -
     return [
         _Known(
             webhook.id in processed_ids,
-            record is not None and record.followed,
-            record.level if record else None,
+            record is not None and record.tracked,
+            record.synced_version if record else None,
         )
         for webhook, record in zip(webhooks, records, strict=True)
     ]
@@ -290,7 +292,7 @@ class Batcher(Generic[Call, Result]):
         self._pending: list[tuple[Call, asyncio.Future[Result]]] = []
         self._task: asyncio.Task[None] | None = None
 
-    async def one(self, call: Call) -> Result:
+    async def submit(self, call: Call) -> Result:
         """Process this call in a batch with the other pending calls, and return its result."""
         if self._busy:
             future: asyncio.Future[Result] = asyncio.get_running_loop().create_future()

@@ -40,7 +40,7 @@ class PendingBatch(msgspec.Struct):
     """An unacknowledged batch of messages and the pair IDs in it that are still unprocessed."""
 
     batch: Batch
-    left: list[int]
+    remaining: list[int]
 
 
 class ClaimFilter(msgspec.Struct, frozen=True):
@@ -52,13 +52,14 @@ class ClaimFilter(msgspec.Struct, frozen=True):
 class BrokerFeed:
     """A broker consumer that supplies references to the delivery loop of one side.
 
-    `run` reads from the broker. The delivery loop calls `wanted` before each claim and `looked` after it.
+    `run` reads from the broker. The delivery loop calls `next_filter` before each claim and
+    `acknowledge_claimed` after it.
     """
 
     def __init__(self, context: Context, queue: Queue, side: Side, wakeup: Wakeup) -> None:
         self._context, self._queue, self._side, self._wakeup = context, queue, side, wakeup
         self.topic = f"deliver.{side}"
-        self.lost = True
+        self.disconnected = True
         """True while no consumer is connected. Deliveries are then claimed directly from the database."""
         self._logged_code = ""
         self._pending: deque[PendingBatch] = deque()
@@ -68,12 +69,12 @@ class BrokerFeed:
         self._last_sweep_at = 0.0
 
     # ------------------------------------------------------------ interface for the delivery loop
-    def wanted(self, limit: int) -> ClaimFilter | None:
+    def next_filter(self, limit: int) -> ClaimFilter | None:
         """Return the filter for the next claim, or None if there is nothing to claim yet."""
-        self._requested = [pair for pending in self._pending for pair in pending.left][: max(limit, 1)]
+        self._requested = [pair for pending in self._pending for pair in pending.remaining][: max(limit, 1)]
         if self._requested:
             return ClaimFilter(self._choose)
-        if self.lost:
+        if self.disconnected:
             return ClaimFilter()
         now = self._context.clock.now()
         if 0 <= now - self._last_sweep_at < RECEIVE_TIMEOUT_SECONDS:
@@ -113,7 +114,7 @@ class BrokerFeed:
                 return take(pair_ids)
         return []
 
-    async def looked(self) -> bool:
+    async def acknowledge_claimed(self) -> bool:
         """Acknowledge the messages whose deliveries the last claim has committed.
 
         Return False if the claim processed no references. A failed acknowledgment is harmless because the
@@ -123,8 +124,8 @@ class BrokerFeed:
         self._unclaimed = set()
         completed = []
         for pending in self._pending:
-            pending.left = [pair for pair in pending.left if pair not in processed]
-        while self._pending and not self._pending[0].left:
+            pending.remaining = [pair for pair in pending.remaining if pair not in processed]
+        while self._pending and not self._pending[0].remaining:
             completed.append(self._pending.popleft().batch)
         self._capacity_freed.set()
         for batch in completed:
@@ -163,7 +164,7 @@ class BrokerFeed:
 
     async def _consume(self, consumer: Consumer, stop: asyncio.Event) -> None:
         while not stop.is_set():
-            if sum(len(pending.left) for pending in self._pending) >= MAX_BUFFERED_REFS:
+            if sum(len(pending.remaining) for pending in self._pending) >= MAX_BUFFERED_REFS:
                 self._capacity_freed.clear()
                 await self._wait_for_capacity()
                 continue
@@ -179,9 +180,9 @@ class BrokerFeed:
             return
 
     def _mark_connected(self) -> None:
-        if self.lost:
+        if self.disconnected:
             log.info("broker consumer connected", topic=self.topic)
-        self.lost, self._logged_code = False, ""
+        self.disconnected, self._logged_code = False, ""
 
     def _mark_disconnected(self, error: MedmostError) -> None:
         if error.code != self._logged_code:
@@ -192,7 +193,7 @@ class BrokerFeed:
                 code=error.code,
                 why=error.en,
             )
-        self.lost = True
+        self.disconnected = True
         self._wakeup.notify(self.topic)
 
 

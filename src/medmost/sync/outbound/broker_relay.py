@@ -38,13 +38,13 @@ class Relay:
 
     def __init__(self, context: Context, database: Database, queue: Queue, wakeup: Wakeup) -> None:
         self._context, self._database, self._queue, self._wakeup = context, database, queue, wakeup
-        self.trouble: dict[Side, MedmostError | None] = dict.fromkeys(BOTH)
+        self.errors: dict[Side, MedmostError | None] = dict.fromkeys(BOTH)
         for side in BOTH:
             wakeup.forward(f"deliver.{side}", f"relay.{side}")
 
     def status(self) -> dict[str, str | None]:
         """Return the name of the broker and the current error code, which is None if there is no error."""
-        codes = [error.code for error in self.trouble.values() if error is not None]
+        codes = [error.code for error in self.errors.values() if error is not None]
         return {"broker": self._queue.name, "code": min(codes, default=None)}
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -55,19 +55,19 @@ class Relay:
         attempts = 0
         while not stop.is_set():
             try:
-                published = await self.turn(side)
+                published = await self.publish_due(side)
             except Unusable:
                 raise
             except MedmostError as error:
                 attempts += 1
-                if self.trouble[side] is None:
+                if self.errors[side] is None:
                     log.warning(
                         "publishing to the broker failed, retrying",
                         side=side.value,
                         code=error.code,
                         why=error.en,
                     )
-                self.trouble[side] = error
+                self.errors[side] = error
                 self._wakeup.notify(f"deliver.{side}")
                 await sleep_unless_stopped(
                     stop, MIN_RECONNECT_SECONDS + OUTAGE.wait(attempts, self._context.jitter())
@@ -75,11 +75,11 @@ class Relay:
                 continue
             if not published:
                 await self._wakeup.wait(f"relay.{side}", IDLE_SECONDS)
-            elif self.trouble[side] is not None:
+            elif self.errors[side] is not None:
                 log.info("publishing to the broker resumed", side=side.value)
-                self.trouble[side], attempts = None, 0
+                self.errors[side], attempts = None, 0
 
-    async def turn(self, side: Side) -> int:
+    async def publish_due(self, side: Side) -> int:
         """Publish the due deliveries that are not in the broker and return their number.
 
         Raise `Transient` if the broker is unavailable. The deliveries then remain unpublished.
@@ -109,7 +109,7 @@ class Relay:
         now = self._context.clock.now()
         deliveries.wake(tx, now)
         return broker_marks.mark_published(
-            tx, side.value, self._writable_kinds(tx), now=now, most=MAX_PUBLISHED_REFS
+            tx, side.value, self._writable_kinds(tx), now=now, limit=MAX_PUBLISHED_REFS
         )
 
     def _writable_kinds(self, tx: Transaction) -> dict[str, Stage]:

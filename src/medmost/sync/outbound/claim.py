@@ -93,8 +93,8 @@ def claim(
     side: Side,
     limit: int,
     choose: DeliverySelector | None = None,
-    wire: SlotsSnapshot | None = None,
-    aloft: Mapped[int, int] = MappingProxyType({}),
+    slots: SlotsSnapshot | None = None,
+    active_tokens: Mapped[int, int] = MappingProxyType({}),
     on_taken: Callable[[list[int]], None] = lambda _: None,
 ) -> Claimed:
     """Claim up to `limit` deliveries for one side and prepare their requests.
@@ -102,8 +102,8 @@ def claim(
     Parents are claimed before their children, and kinds that are not writable are skipped.
 
     `choose` selects the deliveries if a broker supplies references (see `broker_consumer`). Without it, every
-    due delivery is eligible. `wire` describes how kinds and patients share the connections. Without it, the
-    first kind can use the entire limit. `aloft` maps each pair that has an outstanding request in
+    due delivery is eligible. `slots` describes how kinds and patients share the connections. Without it, the
+    first kind can use the entire limit. `active_tokens` maps each pair that has an outstanding request in
     this process to the fencing token of that request. `on_taken` receives the IDs of the selected pairs
     before they are loaded.
     """
@@ -117,7 +117,7 @@ def claim(
     open_kinds, stops = kind_states.open_kinds(context.mappings), kind_states.stopped_kinds(context.mappings)
 
     def capacity(kind: str, due_kinds: Iterable[str]) -> int:
-        return limit if wire is None else min(limit, wire.room(kind, due_kinds, now))
+        return limit if slots is None else min(limit, slots.claim_capacity(kind, due_kinds, now))
 
     taken, more = _claim_exempted(tx, context, side, stops, capacity, due) if stops else ([], False)
     if taken:
@@ -139,14 +139,14 @@ def claim(
     work.load([row.pair for row in taken])
     for row in taken:
         work.save_delivery(row)
-    rows = [row for row in taken if not _is_still_in_flight(work, row, aloft)]
+    rows = [row for row in taken if not _is_still_in_flight(work, row, active_tokens)]
     polled_kinds, unmerged_kinds = (
         _PolledKinds(tx, side),
         {task.kind for task in tasks(tx) if task.side is side},
     )
     rows = _postpone_kinds(work, rows, unmerged_kinds)
-    if wire is not None:
-        rows = _apply_patient_limits(work, rows, wire)
+    if slots is not None:
+        rows = _apply_patient_limits(work, rows, slots)
     search = CreateSearch(work, side, [work.rows[row.pair] for row in rows])
     requests = [
         request
@@ -261,7 +261,7 @@ def _apply_patient_limits(work: UnitOfWork, rows: list[Delivery], slots: SlotsSn
     admitted = []
     for row in rows:
         patient = work.rows[row.pair].patient_index
-        if patient is None or slots.turn(patient, claimed[patient]):
+        if patient is None or slots.admits_patient(patient, claimed[patient]):
             admitted.append(row)
             claimed[patient] += 1
         else:
@@ -316,7 +316,7 @@ def _prepare_request(
         return None
     is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
     request = _prepare_write(work, row, claimed, side, merged)
-    if request is not None and is_safe_create and not request.repeat:
+    if request is not None and is_safe_create and not request.is_retry:
         request.search_first = False
     return request
 
@@ -344,7 +344,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     pair = row.pair
     sent, other = pair.side(side).sent, pair.side(side.other)
     assert sent is not None
-    sent.tries += 1
+    sent.read_back_count += 1
     # Cap the deadline, because it may have been stored before the local clock was set back.
     sent.until = min(sent.until, work.now + work.context.lease)
     work.dirty.add(pair.id)
@@ -352,7 +352,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
         work, row, work.context.kind(pair.kind), side, sent.doc
     )
     deleted = pair.side(side).presence == Presence.GONE
-    finalized = other.now is not None and is_rejected_record(work.context.kind(pair.kind), other.now)
+    finalized = other.current is not None and is_rejected_record(work.context.kind(pair.kind), other.current)
     finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
@@ -360,7 +360,9 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     if not read_only:
         sent.until = work.now + work.context.lease
         sent.at = int(work.now) if sent.at else 0
-    return _build_request(work, row, claimed, side, sent, again=True, only_look=read_only, ended=expired)
+    return _build_request(
+        work, row, claimed, side, sent, unconfirmed=True, read_only=read_only, deadline_passed=expired
+    )
 
 
 def _prepare_write(
@@ -388,7 +390,7 @@ def _prepare_write(
     if planned.op == "create":  # commits lost in a rollback may have used the next incarnations
         state.incarnation = max(state.incarnation, work.min_incarnation)
         state.create_sent = True
-    origin_id = work.context.cipher.mark(pair.id, state.incarnation)
+    origin_id = work.context.cipher.origin_id(pair.id, state.incarnation)
     pair.undo_until = 0.0
     sent = record_pending_write(
         pair,
@@ -411,7 +413,7 @@ def _prepare_write(
         _record_channels(pair, mapping.kind, planned.fields)
     work.dirty.add(pair.id)
     return _build_request(
-        work, row, claimed, side, sent, again=False, only_look=False, ended=False, base=base
+        work, row, claimed, side, sent, unconfirmed=False, read_only=False, deadline_passed=False, base=base
     )
 
 
@@ -419,7 +421,7 @@ def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:
     """Record the channel through which new history rows are sent to Gosuslugi, for display to users."""
     for field in kind.fields:
         if field.style is Style.GROW and fields.get(field.name):
-            existing_rows = (pair.gosuslugi.now or {}).get(field.name) or ()
+            existing_rows = (pair.gosuslugi.current or {}).get(field.name) or ()
             new_rows = history.missing_rows(existing_rows, fields[field.name])
             pair.row_channels |= dict.fromkeys(map(history.row_identifier, new_rows), kind.channel)
 
@@ -431,17 +433,17 @@ def _build_request(
     side: Side,
     sent: Sent,
     *,
-    again: bool,
-    only_look: bool,
-    ended: bool,
+    unconfirmed: bool,
+    read_only: bool,
+    deadline_passed: bool,
     base: Doc | None = None,
 ) -> OutboundRequest:
     """Build the request for a recorded write. `base` is the document on which an update is based."""
     state, mapping = row.pair.side(side), work.context.mappings[row.pair.kind]
-    kind, natural = mapping.kind, None
+    kind, natural_key = mapping.kind, None
     remote = kind.is_remote(side)
     if sent.op == "create":
-        natural = mapping.write(side, {name: sent.fields.get(name) for name in mapping.kind.key}, None)
+        natural_key = mapping.write(side, {name: sent.fields.get(name) for name in mapping.kind.key}, None)
     return OutboundRequest(
         pair=row.pair.id,
         side=side,
@@ -455,11 +457,12 @@ def _build_request(
         expected=sent.expected,
         key=sent.key,
         origin=sent.origin,
-        natural=natural,
-        again=again,
-        repeat=again or (claimed.attempts > 1 and claimed.reason.partition(":")[0] not in NON_RETRY_REASONS),
-        only_look=only_look,
-        ended=ended,
+        natural_key=natural_key,
+        unconfirmed=unconfirmed,
+        is_retry=unconfirmed
+        or (claimed.attempts > 1 and claimed.reason.partition(":")[0] not in NON_RETRY_REASONS),
+        read_only=read_only,
+        deadline_passed=deadline_passed,
         correlation=claimed.correlation,
         first_at=claimed.first_at,
         patient=row.patient_index,
@@ -475,7 +478,7 @@ def _patient_check(context: Context, row: PairRow, side: Side) -> Callable[[Doc]
     """Return a function that tests whether a document names another patient than the stored record does."""
     mapping = context.mappings[row.pair.kind]
     name = mapping.kind.patient
-    expected = (row.pair.side(side).now or {}).get(name) if name else None
+    expected = (row.pair.side(side).current or {}).get(name) if name else None
     if name is None or expected is None:
         return None
     return lambda doc: mapping.read_field(name, side, doc).fields.get(name) not in (None, expected)
@@ -487,11 +490,11 @@ def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side:
     sent_fields = merged.writes[side].fields
     for decision in merged.decided:
         if decision.field in sent_fields:
-            winning_value = (pair.side(decision.winner).now or {}).get(decision.field)
+            winning_value = (pair.side(decision.winner).current or {}).get(decision.field)
             gosuslugi_value, emias_value = (
-                (winning_value, decision.lost)
+                (winning_value, decision.losing_value)
                 if decision.winner is Side.GOSUSLUGI
-                else (decision.lost, winning_value)
+                else (decision.losing_value, winning_value)
             )
             versions = (pair.gosuslugi.version, pair.emias.version)
             work.decided(

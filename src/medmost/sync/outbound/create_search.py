@@ -43,7 +43,7 @@ class CreateSearch:
             or state.create_sent
             or state.incarnation > 0
             or not row.key_live
-            or kind.name in self._work.context.rereading  # the stored keys may be outdated
+            or kind.name in self._work.context.active_remaps  # the stored keys may be outdated
             or self._pair_may_have_been_purged(row, kind)
             or kind.name not in self._known_lists
             or row.key_index in self._keys_of_other_pairs(kind.name)
@@ -57,7 +57,7 @@ class CreateSearch:
         if not kind.expires:
             return False
         # A record with this key cannot have expired if the key contains a future time, as a slot's key does.
-        fields = row.pair.side(self._side.other).now or {}
+        fields = row.pair.side(self._side.other).current or {}
         times = (parse_time(fields.get(name)) for name in kind.key)
         return not any(time is not None and time >= self._work.now for time in times)
 

@@ -40,7 +40,7 @@ DRAIN_SECONDS = 10.0
 class Deliverer:
     """A worker that processes the due deliveries of one side.
 
-    `in_flight` limits the number of concurrent requests. `told` is called with each committed batch of
+    `in_flight` limits the number of concurrent requests. `on_results` is called with each committed batch of
     results.
     """
 
@@ -52,7 +52,7 @@ class Deliverer:
         wakeup: Wakeup,
         *,
         in_flight: int = 64,
-        told: Callable[[list[Outcome]], None] = lambda _: None,
+        on_results: Callable[[list[Outcome]], None] = lambda _: None,
         feed: BrokerFeed | None = None,
     ) -> None:
         self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
@@ -63,7 +63,7 @@ class Deliverer:
         self._schema_check = SchemaCheck(system, context.clock.now)
         self._result_topic = f"landed.{self.side}"
         wakeup.forward(self._result_topic, self.topic)
-        self._on_results = told
+        self._on_results = on_results
         self._feed = feed
         self._feed_running = False  # one-time runs do not start the feed and claim from the database
         self._in_flight: set[asyncio.Task[None]] = set()
@@ -121,16 +121,16 @@ class Deliverer:
         return claimed.more or bool(self._results) or (not capacity and self._capacity() > 0)
 
     def _capacity(self) -> int:
-        return 0 if self.context.in_maintenance(self.side) else self._slots.room()
+        return 0 if self.context.in_maintenance(self.side) else self._slots.claim_capacity()
 
     def _dispatch(self) -> None:
         """Start the requests that have a free connection, and release those that must not be sent now."""
         now, draining = self.context.clock.now(), self._draining
-        for request in self._slots.leaving(now) if not draining else ():
+        for request in self._slots.start_ready(now) if not draining else ():
             task = asyncio.create_task(self._execute(request))
             self._in_flight.add(task)
             task.add_done_callback(self._on_request_done)
-        self._results += map(not_sent, self._slots.release_queued(now, all_of_them=draining))
+        self._results += map(not_sent, self._slots.release_queued(now, every_kind=draining))
 
     def _on_request_done(self, task: asyncio.Task[None]) -> None:
         """Clean up after a request. An exception indicates a bug and is raised by the next iteration."""
@@ -148,7 +148,7 @@ class Deliverer:
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
         finally:
-            self._slots.landed(request, self.context.clock.now())
+            self._slots.finish(request, self.context.clock.now())
 
     async def send_now(self, request: OutboundRequest, until: float) -> Outcome:
         """Send an interactive request immediately, bypassing the send slots.
@@ -194,7 +194,7 @@ class Deliverer:
     def _owner_pair_id(self, tx: Transaction, record: Observation) -> int | None:
         """Return the ID of the pair that owns a record, even if the result of its create is uncommitted."""
         owner_id = refs.pair_id_for(tx, record.kind, record.side, record.ref)
-        origin = self.context.cipher.marked(record.origin)
+        origin = self.context.cipher.parse_origin_id(record.origin)
         return owner_id if owner_id is not None or origin is None else pairs.still_open(tx, origin[0])
 
     async def _commit(self, capacity: int) -> Claimed:
@@ -206,9 +206,9 @@ class Deliverer:
             if not results and claim_filter is None:
                 return EMPTY_CLAIM
             started_at = self.context.clock.now()
-            active_tokens, slots = self._slots.tokens(), self._slots.wire()
+            active_tokens, slots = self._slots.tokens(), self._slots.snapshot()
             for outcome in results:
-                active_tokens.pop(outcome.flight.pair, None)
+                active_tokens.pop(outcome.request.pair, None)
             work = partial(
                 self._apply_and_claim,
                 results=results,
@@ -228,7 +228,9 @@ class Deliverer:
             self._single_claims = max(0, self._single_claims - 1) if self._taken else 0
             self._last_commit_seconds = max(0.0, self.context.clock.now() - started_at)
             acknowledged = (
-                await self._feed.looked() if self._feed is not None and claim_filter is not None else False
+                await self._feed.acknowledge_claimed()
+                if self._feed is not None and claim_filter is not None
+                else False
             )
             if results:
                 self._on_results(results)
@@ -248,7 +250,7 @@ class Deliverer:
             self.wakeup.notify(*(f"deliver.{side}" for side in due_sides))
 
         async def hold(outcome: Outcome, cause: Exception) -> None:
-            request = outcome.flight
+            request = outcome.request
             await hold_delivery(self.context, self.database, self.side, request.pair, cause, request.token)
 
         if results:
@@ -267,7 +269,11 @@ class Deliverer:
         """Return the filter for the next claim, or None if no claim should be made."""
         if not capacity:
             return None
-        return self._feed.wanted(capacity) if self._feed is not None and self._feed_running else ClaimFilter()
+        return (
+            self._feed.next_filter(capacity)
+            if self._feed is not None and self._feed_running
+            else ClaimFilter()
+        )
 
     def _apply_and_claim(
         self,
@@ -300,11 +306,11 @@ class Deliverer:
             await self._commit(0)
         self._draining = False
 
-    async def run_until_idle(self, patience: float | None = None) -> bool:
+    async def run_until_idle(self, timeout_seconds: float | None = None) -> bool:
         """Process deliveries until none is due. This is used for one-time runs.
 
-        Postponed deliveries get `patience` seconds, counted from the first time that no other work is left.
-        Return True if no postponed delivery remains.
+        Postponed deliveries get `timeout_seconds` seconds, counted from the first time that no other work is
+        left. Return True if no postponed delivery remains.
         """
         deadline = None
         while True:
@@ -312,7 +318,7 @@ class Deliverer:
                 continue
             if deadline is None:
                 deadline = self.context.clock.now() + (
-                    self.context.patience if patience is None else patience
+                    self.context.wait_timeout if timeout_seconds is None else timeout_seconds
                 )
             next_due_at = await self.database.read(deliveries.next_wake)
             if next_due_at is None or next_due_at > deadline:

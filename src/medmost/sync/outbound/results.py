@@ -61,35 +61,37 @@ def apply_results(
     jitter = jitter or context.jitter
     work = UnitOfWork(tx, context, "answer")
     observations = {
-        id(item): context.map_observation(item.seen) for item in outcomes if item.seen is not None
+        id(item): context.map_observation(item.observation)
+        for item in outcomes
+        if item.observation is not None
     }
-    work.load([item.flight.pair for item in outcomes])
+    work.load([item.request.pair for item in outcomes])
     # A successful update returns a record whose pair is already loaded. Preload pairs only for creates and
     # other results.
     to_preload = [
         item
         for item in outcomes
-        if id(item) in observations and (item.flight.op == "create" or item.what != SendResult.OK)
+        if id(item) in observations and (item.request.op == "create" or item.result != SendResult.OK)
     ]
-    for kind in dict.fromkeys(item.flight.kind for item in to_preload):
-        work.preload(kind, [observations[id(item)] for item in to_preload if item.flight.kind == kind])
+    for kind in dict.fromkeys(item.request.kind for item in to_preload):
+        work.preload(kind, [observations[id(item)] for item in to_preload if item.request.kind == kind])
     for outcome in outcomes:
-        if id(outcome) in observations and outcome.flight.pair in work.rows:
-            observed, row = observations[id(outcome)], work.rows[outcome.flight.pair]
+        if id(outcome) in observations and outcome.request.pair in work.rows:
+            observed, row = observations[id(outcome)], work.rows[outcome.request.pair]
             reading = observed.reading
-            is_write_response = outcome.what == SendResult.OK and not observed.observation.read_back
+            is_write_response = outcome.result == SendResult.OK and not observed.observation.read_back
             if is_write_response and reading is not None and not reading.problems:
-                pairing.record_dropped_fields(row.pair.side(outcome.flight.side), reading.fields)
+                pairing.record_dropped_fields(row.pair.side(outcome.request.side), reading.fields)
             schema_drift.check_schema_after_write(work, row, observed)
             apply_field_holds(context, observed, row)
         _apply_result(work, outcome, observations.get(id(outcome)), jitter)
-    results = Counter(f"{item.flight.side.value} {item.flight.op} {item.what}" for item in outcomes)
-    set_correlation(work, [(item.flight.pair, item.flight.correlation) for item in outcomes])
+    results = Counter(f"{item.request.side.value} {item.request.op} {item.result}" for item in outcomes)
+    set_correlation(work, [(item.request.pair, item.request.correlation) for item in outcomes])
     slot_waits.release_waiting_visits(work)
     work.commit(answers=dict(results))
     release_children(work)
     match_changed_policies(work)
-    return work.owed
+    return work.due_sides
 
 
 def _apply_result(
@@ -100,7 +102,7 @@ def _apply_result(
     If the lease was lost or the pair no longer has an unconfirmed write, the result is only ingested as an
     observation.
     """
-    request = outcome.flight
+    request = outcome.request
     row = work.rows.get(request.pair)
     delivery = work.delivery(request.pair, request.side)
     if delivery is not None and (delivery.token, delivery.state) != (request.token, DeliveryState.IN_FLIGHT):
@@ -108,27 +110,27 @@ def _apply_result(
     if row is None or delivery is None or row.pair.side(request.side).sent is None:
         if delivery is not None:  # polling already reported the result, so nothing is left to confirm
             work.drop_delivery(request.pair, request.side)
-            work.count(request.side, request.kind, "delivered", outcome.what == SendResult.OK)
+            work.count(request.side, request.kind, "delivered", outcome.result == SendResult.OK)
         if observed is not None:
             ingest_record(work, observed)
         if row is not None:
             replan(work, row)
         return
-    if outcome.what == SendResult.OK:
+    if outcome.result == SendResult.OK:
         assert observed is not None
         _handle_success(work, row, request, observed)
-    elif outcome.what in (SendResult.SEEN, SendResult.OUTDATED):
-        handler = _handle_read_back if outcome.what == SendResult.SEEN else _handle_schema_change
+    elif outcome.result in (SendResult.SEEN, SendResult.OUTDATED):
+        handler = _handle_read_back if outcome.result == SendResult.SEEN else _handle_schema_change
         handler(work, row, request, delivery, observed)
-    elif outcome.what == SendResult.NOTHING:
+    elif outcome.result == SendResult.NOTHING:
         _handle_not_found(work, row, request, delivery)
-    elif outcome.what == SendResult.TWIN:
+    elif outcome.result == SendResult.TWIN:
         _handle_duplicate_key(work, row, request, delivery)
-    elif outcome.what in (SendResult.ACCEPTED, SendResult.UNREADY):
+    elif outcome.result in (SendResult.ACCEPTED, SendResult.UNREADY):
         _handle_deferred(work, row, request, delivery, outcome)
-    elif outcome.what == SendResult.OTHER:
+    elif outcome.result == SendResult.OTHER:
         _handle_wrong_record(work, row, request, delivery)
-    elif outcome.what == SendResult.LATE:
+    elif outcome.result == SendResult.LATE:
         wait(work, row, delivery, work.now, WaitReason.LATE)
     elif isinstance(outcome.error, Refused):
         _handle_rejection(work, row, request, delivery, outcome.error)
@@ -143,7 +145,7 @@ def _handle_success(
 ) -> None:
     """Update the baseline of exactly the fields that a successful write sent (rule: settle-per-field)."""
     observation, side = observed.observation, request.side
-    previous_fields = row.pair.side(side).now
+    previous_fields = row.pair.side(side).current
     work.drop_delivery(row.pair.id, side)
     if request.op == "delete":
         pairing.confirm_delete(row.pair, side, observation.version)
@@ -161,10 +163,10 @@ def _handle_success(
         pairing.apply_write_response(row.pair, kind, side, observation, observed.reading)
         if request.op == "create":
             _apply_known_tombstone(work, row, side, observation)
-    row.seen[side.value] = work.now
+    row.observed_at[side.value] = work.now
     work.count(side, request.kind, "delivered")
     refresh_affected_slots(
-        work, work.context.kind(request.kind), side, previous_fields, row.pair.side(side).now
+        work, work.context.kind(request.kind), side, previous_fields, row.pair.side(side).current
     )
     replan(work, row)
 
@@ -233,7 +235,7 @@ def _apply_known_tombstone(work: UnitOfWork, row: PairRow, side: Side, observati
     tombstone_version = work.alias(observation.kind, side, observation.ref)[1]
     state = row.pair.side(side)
     if tombstone_version is not None and tombstone_version > state.version:
-        state.version, state.presence, state.now, state.doc = tombstone_version, Presence.GONE, None, None
+        state.version, state.presence, state.current, state.doc = tombstone_version, Presence.GONE, None, None
 
 
 def _handle_deferred(
@@ -257,7 +259,7 @@ def _handle_accepted(
     state, kind = row.pair.side(request.side), work.context.kind(request.kind)
     assert state.sent is not None
     if state.version != state.sent.expected:
-        pairing.resolve_unconfirmed_write(row.pair, kind, request.side, flying=False, ended=True)
+        pairing.resolve_unconfirmed_write(row.pair, kind, request.side, in_flight=False, deadline_passed=True)
     if state.sent is None:
         work.drop_delivery(row.pair.id, request.side)
     else:
@@ -275,7 +277,7 @@ def _handle_unready(
     Nothing was sent. The age and attempt count of the delivery are reset, because the user may take longer
     than the dead-letter timeout.
     """
-    if not request.again:
+    if not request.unconfirmed:
         row.pair.side(request.side).sent = None
     delivery.first_at, delivery.attempts = work.now, 0
     wait(work, row, delivery, work.now + unready.look_again, unready.reason)
@@ -294,7 +296,7 @@ def _handle_read_back(
     kind = work.context.kind(request.kind)
     state = pair.side(side)
     if observed is None:  # the record may still exist (rule: absence-is-no-delete)
-        if request.op == "put" and request.again and request.ended:
+        if request.op == "put" and request.unconfirmed and request.deadline_passed:
             # A restore may have lost the record. A delete stays unconfirmed, because its tombstone would
             # otherwise count as a user's deletion (rule: own-delete-is-nobodys).
             assert state.sent is not None
@@ -318,12 +320,16 @@ def _handle_read_back(
         if state.ref is None or (state.presence == Presence.GONE and state.ref != observation.ref):
             state.ref, state.version = observation.ref, -1
             work.bind(observation.kind, side, observation.ref, pair.id)
-    elif not request.again and state.version == request.expected:
+    elif not request.unconfirmed and state.version == request.expected:
         observed.read_at = work.now  # the stored version was known before this read started
     ingest_record(work, observed)
     state = pair.side(side)  # ingestion may have replaced the state with that of the created record
-    expired = request.ended or not request.again  # a write rejected with HTTP 412 was not applied
-    pairing.resolve_unconfirmed_write(pair, kind, side, flying=False, ended=expired or request.op == "create")
+    expired = (
+        request.deadline_passed or not request.unconfirmed
+    )  # a write rejected with HTTP 412 was not applied
+    pairing.resolve_unconfirmed_write(
+        pair, kind, side, in_flight=False, deadline_passed=expired or request.op == "create"
+    )
     if state.sent is not None:
         if state.problems:
             wait(work, row, delivery, work.now + UNREADABLE_RECHECK_SECONDS, WaitReason.UNREADABLE)
@@ -342,10 +348,10 @@ def _handle_not_found(work: UnitOfWork, row: PairRow, request: OutboundRequest, 
     """
     state = row.pair.side(request.side)
     assert state.sent is not None
-    if request.op == "put" and not request.again:
+    if request.op == "put" and not request.unconfirmed:
         _handle_missing_target(work, row, request, delivery)
         return
-    if not request.ended:
+    if not request.deadline_passed:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
     pairing.discard_unconfirmed_write(row.pair, request.side)
@@ -361,7 +367,7 @@ def _handle_missing_target(
     if wait_with_backoff(work, row, delivery, WaitReason.MISSING, MAX_TEMPORARY_ATTEMPTS):
         return
     work.drop_delivery(row.pair.id, request.side)
-    row.pair.refused = f"{request.side.value} {NOT_FOUND}"
+    row.pair.rejection = f"{request.side.value} {NOT_FOUND}"
     work.emit_event("refused", request.side.value, request.kind, NOT_FOUND)
     work.count(request.side, request.kind, "refusals")
     replan(work, row)
@@ -377,7 +383,7 @@ def _handle_duplicate_key(
     """
     state = row.pair.side(request.side)
     assert state.sent is not None
-    if request.again and not request.ended:
+    if request.unconfirmed and not request.deadline_passed:
         wait(work, row, delivery, state.sent.until, WaitReason.UNANSWERED)
         return
     pairing.discard_unconfirmed_write(row.pair, request.side)
@@ -392,7 +398,7 @@ def _handle_duplicate_key(
         return
     slot_waits.wait_for_slot(work, row, request.side)  # a visit resumes when the other one leaves its slot
     work.drop_delivery(row.pair.id, request.side)
-    row.pair.refused = f"{request.side.value} {DUPLICATE_KEY_CODE}"
+    row.pair.rejection = f"{request.side.value} {DUPLICATE_KEY_CODE}"
     work.emit_event("refused", request.side.value, request.kind, DUPLICATE_KEY_CODE)
     work.count(request.side, request.kind, "refusals")
     replan(work, row)
@@ -444,7 +450,7 @@ def _handle_transient_error(
     if error.refusal is not None:
         _handle_possibly_in_progress(work, row, request, delivery, error.refusal, error.retry_after or 0.0)
         return
-    if not error.arrived and not request.again:
+    if not error.arrived and not request.unconfirmed:
         state = row.pair.side(request.side)
         state.sent = None
         if not request.search_first:  # this was the first create, so the next one is the first to be sent
@@ -470,10 +476,10 @@ def _handle_possibly_in_progress(
     An update is recomputed against the version that is current at that time.
     """
     if not wait_with_backoff(
-        work, row, delivery, WaitReason.AT_WORK, MAX_TEMPORARY_ATTEMPTS, least=min_delay_seconds
+        work, row, delivery, WaitReason.AT_WORK, MAX_TEMPORARY_ATTEMPTS, min_delay_seconds=min_delay_seconds
     ):
         _handle_rejection(work, row, request, delivery, rejection)
-    elif request.op != "create" and not request.again:
+    elif request.op != "create" and not request.unconfirmed:
         row.pair.side(request.side).sent = None
 
 
@@ -488,7 +494,7 @@ def _handle_rejection(
     kind, pair, side = work.context.kind(request.kind), row.pair, request.side
     sent, pair.side(side).sent = pair.side(side).sent, None
     assert sent is not None
-    if request.again:  # the earlier unconfirmed write may still be applied, with its old values
+    if request.unconfirmed:  # the earlier unconfirmed write may still be applied, with its old values
         pairing.record_late_values(pair.side(side), sent.fields)
     # The source was corrected in the meantime, and the rejection does not apply to the new values.
     if decisions.source_has_changed(pair, side.other, sent):
@@ -499,7 +505,7 @@ def _handle_rejection(
     if means == swaps.DUPLICATE and kind.releases_key and request.op == "put" and side is Side.GOSUSLUGI:
         means = slot_waits.SLOT_TAKEN  # by another visit of the same patient
     if swaps.must_be_recreated(work, row, side, sent, means):
-        pair.side(side).makes_way = True
+        pair.side(side).must_recreate = True
         work.drop_delivery(pair.id, side)
         replan(work, row)
         return
@@ -525,7 +531,7 @@ def _handle_rejection(
         values = {name: error.reason if value is None else value for name, value in write_back_fields.items()}
         decisions.write_back(pair, side.other, values)
     else:
-        pair.refused = f"{side.value} {error.said}" + (f": {error.reason}" if error.reason else "")
+        pair.rejection = f"{side.value} {error.said}" + (f": {error.reason}" if error.reason else "")
         work.emit_event("refused", side.value, request.kind, error.said)
         work.count(side, request.kind, "refusals")
     replan(work, row)

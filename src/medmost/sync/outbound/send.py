@@ -39,11 +39,11 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     expected: int
     key: str
     origin: str | None
-    natural: Doc | None  # the natural key in the target's format, for the search before a create
-    again: bool  # an earlier attempt is unconfirmed, so a read-back comes first
-    only_look: bool  # only the read-back is allowed, and the write must not be resent
-    repeat: bool  # an earlier request reached the system, so this one counts against the retry budget
-    ended: bool  # the deadline of the earlier attempt has passed
+    natural_key: Doc | None  # the natural key in the target's format, for the search before a create
+    unconfirmed: bool  # an earlier attempt is unconfirmed, so a read-back comes first
+    read_only: bool  # only the read-back is allowed, and the write must not be resent
+    is_retry: bool  # an earlier request reached the system, so this one counts against the retry budget
+    deadline_passed: bool  # the deadline of the earlier attempt has passed
     correlation: str
     first_at: float  # when the side became out of date, in UTC seconds
     patient: bytes | None = None  # the blind index of the patient
@@ -54,11 +54,11 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
 
 
 class Outcome(msgspec.Struct, kw_only=True):
-    """The result of a request. `settle` handles each type of result."""
+    """The result of a request. `results` handles each type of result."""
 
-    flight: OutboundRequest
-    what: SendResult
-    seen: Observation | None = None
+    request: OutboundRequest
+    result: SendResult
+    observation: Observation | None = None
     error: Transient | Refused | None = None
     unready: Unready | None = None
     accepted: Accepted | None = None
@@ -66,7 +66,7 @@ class Outcome(msgspec.Struct, kw_only=True):
 
 def not_sent(request: OutboundRequest) -> Outcome:
     """Return the outcome for a request that was never sent, so that the retry starts from scratch."""
-    return Outcome(flight=request, what=SendResult.WAIT, error=local_limit_error(request.side))
+    return Outcome(request=request, result=SendResult.WAIT, error=local_limit_error(request.side))
 
 
 MatchType = Literal["ours", "twin", "stranger"]
@@ -106,7 +106,7 @@ async def send(
         event = "a delivery cannot be sent, holding it as a dead letter"
         failures.report(raised, event, RECORD_FAILED, system=request.side.value, pair=request.pair)
         error = Transient(RECORD_FAILED, _("an internal error while sending"))
-    return Outcome(flight=request, what=SendResult.WAIT, error=error)
+    return Outcome(request=request, result=SendResult.WAIT, error=error)
 
 
 async def _send(
@@ -118,14 +118,16 @@ async def _send(
     purpose: Purpose | None,
 ) -> Outcome:
     if now() >= request.lease_until:
-        return Outcome(flight=request, what=SendResult.LATE)  # a request must finish before its lease expires
+        return Outcome(
+            request=request, result=SendResult.LATE
+        )  # a request must finish before its lease expires
     try:
-        with request_purpose(purpose or ("retry" if request.repeat else "sync")):
+        with request_purpose(purpose or ("retry" if request.is_retry else "sync")):
             if request.op == "create":
                 return await _create(request, system, classify, now)
             return await _update_or_delete(request, system, now, schema_check)
     except Transient as error:
-        return Outcome(flight=request, what=SendResult.WAIT, error=error)
+        return Outcome(request=request, result=SendResult.WAIT, error=error)
     except (Fatal, Stale) as error:
         return _retry_later(request, error)
     except Refused as error:
@@ -139,7 +141,7 @@ def _retry_later(request: OutboundRequest, error: Fatal | Stale) -> Outcome:
     search has no expected version, so a `Stale` error for either is treated as temporary.
     """
     transient = Transient(error.code, Message.of(error), retry_after=FATAL_RETRY_SECONDS, arrived=False)
-    return Outcome(flight=request, what=SendResult.WAIT, error=transient)
+    return Outcome(request=request, result=SendResult.WAIT, error=transient)
 
 
 async def _create(
@@ -149,11 +151,11 @@ async def _create(
     existing = await _find_existing(request, system, classify) if request.search_first else None
     if existing is not None:
         return existing
-    if request.only_look:
-        return Outcome(flight=request, what=SendResult.NOTHING)
+    if request.read_only:
+        return Outcome(request=request, result=SendResult.NOTHING)
     if now() >= request.lease_until:
         # The search took too long, so another worker may have claimed the delivery.
-        return Outcome(flight=request, what=SendResult.LATE)
+        return Outcome(request=request, result=SendResult.LATE)
     return await _write(request, system)
 
 
@@ -164,18 +166,18 @@ async def _find_existing(
 
     Return None if neither the record nor a duplicate exists.
     """
-    if request.again and request.origin:
+    if request.unconfirmed and request.origin:
         for record in await system.find(request.kind, origin=request.origin):
             if await classify(request, record) == "ours":
-                return Outcome(flight=request, what=SendResult.SEEN, seen=record)
+                return Outcome(request=request, result=SendResult.SEEN, observation=record)
     has_duplicate = False
-    if request.natural is not None:
-        for record in await system.find(request.kind, natural=request.natural):
+    if request.natural_key is not None:
+        for record in await system.find(request.kind, natural=request.natural_key):
             match_type = "stranger" if record.gone else await classify(request, record)
             if match_type == "ours":
-                return Outcome(flight=request, what=SendResult.SEEN, seen=record)
+                return Outcome(request=request, result=SendResult.SEEN, observation=record)
             has_duplicate = has_duplicate or match_type == "twin"
-    return Outcome(flight=request, what=SendResult.TWIN) if has_duplicate else None
+    return Outcome(request=request, result=SendResult.TWIN) if has_duplicate else None
 
 
 async def _update_or_delete(
@@ -186,14 +188,14 @@ async def _update_or_delete(
     After an unconfirmed attempt or a version conflict, read the record instead.
     """
     assert request.ref is not None
-    if request.again:
+    if request.unconfirmed:
         return _checked_outcome(request, SendResult.SEEN, await system.read(request.kind, request.ref))
     if schema_check is not None and (request.base is not None or request.read_first):
         read = schema_check.read if request.read_first else schema_check.read_if_unverified
         current = await read(request.kind, request.ref, request.base or {})
         if current is None and request.read_first and request.op == "put":
             # A restored system can give the ID of a lost record to a new record at any moment.
-            return Outcome(flight=request, what=SendResult.NOTHING)
+            return Outcome(request=request, result=SendResult.NOTHING)
         if current is not None and _is_unexpected(request, current):
             return _checked_outcome(request, SendResult.SEEN, current)
         # An older version may come from a lagging replica. If it does not, the write is rejected as stale.
@@ -202,7 +204,7 @@ async def _update_or_delete(
             result = SendResult.OUTDATED if current.version == request.expected else SendResult.SEEN
             return _checked_outcome(request, result, current)
         if now() >= request.lease_until:
-            return Outcome(flight=request, what=SendResult.LATE)
+            return Outcome(request=request, result=SendResult.LATE)
     try:
         if request.op == "delete":
             return _checked_outcome(
@@ -232,9 +234,9 @@ def _checked_outcome(request: OutboundRequest, result: SendResult, record: Obser
     """Return the outcome for a response, or `OTHER` if it does not contain the requested record."""
     wrong_record = record is not None and record.ref != request.ref
     return (
-        Outcome(flight=request, what=SendResult.OTHER)
+        Outcome(request=request, result=SendResult.OTHER)
         if wrong_record
-        else Outcome(flight=request, what=result, seen=record)
+        else Outcome(request=request, result=result, observation=record)
     )
 
 
@@ -252,14 +254,14 @@ async def _write(request: OutboundRequest, system: System) -> Outcome:
         )
     )
     if isinstance(response, Accepted):
-        return Outcome(flight=request, what=SendResult.ACCEPTED, accepted=response)
+        return Outcome(request=request, result=SendResult.ACCEPTED, accepted=response)
     if isinstance(response, Unready):
-        return Outcome(flight=request, what=SendResult.UNREADY, unready=response)
+        return Outcome(request=request, result=SendResult.UNREADY, unready=response)
     if request.ref is not None:
         return _checked_outcome(request, SendResult.OK, response)
     if response.origin not in (None, request.origin):  # an unrelated record, so a read-back is still needed
-        return Outcome(flight=request, what=SendResult.OTHER)
-    return Outcome(flight=request, what=SendResult.OK, seen=response)
+        return Outcome(request=request, result=SendResult.OTHER)
+    return Outcome(request=request, result=SendResult.OK, observation=response)
 
 
 async def _handle_rejection(
@@ -271,15 +273,17 @@ async def _handle_rejection(
     """
     if request.op == "create":
         try:
-            existing = await _find_existing(msgspec.structs.replace(request, again=True), system, classify)
+            existing = await _find_existing(
+                msgspec.structs.replace(request, unconfirmed=True), system, classify
+            )
         except (Fatal, Stale) as failed:
             return _retry_later(request, failed)
         except (Transient, Refused) as failed:
             return Outcome(
-                flight=request,
-                what=SendResult.WAIT if isinstance(failed, Transient) else SendResult.REFUSED,
+                request=request,
+                result=SendResult.WAIT if isinstance(failed, Transient) else SendResult.REFUSED,
                 error=failed,
             )
         if existing is not None:
             return existing
-    return Outcome(flight=request, what=SendResult.REFUSED, error=error)
+    return Outcome(request=request, result=SendResult.REFUSED, error=error)

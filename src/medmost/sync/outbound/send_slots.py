@@ -1,7 +1,7 @@
 """Track claimed and in-flight requests, and decide which can be sent next.
 
 A commit often takes as long as a request. To keep connections busy during commits, requests are claimed in
-advance (`SlotsSnapshot.room`), and each is sent as soon as its kind has a free connection.
+advance (`SlotsSnapshot.claim_capacity`), and each is sent as soon as its kind has a free connection.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from medmost.sync.outbound.send import OutboundRequest
 
 
 class SendSlots:
-    """The send queue of one side, with up to `number` requests in flight and several times as many queued."""
+    """The send queue of one side, which holds several times as many requests as may be in flight."""
 
-    def __init__(self, number: int) -> None:
-        self._max_in_flight = number
-        self._bulkheads = Bulkheads(number)
+    def __init__(self, max_in_flight: int) -> None:
+        self._max_in_flight = max_in_flight
+        self._bulkheads = Bulkheads(max_in_flight)
         self._queued: dict[str, deque[OutboundRequest]] = {}
         self._in_flight: dict[int, tuple[OutboundRequest, float]] = {}  # pair ID -> (request, start time)
         self._patient_counts: Counter[bytes] = Counter()
@@ -26,12 +26,12 @@ class SendSlots:
     def __len__(self) -> int:
         return len(self._in_flight) + sum(map(len, self._queued.values()))
 
-    def room(self) -> int:
+    def claim_capacity(self) -> int:
         """Return how many more requests to claim, or 0 if there are too few to justify a commit."""
         capacity = PREFETCH_PER_SLOT * self._max_in_flight - len(self)
         return capacity if capacity >= self._max_in_flight else 0
 
-    def wire(self) -> SlotsSnapshot:
+    def snapshot(self) -> SlotsSnapshot:
         """Return a snapshot of the slots for use by a claim, which runs on another thread."""
         queued_counts = {kind: len(requests) for kind, requests in self._queued.items()}
         return SlotsSnapshot(self._bulkheads.snapshot(), queued_counts, dict(self._patient_counts))
@@ -52,34 +52,34 @@ class SendSlots:
             if request.patient is not None:
                 self._patient_counts[request.patient] += 1
 
-    def leaving(self, now: float) -> Iterator[OutboundRequest]:
+    def start_ready(self, now: float) -> Iterator[OutboundRequest]:
         """Yield the requests that can be sent now, assigning a connection to each."""
         for kind in list(self._queued):
-            requests, other_kinds = self._queued[kind], self._bulkheads.others(kind, self._queued)
+            requests, other_kinds = self._queued[kind], self._bulkheads.count_other_keys(kind, self._queued)
             while (
                 requests
                 and len(self._in_flight) < self._max_in_flight
-                and self._bulkheads.free(kind, other_kinds, now) > 0
+                and self._bulkheads.free_slots(kind, other_kinds, now) > 0
             ):
                 request = requests.popleft()
-                self._bulkheads.leave(kind, now)
+                self._bulkheads.start_request(kind, now)
                 self._in_flight[request.pair] = request, now
                 yield request
             if not requests:
                 del self._queued[kind]
 
-    def landed(self, request: OutboundRequest, now: float) -> None:
+    def finish(self, request: OutboundRequest, now: float) -> None:
         """Release the connection of a completed request."""
         _, started_at = self._in_flight.pop(request.pair)
         self._bulkheads.finish_request(request.kind, started_at, now)
         self._decrement_patient_count(request)
 
-    def release_queued(self, now: float, *, all_of_them: bool = False) -> list[OutboundRequest]:
+    def release_queued(self, now: float, *, every_kind: bool = False) -> list[OutboundRequest]:
         """Remove and return the queued requests of kinds that have become slow, to free capacity.
 
-        If `all_of_them` is true, remove and return all queued requests.
+        If `every_kind` is true, remove and return all queued requests.
         """
-        slow_kinds = [kind for kind in self._queued if all_of_them or self._bulkheads.late(kind, now)]
+        slow_kinds = [kind for kind in self._queued if every_kind or self._bulkheads.is_slow(kind, now)]
         released = [request for kind in slow_kinds for request in self._queued.pop(kind)]
         for request in released:
             self._decrement_patient_count(request)

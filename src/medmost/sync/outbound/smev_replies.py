@@ -68,7 +68,7 @@ class SmevReplyConsumer:
         processed = 0
         try:
             while (reply := await self._events.next_response()) is not None:
-                if await self._database.write(partial(apply_reply, context=self._context, answer=reply)):
+                if await self._database.write(partial(apply_reply, context=self._context, response=reply)):
                     self._notify()
                 await self._events.acknowledge(reply)
                 processed += 1
@@ -79,22 +79,22 @@ class SmevReplyConsumer:
         return processed
 
 
-def apply_reply(tx: Transaction, context: Context, answer: Smev3Response) -> bool:
+def apply_reply(tx: Transaction, context: Context, response: Smev3Response) -> bool:
     """Apply a rejection to the delivery of the affected service request.
 
     Return whether anything changed. Processing the same rejection again has no effect.
     """
-    is_new_rejection = answer.refusal and inbox.store_webhook_ids(
-        tx, REJECTED_EVENTS, [answer.to], context.clock.now()
+    is_new_rejection = response.refusal and inbox.store_webhook_ids(
+        tx, REJECTED_EVENTS, [response.to], context.clock.now()
     )
     key = (
-        context.key_index(context.kind(KIND), {"order_id": order_from_message_id(answer.to)})
+        context.key_index(context.kind(KIND), {"order_id": order_from_message_id(response.to)})
         if is_new_rejection
         else None
     )
     if key is None:
         return False
-    rejection = answer.refusal
+    rejection = response.refusal
     error = Refused(
         "MM-SMEV-REFUSED",
         _("the portal rejected the status update for the service request"),
@@ -123,14 +123,14 @@ def apply_reply(tx: Transaction, context: Context, answer: Smev3Response) -> boo
             expected=sent.expected,
             key=sent.key,
             origin=sent.origin,
-            natural=None,
-            again=False,
-            only_look=False,
-            repeat=False,
-            ended=True,
+            natural_key=None,
+            unconfirmed=False,
+            read_only=False,
+            is_retry=False,
+            deadline_passed=True,
             correlation=delivery.correlation,
             first_at=delivery.first_at,
         )
-        apply_results(tx, context, [Outcome(flight=request, what=SendResult.REFUSED, error=error)])
+        apply_results(tx, context, [Outcome(request=request, result=SendResult.REFUSED, error=error)])
         changed = True
     return changed

@@ -57,7 +57,7 @@ def authorize(
         return Access.ALLOWED if _is_policy_of(pair, viewer) else Access.HELD
     if pair is not None and not work.context.mappings[pair.kind].kind.personal:
         return Access.ALLOWED
-    if viewer is None and (requested or (pair is not None and pair.asked)):
+    if viewer is None and (requested or (pair is not None and pair.requested)):
         numbers = () if patient is None else work.group(patient)
         quarantined = any(patients.is_quarantined(work.tx, number) for number in numbers)
         access = Access.SUSPENDED if quarantined else Access.ALLOWED
@@ -78,7 +78,8 @@ def _is_policy_of(policy: Pair, viewer: Person) -> bool:
         bool(copies)
         and policy.hold is None
         and all(
-            copy.now is not None and same_person(person_of(copy.now, former=numbers), viewer).answer == "same"
+            copy.current is not None
+            and same_person(person_of(copy.current, former=numbers), viewer).answer == "same"
             for copy in copies
         )
     )

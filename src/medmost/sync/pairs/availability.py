@@ -49,13 +49,13 @@ def offer_of(row: PairRow) -> Offer | None:
     state, kind, id_ = row.pair.emias, row.pair.kind, row.pair.id
     if (
         state.presence != Presence.HERE
-        or state.now is None
+        or state.current is None
         or state.problems
         or row.pair.closed
         or row.pair.hold
     ):
         return None
-    fields = state.now
+    fields = state.current
     if kind == "slot" and fields["status"] == "free":
         return Offer(id_, kind, under=str(fields["schedule_id"]), at=to_timestamp(fields["starts_at"]))
     if kind == "schedule" and fields["self_booking"] is not False:
@@ -85,7 +85,7 @@ async def prepare_offers(context: Context, database: Database) -> None:
     An interrupted build restarts from the beginning at the next startup.
     """
     indexed = await database.read(lambda tx: settings.setting(tx, INDEXED_SETTING))
-    if not context.books:
+    if not context.booking_enabled:
         if indexed:
             await database.write(_clear_offers)
         return

@@ -45,7 +45,7 @@ def index_clinics(tx: Transaction, rows: Iterable[PairRow]) -> None:
 
 def clinic_of(row: PairRow) -> str:
     """Return the OID of the record's clinic, or an empty string if neither side specifies it."""
-    side_fields = (row.pair.side(side).now or row.pair.side(side).settled for side in reversed(BOTH))
+    side_fields = (row.pair.side(side).current or row.pair.side(side).baseline for side in reversed(BOTH))
     return next((clinic for fields in side_fields if (clinic := organization(fields))), "")
 
 

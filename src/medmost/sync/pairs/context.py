@@ -49,10 +49,10 @@ class MappedObservation(msgspec.Struct):
     moved_from: str | None = None  # ref of the record that this record replaces
     moved_to: str | None = None  # ref of the record that replaces this record
     # An operator confirmed that this policy record is the same patient's, although much of it changed.
-    vouched: bool = False
-    asked: bool = False  # the citizen requested this specific record, so no link is required
+    identity_confirmed: bool = False
+    requested: bool = False  # the citizen requested this specific record, so no link is required
     correlation: str = ""  # correlation ID of the webhook, if each observation came in a separate webhook
-    keys: int = 0  # version of the keys used to compute the indexes
+    key_version: int = 0  # version of the keys used to compute the indexes
     # When the read started, if it was made to verify the record. Such a read is not a delayed response.
     read_at: float = 0.0
 
@@ -95,7 +95,7 @@ class PendingPairCache:
     def __init__(self) -> None:
         self._rows: OrderedDict[int, PairRow] = OrderedDict()
 
-    def keep(self, saved: Iterable[PairRow]) -> None:
+    def store(self, saved: Iterable[PairRow]) -> None:
         """Cache the saved pairs that are out of date, and evict the oldest entries above the size limit."""
         for row in saved:
             self._rows.pop(row.pair.id, None)
@@ -104,7 +104,7 @@ class PendingPairCache:
         while len(self._rows) > self.MAX_SIZE:
             self._rows.popitem(last=False)
 
-    def take(self, ids: Iterable[int]) -> dict[int, PairRow]:
+    def pop(self, ids: Iterable[int]) -> dict[int, PairRow]:
         """Remove and return the cached rows for these IDs. They are removed because callers mutate them."""
         return {id_: row for id_ in ids if (row := self._rows.pop(id_, None)) is not None}
 
@@ -114,7 +114,7 @@ class ActiveRemap(NamedTuple):
 
     version: str
     """Name of the mapping version."""
-    read: Callable[[Transaction, Sequence[PairRow]], set[int]]
+    remap: Callable[[Transaction, Sequence[PairRow]], set[int]]
     """Callback that remaps rows stored by another version and returns the IDs of the changed pairs."""
 
 
@@ -130,28 +130,32 @@ class Context:
     deadline: float = 20.0  # timeout of a single write in seconds; the lease is longer
     lease: float = 25.0
     limits: Limits = field(default_factory=Limits)
-    keep: RetentionPeriods = DEFAULT_RETENTION
+    retention: RetentionPeriods = DEFAULT_RETENTION
     horizons: Mapped[str, Horizon] = field(default_factory=dict)  # a kind without one keeps everything
     ages: AgeLimits = field(default_factory=AgeLimits)
     # Learned schemas, and the fields that are held because of schema drift.
-    watch: SchemaWatch = field(default_factory=SchemaWatch)
-    grace: float = 4 * 3600.0  # seconds that staff have to enter a record in the second system
-    set_aside: frozenset[str] = frozenset()  # fields that double entry ignores, such as `visit.booked_by`
+    schema_watch: SchemaWatch = field(default_factory=SchemaWatch)
+    entry_grace_seconds: float = 4 * 3600.0  # seconds that staff have to enter a record in the second system
+    ignored_entry_fields: frozenset[str] = (
+        frozenset()
+    )  # fields that double entry ignores, such as `visit.booked_by`
     # Document members that the system itself manages. They can appear and disappear at any time.
     own_members: Mapped[Side, frozenset[str]] = field(default_factory=default_system_members)
-    books: bool = False  # booking is enabled, so availability is indexed (`sync.pairs.availability`)
+    booking_enabled: bool = (
+        False  # booking is enabled, so availability is indexed (`sync.pairs.availability`)
+    )
     # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
     # Kinds whose stored records are still being remapped after a mapping change.
-    rereading: dict[str, ActiveRemap] = field(default_factory=dict)
-    behind: PendingPairCache = field(default_factory=PendingPairCache)
+    active_remaps: dict[str, ActiveRemap] = field(default_factory=dict)
+    pending_pairs: PendingPairCache = field(default_factory=PendingPairCache)
     started_at: float = field(init=False)  # when this process opened the database
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "started_at", self.clock.now())
 
     @property
-    def patience(self) -> float:
+    def wait_timeout(self) -> float:
         """The timeout in seconds for waiting deliveries during a single synchronization cycle.
 
         It is at least as long as a lease, because a request whose response was lost, for example in a crash,
@@ -177,30 +181,34 @@ class Context:
     def kind(self, name: str) -> Kind:
         """Return the effective definition of a kind, in which held fields are not propagated."""
         kind = self.mappings[name].kind
-        return self.watch.carried(kind) if self.watch.held else kind
+        return self.schema_watch.without_held_fields(kind) if self.schema_watch.held else kind
 
     def is_past(self, kind: str, fields: Fields, now: float) -> bool:
         """Return whether a record has expired, as a past slot has, or has passed the history horizon."""
         ends_at = end_of_life(self.mappings[kind].kind, self.horizons.get(kind), fields)
         return ends_at is not None and ends_at <= now
 
-    def compared(self, kind: str) -> list[str]:
+    def compared_fields(self, kind: str) -> list[str]:
         """Return the fields that must match between the two entries of a record in double entry."""
-        return [name for name in shared_fields(self.kind(kind)) if f"{kind}.{name}" not in self.set_aside]
+        return [
+            name
+            for name in shared_fields(self.kind(kind))
+            if f"{kind}.{name}" not in self.ignored_entry_fields
+        ]
 
-    def stored(self, tx: Transaction, ids: Iterable[int]) -> dict[int, PairRow]:
+    def load_pairs(self, tx: Transaction, ids: Iterable[int]) -> dict[int, PairRow]:
         """Load pairs, applying the current mapping to any that have not been remapped yet."""
         rows = pairs.by_ids(tx, self.cipher, ids)
-        self.read_again(tx, rows.values())
+        self.remap_rows(tx, rows.values())
         return rows
 
-    def read_again(self, tx: Transaction, rows: Iterable[PairRow]) -> set[int]:
+    def remap_rows(self, tx: Transaction, rows: Iterable[PairRow]) -> set[int]:
         """Remap the rows whose mapping has changed, and return the IDs of the pairs that differ."""
         changed: set[int] = set()
-        if self.rereading:
+        if self.active_remaps:
             rows = list(rows)
-            for kind, rereading in self.rereading.items():
-                changed |= rereading.read(tx, [row for row in rows if row.pair.kind == kind])
+            for kind, rereading in self.active_remaps.items():
+                changed |= rereading.remap(tx, [row for row in rows if row.pair.kind == kind])
         return changed
 
     def kind_order(self, name: str) -> int:
@@ -245,13 +253,13 @@ class Context:
     def refresh_indexes(self, observations: Iterable[MappedObservation]) -> None:
         """Recompute blind indexes that are missing or were computed before a key rotation."""
         for mapped in observations:
-            if mapped.keys != self.cipher.version and mapped.reading is not None:
+            if mapped.key_version != self.cipher.version and mapped.reading is not None:
                 kind, fields = self.mappings[mapped.observation.kind].kind, mapped.reading.fields
                 mapped.key_index, mapped.patient_index = (
                     self.key_index(kind, fields),
                     self.patient_index(kind, fields),
                 )
-                mapped.keys = self.cipher.version
+                mapped.key_version = self.cipher.version
 
     def _map_observation(
         self, observation: Observation, kind: Kind, read: Reader, indexed: bool
@@ -269,7 +277,7 @@ class Context:
             self.patient_index(kind, reading.fields) if indexed else None,
             _ref(doc, kind.moved_from),
             _ref(doc, kind.moved_to),
-            keys=key_version,
+            key_version=key_version,
         )
 
     def moved_from(self, observation: Observation) -> str | None:

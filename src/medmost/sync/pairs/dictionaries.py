@@ -19,6 +19,6 @@ def dictionaries_of(mapping: KindMapping) -> tuple[PresetDictionary, PresetDicti
 
 def _dictionary(mapping: KindMapping, side: Side) -> PresetDictionary:
     fields = {rule.name: rule.example for rule in mapping.rule.fields}
-    state = SideState(presence=Presence.HERE, version=1, now=fields, settled=fields)
+    state = SideState(presence=Presence.HERE, version=1, current=fields, baseline=fields)
     state.doc = mapping.rule.sample.wire_value(side) if mapping.rule.sample is not None else None
     return PresetDictionary(pack_side(state))

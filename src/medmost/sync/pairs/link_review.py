@@ -77,7 +77,7 @@ def after_policy_changes(source: UnitOfWork, changes: Mapping[int, PolicySnapsho
     review = LinkReview(UnitOfWork(source.tx, source.context, "link.review", source.correlation), changes)
     review.affected |= quarantine_changed
     review.run(_load(source.tx, source.context, link_ids), reuses)
-    return review.work.owed
+    return review.work.due_sides
 
 
 def review_links(tx: Transaction, context: Context, ids: Iterable[int]) -> list[PairRow]:
@@ -167,14 +167,14 @@ class LinkReview:
         for row in reused_numbers.personal_records(work, self.affected):
             replan(work, row)
         if self.affected:
-            work.context.watch.to_read.update(Side)
+            work.context.schema_watch.to_read.update(Side)
         work.commit()
 
     def _report(self, old: StoredLink, new: StoredLink) -> None:
         result = (
             "ended" if new.id in self._ended else new.suspension or ("resumed" if old.suspension else "moved")
         )
-        self.work.note("links", f"{new.id} {result}")
+        self.work.add_journal_note("links", f"{new.id} {result}")
         if new.suspension not in (None, old.suspension):
             code = NEEDS_CONSENT if new.suspension in AGE_SUSPENSIONS else SUSPENDED
             self.work.emit_event("link", "", POLICY, code)
@@ -272,7 +272,7 @@ class LinkReview:
         work.patients_merged()
         link.confirmed.pop(id_, None)
         self.dropped.append(row)
-        work.note("links", f"{link.id} dropped {id_}")
+        work.add_journal_note("links", f"{link.id} dropped {id_}")
         work.emit_event("link", "", POLICY, POLICY_DROPPED)
         return False
 

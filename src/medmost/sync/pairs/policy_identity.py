@@ -53,7 +53,7 @@ def person_at(context: Context, row: PairRow, side: Side) -> Person | None:
 
 def person_on(context: Context, row: PairRow) -> Person | None:
     """Return the person on a policy, preferring EMIAS. For a deleted policy, use its last baseline."""
-    baseline = row.pair.emias.settled or row.pair.gosuslugi.settled
+    baseline = row.pair.emias.baseline or row.pair.gosuslugi.baseline
     return (
         person_at(context, row, Side.EMIAS)
         or person_at(context, row, Side.GOSUSLUGI)
@@ -70,7 +70,9 @@ def reports_death(row: PairRow) -> bool:
 
 
 def _reports_death(state: SideState) -> bool:
-    if state.now is not None and any(state.now.get(name) not in _NOT_REPORTED for name in _DEATH_FIELDS):
+    if state.current is not None and any(
+        state.current.get(name) not in _NOT_REPORTED for name in _DEATH_FIELDS
+    ):
         return True
     if _MENTIONS_DEATH.search(state.packed_doc) is None:  # avoids unpacking the document
         return False
@@ -83,4 +85,4 @@ def _fields(context: Context, row: PairRow, side: Side) -> Fields | None:
     state = row.pair.side(side)
     if state.problems and (doc := state.doc) is not None:
         return context.mappings[POLICY].read(side, doc).fields
-    return state.now
+    return state.current

@@ -26,7 +26,7 @@ HoldFilter = Callable[[Side, Reading], Reading]
 def remap_pair(
     pair: Pair,
     mapping: KindMapping,
-    kept: HoldFilter = lambda _, reading: reading,
+    apply_holds: HoldFilter = lambda _, reading: reading,
     was_held: Collection[tuple[str, str]] = (),
 ) -> bool:
     """Remap the stored documents of both sides of a pair.
@@ -36,8 +36,8 @@ def remap_pair(
     Returns:
         True if the result differs from the stored state, or if a hold delayed a change that is still pending.
     """
-    before = {side: pair.side(side).now for side in BOTH}
-    after = {side: _remap_side(pair.side(side), side, mapping, kept) for side in BOTH}
+    before = {side: pair.side(side).current for side in BOTH}
+    after = {side: _remap_side(pair.side(side), side, mapping, apply_holds) for side in BOTH}
     changed = any(
         pairing.was_never_stored(pair, Side(held_side), name)
         or any(_has_pending_change(pair.side(side), name) for side in BOTH)
@@ -51,15 +51,22 @@ def remap_pair(
     for held_side, name in was_held:
         # Drop the baseline so that the value is written again, under the correct name.
         if pairing.was_never_stored(pair, Side(held_side), name):
-            (pair.side(Side(held_side).other).settled or {}).pop(name)
+            (pair.side(Side(held_side).other).baseline or {}).pop(name)
     for field in mapping.kind.fields:
         if not any((side, field.name) in was_held for side in BOTH):
             _update_baseline(pair, field.name, before, {side: after[side][0] for side in BOTH})
     for side in BOTH:
         state = pair.side(side)
-        state.now, state.problems = after[side]
-        emptied = [name for name in state.unkept if state.now is not None and state.now.get(name) is None]
-        state.unshown = (*state.unshown, *(name for name in emptied if name not in state.unshown))
+        state.current, state.problems = after[side]
+        emptied = [
+            name
+            for name in state.dropped_fields
+            if state.current is not None and state.current.get(name) is None
+        ]
+        state.omitted_fields = (
+            *state.omitted_fields,
+            *(name for name in emptied if name not in state.omitted_fields),
+        )
     _drop_removed_fields(pair, mapping.kind)
     return True
 
@@ -69,7 +76,7 @@ def _remap_side(
 ) -> tuple[Fields | None, tuple[Problem, ...]]:
     doc = state.doc
     if doc is None or state.presence != Presence.HERE:
-        return state.now, state.problems
+        return state.current, state.problems
     reading = apply_holds(side, mapping.read(side, doc))
     return (None if reading.problems else reading.fields), reading.problems
 
@@ -83,7 +90,7 @@ def _update_baseline(
     differs_now = len(new) == len(BOTH) and new[Side.GOSUSLUGI] != new[Side.EMIAS]
     matched_before = len(old) == len(BOTH) and old[Side.GOSUSLUGI] == old[Side.EMIAS]
     for side in BOTH:
-        baseline = pair.side(side).settled
+        baseline = pair.side(side).baseline
         if baseline is None or side not in new:
             continue
         if all(unchanged.values()) and differs_now and matched_before:
@@ -93,7 +100,7 @@ def _update_baseline(
 
 
 def _matches_baseline(state: SideState, name: str, fields: Fields | None) -> bool:
-    baseline = state.settled
+    baseline = state.baseline
     return (
         baseline is not None
         and fields is not None
@@ -104,17 +111,19 @@ def _matches_baseline(state: SideState, name: str, fields: Fields | None) -> boo
 
 def _has_pending_change(state: SideState, name: str) -> bool:
     """Return whether a side's current value differs from its baseline."""
-    both_known = state.now is not None and state.settled is not None
-    return both_known and not _matches_baseline(state, name, state.now)
+    both_known = state.current is not None and state.baseline is not None
+    return both_known and not _matches_baseline(state, name, state.current)
 
 
 def _drop_removed_fields(pair: Pair, kind: Kind) -> None:
     """Remove the state of fields that the new mapping version no longer defines."""
     names = {field.name for field in kind.fields}
     for side in BOTH:
-        baseline = pair.side(side).settled
+        baseline = pair.side(side).baseline
         for name in [name for name in baseline or () if name not in names]:
             assert baseline is not None
             del baseline[name]
-    pair.unsure = [name for name in pair.unsure if name in names]
-    pair.wanted = {name: wanted for name, wanted in pair.wanted.items() if name in names}
+    pair.review_fields = [name for name in pair.review_fields if name in names]
+    pair.pending_decisions = {
+        name: wanted for name, wanted in pair.pending_decisions.items() if name in names
+    }

@@ -38,16 +38,16 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if _rejoin_halves(work, row) or _handle_key_collision(work, row, kind):
         return
     for side in BOTH:
-        if pair.side(side).unshown:
+        if pair.side(side).omitted_fields:
             field_visible_again(pair, kind, side)
     _restore_deleted_copy(pair, kind)
     copy = pair.gosuslugi
-    if copy.makes_way and copy.presence == Presence.GONE and copy.sent is None:
+    if copy.must_recreate and copy.presence == Presence.GONE and copy.sent is None:
         recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
     merged = merge(pair, kind)
     drop_past_creates(work.context, pair, merged, work.now)
     update_baselines(pair, merged)
-    if merged.over:
+    if merged.finished:
         _close(work, row)
         return
     access = authorize(work, row.patient_index, pair)
@@ -66,7 +66,7 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
     The caller must ensure that the pair cannot match any other pair. `readable` specifies whether the
     record's body may be stored.
     """
-    fields, merged = row.pair.side(side).now, MergeResult()
+    fields, merged = row.pair.side(side).current, MergeResult()
     if kind.expires and fields:
         row.expires_at = parse_time(fields.get(kind.expires))
     if readable and not row.pair.disputed:
@@ -95,8 +95,8 @@ def drop_past_creates(context: Context, pair: Pair, merged: MergeResult, now: fl
 def identifying_fields(pair: Pair) -> Fields | None:
     """Return the fields that identify the record, from EMIAS, Gosuslugi or a sent create, in that order."""
     for side in (Side.EMIAS, Side.GOSUSLUGI):
-        if pair.side(side).now is not None:
-            return pair.side(side).now
+        if pair.side(side).current is not None:
+            return pair.side(side).current
     for side in (Side.EMIAS, Side.GOSUSLUGI):
         sent = pair.side(side).sent
         if sent is not None and sent.op == "create":
@@ -210,14 +210,15 @@ def _competing_pairs(work: UnitOfWork, row: PairRow) -> list[PairRow]:
 
 
 def _has_local_origin(work: UnitOfWork, row: PairRow, side: Side) -> bool:
-    return work.context.cipher.marked(row.pair.side(side).origin) is not None
+    return work.context.cipher.parse_origin_id(row.pair.side(side).origin) is not None
 
 
-def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, but: Side | None = None) -> bool:
+def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, except_side: Side | None = None) -> bool:
     """Move the only side of `half` to `other`, and return whether the pairs were merged.
 
-    The merge requires that `other` is missing exactly this side and that no write to it is pending. `but` is
-    a side of `half` to ignore, because `other` already contains the record that superseded it.
+    The merge requires that `other` is missing exactly this side and that no write to it is pending.
+    `except_side` is a side of `half` to ignore, because `other` already contains the record that superseded
+    it.
     """
     if half.pair.disputed:
         return False  # the record would escape the citizen's report
@@ -230,10 +231,10 @@ def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, but: Side | No
             and source_opposite.sent is None
             and source_opposite.ref is None
         )
-        idle = source.sent is None and (alone or but is side.other)
+        idle = source.sent is None and (alone or except_side is side.other)
         target_opposite = other.pair.side(side.other)
         if work.context.is_person(work.context.kind(half.pair.kind)) and may_be_different_patients(
-            True, source.now, target_opposite.now
+            True, source.current, target_opposite.current
         ):
             continue  # the same number may belong to two patients, which requires manual review
         if (
@@ -282,9 +283,9 @@ def _erase_bodies(pair: Pair) -> None:
     """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes."""
     for side in BOTH:
         state = pair.side(side)
-        state.doc = state.now = state.settled = state.sent = None
-        state.late, state.problems, state.unshown, state.unkept = {}, (), (), ()
-    pair.unsure, pair.wanted, pair.refused = [], {}, None
+        state.doc = state.current = state.baseline = state.sent = None
+        state.late_values, state.problems, state.omitted_fields, state.dropped_fields = {}, (), (), ()
+    pair.review_fields, pair.pending_decisions, pair.rejection = [], {}, None
 
 
 # ---------------------------------------------------------------- conflicts, deliveries and state
@@ -330,7 +331,7 @@ def _applicable_states(
         yield PairState.AMBIGUOUS
     if pair.gosuslugi.problems or pair.emias.problems:
         yield PairState.INVALID
-    if pair.refused is not None:
+    if pair.rejection is not None:
         yield PairState.REFUSED
     if merged.conflicts and not merged.writes:
         yield PairState.CONFLICT

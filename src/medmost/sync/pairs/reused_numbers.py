@@ -48,7 +48,7 @@ def find_candidates(work: WorkingSet, changes: Mapping[int, PolicySnapshot | Non
 
 def _was_synchronized_as(work: WorkingSet, row: PairRow, number: bytes) -> bool:
     """Return False if the policy had this number only as a typo that was never propagated."""
-    baselines = [baseline for side in BOTH if (baseline := row.pair.side(side).settled)]
+    baselines = [baseline for side in BOTH if (baseline := row.pair.side(side).baseline)]
     kind = work.context.kind(POLICY)
     return not baselines or any(work.context.patient_index(kind, fields) == number for fields in baselines)
 
@@ -72,7 +72,7 @@ def separate_patients(work: UnitOfWork, candidates: Iterable[Reuse]) -> None:
             current.pair.hold = Hold.IDENTITY
             replan(work, current)
         if records:
-            work.note("incident", NUMBER_REUSED)
+            work.add_journal_note("incident", NUMBER_REUSED)
             if current.pair.hold or work.linked(previous.patient_index) or work.linked(number):
                 work.emit_event("link", "", POLICY, NUMBER_REUSED)
 
@@ -102,7 +102,7 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
         for id_ in late:
             work.rows[id_].pair.hold = Hold.IDENTITY
             replan(work, work.rows[id_])
-            work.note("incident", NUMBER_REUSED)
+            work.add_journal_note("incident", NUMBER_REUSED)
     work.commit()
 
 
@@ -116,7 +116,7 @@ def _has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> b
 
 
 def _would_expose(work: WorkingSet, policy: PairRow, records: list[PairRow], side: Side) -> bool:
-    there = policy.pair.side(side).now
+    there = policy.pair.side(side).current
     if (
         there is not None
         and work.context.patient_index(work.context.kind(POLICY), there) == policy.patient_index

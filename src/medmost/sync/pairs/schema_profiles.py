@@ -23,65 +23,69 @@ class SchemaWatch:
         self.profiles: dict[SideKind, SchemaLearner] = {}
         self.saved_at: dict[SideKind, float] = {}
         self.held: dict[SideKind, frozenset[str]] = {}
-        self.lacking: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
+        self.missing_refs: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
         # Refs that retain the last value of a field that was never missing before.
-        self.doubts: dict[tuple[Side, str, str], set[str]] = {}
-        self.unfit: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs with an invalid value
+        self.suspect_refs: dict[tuple[Side, str, str], set[str]] = {}
+        self.invalid_refs: dict[
+            tuple[Side, str, str], set[str]
+        ] = {}  # consecutive refs with an invalid value
         # consecutive refs in which a held field is back
-        self.back: dict[tuple[Side, str, str], set[str]] = {}
+        self.returned_refs: dict[tuple[Side, str, str], set[str]] = {}
         # Refs to read in order to check a field (`sync.inbound.patient_links`).
         self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
-        self.asked_at: dict[tuple[Side, str, str], float] = {}
+        self.sampled_at: dict[tuple[Side, str, str], float] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records
         self._sections: dict[SideKind, tuple[str, ...]] = {}
         self._kinds: dict[tuple[str, frozenset[str], frozenset[str]], Kind] = {}
 
-    def calm(self, where: SideKind) -> bool:
+    def is_stable(self, side_kind: SideKind) -> bool:
         """Return whether no field of this kind and system is held, missing or being sampled.
 
         Invalid values are ignored. They do not justify checking every record, because a sample reveals
         whether they are common.
         """
-        trackers = (self.lacking, self.doubts, self.back, self.sample_requests)
-        return not self.held.get(where) and not any(
-            key[:2] == where for tracker in trackers for key in tracker
+        trackers = (self.missing_refs, self.suspect_refs, self.returned_refs, self.sample_requests)
+        return not self.held.get(side_kind) and not any(
+            key[:2] == side_kind for tracker in trackers for key in tracker
         )
 
-    def hold(self, where: SideKind, field: str) -> None:
+    def hold(self, side_kind: SideKind, field: str) -> None:
         """Mark a field as held."""
-        self.held[where] = self.held.get(where, frozenset()) | {field}
+        self.held[side_kind] = self.held.get(side_kind, frozenset()) | {field}
 
-    def kept(self, where: SideKind, ref: str | None) -> frozenset[str]:
+    def retained_fields(self, side_kind: SideKind, ref: str | None) -> frozenset[str]:
         """Return the fields that retain their last value in this record until their absence is explained."""
-        if not self.doubts or ref is None:
+        if not self.suspect_refs or ref is None:
             return frozenset()
-        return frozenset(key[2] for key, refs in self.doubts.items() if key[:2] == where and ref in refs)
+        return frozenset(
+            key[2] for key, refs in self.suspect_refs.items() if key[:2] == side_kind and ref in refs
+        )
 
-    def ask(self, where: SideKind, field: str, refs: frozenset[str], now: float) -> None:
+    def request_sample(self, side_kind: SideKind, field: str, refs: frozenset[str], now: float) -> None:
         """Schedule reads to determine what happened to a field.
 
         The records in `refs` are read. If `refs` is empty, any records that had the field are sampled.
         """
-        key: tuple[Side, str, str] = (*where, field)
-        if now - self.asked_at.get(key, 0.0) >= SAMPLE_INTERVAL_SECONDS:
-            self.asked_at[key] = now
+        key: tuple[Side, str, str] = (*side_kind, field)
+        if now - self.sampled_at.get(key, 0.0) >= SAMPLE_INTERVAL_SECONDS:
+            self.sampled_at[key] = now
             self.sample_requests[key] = refs
-            self.to_read.add(where[0])
+            self.to_read.add(side_kind[0])
 
-    def let_go(self, where: SideKind, field: str) -> None:
+    def release(self, side_kind: SideKind, field: str) -> None:
         """Release the hold on a field."""
-        remaining = self.held.get(where, frozenset()) - {field}
-        self.held.pop(where, None)
+        remaining = self.held.get(side_kind, frozenset()) - {field}
+        self.held.pop(side_kind, None)
         if remaining:
-            self.held[where] = remaining
+            self.held[side_kind] = remaining
 
-    def sections(self, where: SideKind, rule: KindRule) -> tuple[str, ...]:
+    def sections(self, side_kind: SideKind, rule: KindRule) -> tuple[str, ...]:
         """Return the nested sections of the kind's documents, according to the mapping."""
-        if where not in self._sections:
-            self._sections[where] = sections_of(rule, where[0])
-        return self._sections[where]
+        if side_kind not in self._sections:
+            self._sections[side_kind] = sections_of(rule, side_kind[0])
+        return self._sections[side_kind]
 
-    def carried(self, kind: Kind) -> Kind:
+    def without_held_fields(self, kind: Kind) -> Kind:
         """Return the kind with its held fields marked as one-sided, so that they are not propagated."""
         held = {side: self.held.get((side, kind.name), frozenset()) for side in Side}
         if not any(held.values()):

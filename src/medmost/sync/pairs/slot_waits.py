@@ -32,14 +32,16 @@ EMIAS is authoritative for its slots, so a rejection by EMIAS ends the visit ins
 def wait_for_slot(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Record that this visit is waiting for its time slot on `side`."""
     kind = work.context.kind(row.pair.kind)
-    slot_time = kind.slot_key_of(row.pair.side(side.other).now or {})
+    slot_time = kind.slot_key_of(row.pair.side(side.other).current or {})
     if slot_time is not None:
-        work.former_key(_wait_namespace(kind, side), _slot_time_index(work, kind, slot_time), row.pair.id)
+        work.add_previous_key(
+            _wait_namespace(kind, side), _slot_time_index(work, kind, slot_time), row.pair.id
+        )
 
 
 def waiting_for_slot_of(work: UnitOfWork, row: PairRow, side: Side) -> PairRow | None:
     """Return the visit that is waiting for the time slot which this pair's record occupies on `side`."""
-    kind, fields = work.context.kind(row.pair.kind), row.pair.side(side).now or {}
+    kind, fields = work.context.kind(row.pair.kind), row.pair.side(side).current or {}
     slot_time = kind.slot_key_of(fields)
     if slot_time is None or kind.key_released(fields):
         return None
@@ -48,7 +50,7 @@ def waiting_for_slot_of(work: UnitOfWork, row: PairRow, side: Side) -> PairRow |
     )
     work.load(ids.values())
     waiting = work.rows.get(next(iter(ids.values()), 0))
-    wanted = None if waiting is None else waiting.pair.side(side.other).now
+    wanted = None if waiting is None else waiting.pair.side(side.other).current
     return (
         waiting
         if wanted and not kind.key_released(wanted) and kind.slot_key_of(wanted) == slot_time
@@ -65,11 +67,11 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
     """
     released: list[tuple[Kind, Side, Fields]] = []  # fields of each visit before it freed its slot
     keys: defaultdict[str, set[bytes | None]] = defaultdict(set)
-    for id_ in work.shown.keys() & work.dirty:
-        row, before, previous_key = work.rows[id_], work.shown[id_], work.key_at_load(id_)
+    for id_ in work.fields_at_load.keys() & work.dirty:
+        row, before, previous_key = work.rows[id_], work.fields_at_load[id_], work.key_at_load(id_)
         kind = work.context.kind(row.pair.kind)
         released += [
-            (kind, side, _released_visit(kind, before[side], row.pair.side(side).now)) for side in BOTH
+            (kind, side, _released_visit(kind, before[side], row.pair.side(side).current)) for side in BOTH
         ]
         # The pair may have been held because of the slot that it left, or it may have blocked other pairs
         # with a slot that it never obtained.
@@ -109,9 +111,9 @@ def _resume_visit(work: UnitOfWork, row: PairRow, side: Side) -> None:
         if delivery.state == DeliveryState.WAITING:
             delivery.state = DeliveryState.DUE
         work.save_delivery(delivery)
-    elif row.pair.refused is not None and row.pair.refused.startswith(f"{side.value} "):
+    elif row.pair.rejection is not None and row.pair.rejection.startswith(f"{side.value} "):
         # The rejected write was waiting for this slot.
-        row.pair.refused = None
+        row.pair.rejection = None
         replan(work, row)
 
 
@@ -169,7 +171,7 @@ def refresh_stale_slots(work: UnitOfWork, observations: Iterable[MappedObservati
             continue
         after = mapped.reading.fields if mapped.reading is not None else None
         id_, _ = work.alias(observation.kind, observation.side, observation.ref)
-        before = work.shown[id_][observation.side] if id_ in work.shown else None
+        before = work.fields_at_load[id_][observation.side] if id_ in work.fields_at_load else None
         occupied = _occupied_slots(work, kind, after)
         freed = {*_occupied_slots(work, kind, before), _slot_key(work, after)} - occupied
         outdated |= dict.fromkeys(occupied, (observation.side, "free")) | dict.fromkeys(
@@ -178,7 +180,7 @@ def refresh_stale_slots(work: UnitOfWork, observations: Iterable[MappedObservati
     work.preload_keys(SLOT, sorted(filter(None, outdated)))
     for key, (side, stale_status) in outdated.items():
         for row in work.with_key(SLOT, key):
-            if (row.pair.side(side).now or {}).get("status") == stale_status:
+            if (row.pair.side(side).current or {}).get("status") == stale_status:
                 _schedule_reread(work, row, side)
 
 
@@ -189,8 +191,8 @@ def _slot_source(work: UnitOfWork) -> Side | None:
 
 def _schedule_reread(work: UnitOfWork, row: PairRow, side: Side) -> None:
     state = row.pair.side(side)
-    state.doc, state.now, state.problems = None, None, ()
-    work.context.watch.to_read.add(side)
+    state.doc, state.current, state.problems = None, None, ()
+    work.context.schema_watch.to_read.add(side)
     replan(work, row)
 
 

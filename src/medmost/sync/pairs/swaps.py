@@ -50,7 +50,7 @@ def _is_decided_reversal(kind: Kind, row: PairRow, sent: Sent) -> bool:
     """Return whether the update applies an operator's decision to move a status backward."""
     return any(
         field.style is Style.FORWARD
-        and field.name in row.pair.wanted
+        and field.name in row.pair.pending_decisions
         and field.name in sent.fields
         and sent.fields[field.name] not in field.order.get(str(sent.before.get(field.name)), ())
         for field in kind.fields
@@ -63,7 +63,7 @@ def _in_cycle(work: UnitOfWork, row: PairRow, side: Side, step: _Step) -> bool:
     if current is row:
         return False
     for _ in range(MAX_CYCLE_LENGTH):
-        if current is None or current.pair.side(side).makes_way:
+        if current is None or current.pair.side(side).must_recreate:
             return False
         if current is row:
             return True
@@ -74,14 +74,14 @@ def _in_cycle(work: UnitOfWork, row: PairRow, side: Side, step: _Step) -> bool:
 def _key_holder(work: UnitOfWork, row: PairRow, side: Side) -> PairRow | None:
     """Return the pair whose record on `side` still has the natural key that `row` needs."""
     holder = work.with_previous_key(row.pair.kind, row.key_index)
-    fields = None if holder is None else holder.pair.side(side).now
+    fields = None if holder is None else holder.pair.side(side).current
     kind = work.context.kind(row.pair.kind)
     return holder if fields is not None and work.context.key_index(kind, fields) == row.key_index else None
 
 
 def yield_key(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """Release the key of a record that was deleted on `side` and entered again for another patient."""
-    copied = work.context.cipher.marked(row.pair.side(side.other).origin) is not None
+    copied = work.context.cipher.parse_origin_id(row.pair.side(side.other).origin) is not None
     detach_record(row.pair, side, copied=copied)
     replan(work, row)
 

@@ -35,19 +35,25 @@ from medmost.sync.pairs.working_set import UNKNOWN_REF, WorkingSet
 class UnitOfWork(WorkingSet):
     """A working set that tracks changes and writes them to the database in `commit`.
 
-    `late` indicates that the ingested records may be older than the stored versions, for example because a
-    webhook was delayed.
+    `may_be_outdated` indicates that the ingested records may be older than the stored versions, for example
+    because a webhook was delayed.
     """
 
     def __init__(
-        self, tx: Transaction, context: Context, act: str, correlation: str = "", *, late: bool = False
+        self,
+        tx: Transaction,
+        context: Context,
+        action: str,
+        correlation: str = "",
+        *,
+        may_be_outdated: bool = False,
     ) -> None:
         super().__init__(tx, context)
-        self.act, self.correlation, self.late = act, correlation, late
+        self.action, self.correlation, self.may_be_outdated = action, correlation, may_be_outdated
         self.dirty: set[int] = set()
-        self.owed: set[Side] = set()  # sides with deliveries that have become due
+        self.due_sides: set[Side] = set()  # sides with deliveries that have become due
         # Counts of deletes, changes and older versions, for the safety stops.
-        self.tallies: dict[tuple[Side, str], list[int]] = {}
+        self.brake_counts: dict[tuple[Side, str], list[int]] = {}
         self.journal_fields: dict[str, object] = {}  # additional fields of the journal entry
         # Kinds in a double-entry trial (`sync.double_entry.compare`).
         self.trials: dict[str, tuple[Trial, Stage]] | None = None
@@ -116,18 +122,18 @@ class UnitOfWork(WorkingSet):
             self._keys.setdefault((kind, key), set()).add(row.pair.id)
         row.key_live = live
 
-    def former_key(self, kind: str, key: bytes, pair: int) -> None:
+    def add_previous_key(self, kind: str, key: bytes, pair: int) -> None:
         """Record an additional lookup key for a pair, although it was never the pair's current key."""
         self._previous_keys.append((kind, key, pair))
 
     def add_previous_policy_number(self, patient: bytes, pair: int) -> None:
         """Record a previous policy number so that it still resolves to the same patient."""
         self._previous_policy_numbers.append((patient, pair))
-        self._patients.renumbered()
+        self._patients.invalidate_groups()
 
     def patients_merged(self) -> None:
         """Invalidate the patient cache after two policies were found to belong to the same patient."""
-        self._patients.joined()
+        self._patients.invalidate_all()
 
     def index_patient(self, row: PairRow, patient: bytes | None) -> None:
         """Set the pair's patient index and its rollout bucket."""
@@ -136,7 +142,7 @@ class UnitOfWork(WorkingSet):
             self.context.cipher.stable_index(patient) if patient else str(row.pair.id).encode()
         )
 
-    def note(self, name: str, text: str) -> None:
+    def add_journal_note(self, name: str, text: str) -> None:
         """Add text to the journal entry. Multiple values for the same name are joined with commas."""
         existing = str(self.journal_fields.get(name, "")).split(", ")
         self.journal_fields[name] = ", ".join(filter(None, dict.fromkeys([*existing, text])))
@@ -191,7 +197,7 @@ class UnitOfWork(WorkingSet):
     def count_for_brakes(
         self, side: Side, kind: str, *, delete: bool = False, change: bool = False, older: bool = False
     ) -> None:
-        totals = self.tallies.setdefault((side, kind), [0, 0, 0])
+        totals = self.brake_counts.setdefault((side, kind), [0, 0, 0])
         for index, increment in enumerate((delete, change, older)):
             totals[index] += increment
 
@@ -212,7 +218,7 @@ class UnitOfWork(WorkingSet):
         tx, cipher = self.tx, self.context.cipher
         changed = [self.rows[id_] for id_ in sorted(self.dirty)]
         for row in changed:
-            rereading = self.context.rereading.get(row.pair.kind)
+            rereading = self.context.active_remaps.get(row.pair.kind)
             row.read_by = "" if rereading is None else rereading.version
             # Derive the version from the clock so that it stays unique after a restore from backup.
             row.row_version = max(row.row_version + 1, int(self.now * 1e6))
@@ -238,7 +244,10 @@ class UnitOfWork(WorkingSet):
             )
         for event in sorted(self._events):
             events.add_event(tx, self.now, *event)
-            if event[0] == "quarantined" and self.act in ("claim", "answer"):  # caused by an outbound write
+            if event[0] == "quarantined" and self.action in (
+                "claim",
+                "answer",
+            ):  # caused by an outbound write
                 trials.count_never_event(tx, event[2])
         entry |= self.journal_fields
         if self.dirty or entry:
@@ -246,7 +255,7 @@ class UnitOfWork(WorkingSet):
         current_keys = {id_: (self.rows[id_].key_index, self.rows[id_].key_live) for id_ in self._loaded_keys}
         if withdrawn := [row.pair.id for row in changed if self._documents_withdrawn(row)]:
             documents.delete_unsent(tx, withdrawn)
-        if self.context.books:
+        if self.context.booking_enabled:
             index_offers(tx, changed)
         index_clinics(tx, self._listed_pairs(changed))
         new_records = [
@@ -268,7 +277,7 @@ class UnitOfWork(WorkingSet):
                 for kind in {row.pair.kind for row in changed}
             },
         )
-        self.context.behind.keep(changed)
+        self.context.pending_pairs.store(changed)
         self._review_links(changed)
         if new_records:
             from medmost.sync.pairs.reused_numbers import hold_late_arrivals  # it imports this module
@@ -312,7 +321,7 @@ class UnitOfWork(WorkingSet):
         if previous:
             from medmost.sync.pairs import link_review  # it changes pairs too, so it imports this module
 
-            self.owed |= link_review.after_policy_changes(self, previous)
+            self.due_sides |= link_review.after_policy_changes(self, previous)
 
     def _listed_pairs(self, changed: Iterable[PairRow]) -> list[PairRow]:
         """Return the modified pairs whose clinic must be indexed.
@@ -349,10 +358,10 @@ class UnitOfWork(WorkingSet):
             deliveries.remove(self.tx, removed)
         if remaining := [self.deliveries[key] for key in keys if key in self.deliveries]:
             deliveries.save(self.tx, remaining)
-            self.owed.update(Side(row.side) for row in remaining if row.state == DeliveryState.DUE)
+            self.due_sides.update(Side(row.side) for row in remaining if row.state == DeliveryState.DUE)
 
     def _write_journal(self, changed: list[PairRow], entry: dict[str, object]) -> None:
-        line = {"act": self.act, **entry}
+        line = {"act": self.action, **entry}
         if self.correlation:
             line["correlation"] = self.correlation
         if changed:

@@ -30,7 +30,7 @@ def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
     attention.
     """
     kind = work.context.kind(row.pair.kind)
-    fields = row.pair.side(side.other).now or {}
+    fields = row.pair.side(side.other).current or {}
     for name, parent_kind in kind.parents.items():
         if parent_kind not in work.context.mappings:
             continue
@@ -62,7 +62,7 @@ def release_children(work: UnitOfWork) -> None:
             work.tx, side.value, [f"{PARENT_REASON_PREFIX}{id_}" for id_ in ready_ids]
         )
         if any(result.rowcount for result in results):
-            work.owed.add(side)
+            work.due_sides.add(side)
 
 
 # ---------------------------------------------------------------- retry delays
@@ -94,16 +94,22 @@ def wait(work: UnitOfWork, row: PairRow, delivery: Delivery, until: float, reaso
 
 
 def wait_with_backoff(
-    work: UnitOfWork, row: PairRow, delivery: Delivery, reason: str, max_attempts: int, *, least: float = 0.0
+    work: UnitOfWork,
+    row: PairRow,
+    delivery: Delivery,
+    reason: str,
+    max_attempts: int,
+    *,
+    min_delay_seconds: float = 0.0,
 ) -> bool:
     """Postpone a delivery with exponential backoff. Return False after `max_attempts` attempts.
 
-    `least` is the delay in seconds that the remote system requested. Attempts that failed for a different
-    reason, such as a lost response, do not count.
+    `min_delay_seconds` is the delay in seconds that the remote system requested. Attempts that failed for a
+    different reason, such as a lost response, do not count.
     """
     if delivery.reason != reason:
         delivery.attempts = 1
     if delivery.attempts >= max_attempts:
         return False
-    wait(work, row, delivery, work.now + max(0.25 * 2**delivery.attempts, least), reason)
+    wait(work, row, delivery, work.now + max(0.25 * 2**delivery.attempts, min_delay_seconds), reason)
     return True

@@ -35,7 +35,7 @@ class WorkingSet:
         self.remapped_ids: set[int] = set()  # pairs whose stored values changed during remapping
         self.deliveries: dict[tuple[int, str], Delivery] = {}
         self.open_conflicts: dict[int, dict[str, tuple[int, int]]] = {}
-        self.shown: dict[int, dict[Side, Fields | None]] = {}
+        self.fields_at_load: dict[int, dict[Side, Fields | None]] = {}
         """The fields of both sides of each visit at load time (`sync.pairs.slot_waits`)."""
         self._aliases: dict[tuple[str, str, str], tuple[int | None, int | None]] = {}
         self._keys: dict[tuple[str, bytes], set[int]] = {}
@@ -61,7 +61,11 @@ class WorkingSet:
         queries = {
             side: record_refs.query_locations(self.tx, kind, side.value, uncached[side]) for side in BOTH
         }
-        ids = {marked[0] for item in items if (marked := self.context.cipher.marked(item.observation.origin))}
+        ids = {
+            marked[0]
+            for item in items
+            if (marked := self.context.cipher.parse_origin_id(item.observation.origin))
+        }
         for side, fetch_result in queries.items():
             aliases = fetch_result()
             self._aliases.update(
@@ -74,7 +78,7 @@ class WorkingSet:
         self.preload_keys(
             kind, [item.key_index for item in items if item.key_index and not self._holds_key(kind, item)]
         )
-        self._patients.meet({item.patient_index for item in items if item.patient_index})
+        self._patients.cache_statuses({item.patient_index for item in items if item.patient_index})
 
     def _holds_key(self, kind: str, mapped: MappedObservation) -> bool:
         """Return whether the record's pair already holds its key, in which case no other pair does."""
@@ -104,7 +108,7 @@ class WorkingSet:
         if not uncached:
             return
         pairs_query = pairs.query_by_ids(
-            self.tx, self.context.cipher, uncached, self.context.behind.take(uncached)
+            self.tx, self.context.cipher, uncached, self.context.pending_pairs.pop(uncached)
         )
         deliveries_query, conflicts_query = (
             deliveries.query_by_pairs(self.tx, uncached),
@@ -118,14 +122,16 @@ class WorkingSet:
         self._loaded_policies.update(
             {row.pair.id: snapshot(self.context, row) for row in loaded if row.pair.kind == POLICY}
         )
-        self.remapped_ids |= self.context.read_again(self.tx, loaded)
+        self.remapped_ids |= self.context.remap_rows(self.tx, loaded)
         self._loaded_keys.update({row.pair.id: (row.key_index, row.key_live) for row in loaded})
         for row in loaded:
             if self.context.mappings[row.pair.kind].kind.releases_key:
-                self.shown[row.pair.id] = {side: row.pair.side(side).now for side in BOTH}
+                self.fields_at_load[row.pair.id] = {side: row.pair.side(side).current for side in BOTH}
             if row.key_index and (row.pair.kind, row.key_index) in self._keys:
                 self._keys[row.pair.kind, row.key_index].add(row.pair.id)
-        self._patients.meet({row.patient_index for row in loaded if row.patient_index}, links_query())
+        self._patients.cache_statuses(
+            {row.patient_index for row in loaded if row.patient_index}, links_query()
+        )
 
     # ------------------------------------------------------------ lookups
     def linked(self, patient: bytes | None) -> bool:
@@ -251,10 +257,12 @@ class PatientLinkCache:
         self._previous_numbers_query = patients.query_any_renumbered(tx)
 
     def query_linked(self, pairs: Iterable[int]) -> Deferred[dict[bytes, LinkStatus]]:
-        """Start a query for the linked patients of these pairs. Pass its result to `meet`."""
+        """Start a query for the linked patients of these pairs. Pass its result to `cache_statuses`."""
         return links.query_statuses(self._tx, self._cipher, pairs)
 
-    def meet(self, patient_indexes: set[bytes], active: dict[bytes, LinkStatus] | None = None) -> None:
+    def cache_statuses(
+        self, patient_indexes: set[bytes], active: dict[bytes, LinkStatus] | None = None
+    ) -> None:
         """Cache the link status of these patients in one batch.
 
         `active` contains the patients that are linked under exactly this policy number, if the caller has
@@ -273,7 +281,7 @@ class PatientLinkCache:
         if patient is None:
             return None
         if patient not in self._linked:
-            self.meet({patient})
+            self.cache_statuses({patient})
         return self._linked[patient]
 
     def group(self, patient: bytes) -> frozenset[bytes]:
@@ -284,14 +292,14 @@ class PatientLinkCache:
             self._groups[patient] = patients.group(self._tx, patient)
         return self._groups[patient]
 
-    def renumbered(self) -> None:
+    def invalidate_groups(self) -> None:
         """Invalidate the cached number groups after a policy number changed in this transaction."""
         self._has_previous_numbers = True
         self._groups.clear()
 
-    def joined(self) -> None:
+    def invalidate_all(self) -> None:
         """Invalidate the groups and link statuses after two policies were matched to the same patient."""
-        self.renumbered()
+        self.invalidate_groups()
         self._linked.clear()
 
     def _any_previous_numbers(self) -> bool:

@@ -9,7 +9,7 @@ from medmost.systems.adapter.paths import sign_reader
 
 
 class EnvelopeRules:
-    """The rules that detect such errors for one system (see systems.http.AnswerRules)."""
+    """The rules that detect such errors for one system (see `ResponseRules`)."""
 
     def __init__(self, system: SystemFile) -> None:
         response_rules = system.answer

@@ -83,7 +83,7 @@ class DeclarativeSystem:
         self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
-        self._health_view = HealthView(http, tokens, lists.their_time, signer)
+        self._health_view = HealthView(http, tokens, lists.remote_clock, signer)
         http.set_health_check(self._probe_request)
 
     def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
@@ -349,7 +349,7 @@ class DeclarativeSystem:
         return self._health_view.now()
 
     def set_limit(self, per_minute: int) -> None:
-        self._http.gate.allow(per_minute)
+        self._http.limits.set_rate_limit(per_minute)
 
     async def close(self) -> None:
         await self._http.close()

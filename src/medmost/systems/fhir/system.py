@@ -54,7 +54,7 @@ class FhirSystem(DeclarativeSystem):
         super().__init__(http, system, settings, tokens)
         self._options = system.fhir or FhirOptions()
         self._types = settings.collections
-        self._client = FhirClient(http, system, settings.base_url, self._lists.their_time)
+        self._client = FhirClient(http, system, settings.base_url, self._lists.remote_clock)
         self._listing = ListScanner(self._client, self._lists.end)
         self._reader = FhirReader(self._client, system, self._types)
         self._slots = Slots(self._client, self._update_slot)
@@ -77,7 +77,7 @@ class FhirSystem(DeclarativeSystem):
         if (
             started is None
             and since is not None
-            and (lost := lists.their_time.backward_jump(kind, batch.time))
+            and (lost := lists.remote_clock.backward_jump(kind, batch.time))
         ):
             cycle_since = since - lost
             batches = self._listing.scan(type_, query, cycle_since, to_the_end=False)
@@ -98,7 +98,7 @@ class FhirSystem(DeclarativeSystem):
                     yield pending
                     pending = Page(tuple(records), progress)
         deleted = await self._reader.deleted(kind, cycle_since, lists.end())
-        lists.their_time.finished(kind, started, began)
+        lists.remote_clock.finished(kind, started, began)
         finished = {"after": text(started), "number": number}
         yield msgspec.structs.replace(
             pending, observations=(*pending.observations, *deleted), cursor=finished

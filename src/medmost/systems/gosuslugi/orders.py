@@ -155,7 +155,7 @@ class OrdersClient:
             return row
         async with self._concurrency:
             if until is None:
-                await self._http.gate.wait_for_capacity("orders")
+                await self._http.limits.wait_for_capacity("orders")
                 until = self._http.clock.monotonic() + self._settings.deadline
             doc = await self._fetch_order(str(order_id), until)
         if strict and doc is not None and "order" not in doc:  # an error with a success status

@@ -48,11 +48,11 @@ class AiohttpTransport:
     It does not follow redirects, read proxy environment variables, store cookies or retry requests.
     """
 
-    def __init__(self, *, connections: int, connect: float, way: ConnectionOptions | None = None) -> None:
-        """Initialize the transport. `way` specifies the proxy and any additional trusted CAs."""
+    def __init__(self, *, connections: int, connect: float, options: ConnectionOptions | None = None) -> None:
+        """Initialize the transport. `options` specifies the proxy and any additional trusted CAs."""
         self._connections = connections
         self._connect_timeout = connect
-        self._options = way or ConnectionOptions()
+        self._options = options or ConnectionOptions()
         self._session: aiohttp.ClientSession | None = None
 
     async def __call__(self, request: HttpRequest) -> HttpResponse:

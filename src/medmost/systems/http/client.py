@@ -121,9 +121,9 @@ class HttpClient:
         side: Side,
         base_url: str,
         transport: Transport,
-        gate: CallLimits,
+        limits: CallLimits,
         clock: Clock,
-        complain: ErrorParser,
+        parse_error: ErrorParser,
         headers: Mapping[str, str] | None = None,
         environment: str | None = None,
         response_rules: ResponseRules | None = None,
@@ -135,7 +135,7 @@ class HttpClient:
             response_rules: Rules for systems that report errors in responses with a success status.
         """
         self.side = side
-        self.gate = gate
+        self.limits = limits
         self.clock = clock
         self.last_ok: datetime | None = None
         self.reachable = False
@@ -143,7 +143,7 @@ class HttpClient:
         self._expected_environment = environment
         self._base = base_url.rstrip("/")
         self._transport = transport
-        self._parse_error = complain
+        self._parse_error = parse_error
         self._response_rules = response_rules
         self.set_headers(headers or {})
         self._tokens: TokenManager | None = None
@@ -235,12 +235,12 @@ class HttpClient:
         await self._transport.close()
 
     async def _send(self, call: Call, token: str | None) -> SystemResponse:
-        breaker = await self.gate.acquire(call.operation, call.until)
+        breaker = await self.limits.acquire(call.operation, call.until)
         try:
             started = self.clock.monotonic()
             # If this process was suspended while waiting, another process may have taken over the work.
             if started >= call.until:
-                breaker.forget()
+                breaker.record_canceled()
                 raise error_mapping.local_limit_error(self.side)
             try:
                 response = await self._transport(self._build_request(call, token, call.until - started))
@@ -255,7 +255,7 @@ class HttpClient:
                     error_mapping.lost_response_error if error.arrived else error_mapping.unreachable_error
                 )(self.side, str(error)) from None
             except BaseException:
-                breaker.forget()
+                breaker.record_canceled()
                 raise
             self._record_result(call, breaker, started, response)
             self._check_environment(response)
@@ -263,7 +263,7 @@ class HttpClient:
                 self.side, response.status, response.headers, response.body, call.record_depth
             )
         finally:
-            self.gate.release()
+            self.limits.release()
 
     def _build_request(self, call: Call, token: str | None, timeout: float) -> HttpRequest:
         headers, path, body = {**self._headers, **call.headers}, call.path, call.body
@@ -302,9 +302,9 @@ class HttpClient:
             healthy = healthy and response.status not in GATEWAY_STATUSES
         was_closed = breaker.state(now) == "closed"
         breaker.record(healthy, now)
-        self.gate.ended(call.operation, response is not None and healthy and response.status != 429)
+        self.limits.record_result(call.operation, response is not None and healthy and response.status != 429)
         if healthy and not was_closed:
-            self.gate.recovered()
+            self.limits.recovered()
         self.reachable = healthy
         if response is not None and response.status < 300:
             self.last_ok = self.clock.now()
@@ -348,17 +348,17 @@ class HttpClient:
             reset = headers.get("X-RateLimit-Reset") or headers.get("RateLimit-Reset")
             wait = error_mapping.seconds_until_reset(reset, now, date)
         body, status = _decode_json(response.body), response.status
-        complaint = self._parse_error(status, body)
+        remote_error = self._parse_error(status, body)
         if status in call.ok:  # the status indicates success, but the body reports an error
             status = 401 if self._is_session_expired(response) else 400
         if call.operation == "auth" and status in (400, 401, 403):
-            return error_mapping.credentials_error(self.side, complaint)
-        error = error_mapping.error_for_status(self.side, status, complaint, wait)
+            return error_mapping.credentials_error(self.side, remote_error)
+        error = error_mapping.error_for_status(self.side, status, remote_error, wait)
         # A cut-off body hides the reason, which may be temporary, so the rejection is retried first.
         if isinstance(error, Refused) and body is None and response.body.lstrip().startswith(b'{"'):
             return error_mapping.retry_later_error(self.side, wait, error)
         if response.status == 429 and isinstance(error, Transient):
-            self.gate.back_off(call.operation, wait)
+            self.limits.back_off(call.operation, wait)
         return error
 
 

@@ -16,8 +16,8 @@ from medmost.domain.traffic.rate_limits import (
     BreakerState,
     CallWindow,
     Purpose,
+    RequestStats,
     SharedWindow,
-    Traffic,
 )
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import breaker_open_error, local_limit_error, rate_limit_error
@@ -53,7 +53,8 @@ class CallLimits:
 
     Args:
         per_operation: Additional per-minute limits for individual classes of requests.
-        among: Returns the number of processes that share the rate limits. Each one uses an equal share.
+        process_count: Returns the number of processes that share the rate limits. Each one uses an equal
+            share.
         reserved_slots: The number of `in_flight` slots reserved for interactive requests, so that a backlog
             of slow requests does not delay users.
     """
@@ -67,15 +68,19 @@ class CallLimits:
         in_flight: int,
         per_operation: Mapping[Operation, int] | None = None,
         rules: BreakerRules | None = None,
-        among: Callable[[], int] = lambda: 1,
+        process_count: Callable[[], int] = lambda: 1,
         reserved_slots: int = 0,
     ) -> None:
         self._side = side
         self._clock = clock
         self._breakers = {operation: Breaker(rules) for operation in OPERATIONS}
-        self._calls, self._per_minute, self._process_count = SharedWindow(per_minute), per_minute, among
+        self._calls, self._per_minute, self._process_count = (
+            SharedWindow(per_minute),
+            per_minute,
+            process_count,
+        )
         self._backoff_seconds: dict[Operation, float] = {}
-        self.traffic = Traffic()
+        self.traffic = RequestStats()
         self._per_operation = dict(per_operation or {})
         self._windows = {name: CallWindow(limit) for name, limit in self._per_operation.items()}
         self._slots = asyncio.Semaphore(in_flight)
@@ -111,7 +116,7 @@ class CallLimits:
                 self.release()
                 raise
         except BaseException:
-            breaker.forget()
+            breaker.record_canceled()
             raise
         return breaker
 
@@ -148,20 +153,20 @@ class CallLimits:
     def recovered(self) -> None:
         """Let all circuit breakers probe immediately, because one operation has recovered."""
         now = self._clock.monotonic()
-        self.traffic.forget()
+        self.traffic.reset()
         for breaker in self._breakers.values():
             breaker.allow_probe(now)
 
-    def ended(self, operation: Operation, ok: bool) -> None:
+    def record_result(self, operation: Operation, ok: bool) -> None:
         """Record the result of a request that was sent."""
-        self.traffic.note(self._clock.monotonic(), ok, PURPOSE.get() == "retry")
+        self.traffic.record(self._clock.monotonic(), ok, PURPOSE.get() == "retry")
         if ok:
             self._backoff_seconds.pop(operation, None)
 
     def overloaded(self) -> bool:
         """Return whether more than 5% of the requests in the last minute failed."""
         calls, failures, _ = self.traffic.last_minute(self._clock.monotonic())
-        return calls >= Traffic.LEAST and failures > 0.05 * calls
+        return calls >= RequestStats.MIN_CALLS and failures > 0.05 * calls
 
     def back_off(self, operation: Operation, seconds: float | None) -> None:
         """Suspend all requests of this operation after status 429, so that they are not rejected too.
@@ -176,7 +181,7 @@ class CallLimits:
         # Responses can arrive out of order, so never shorten the delay.
         self._backoff_until[operation] = max(until, self._backoff_until.get(operation, until))
 
-    def allow(self, per_minute: int) -> None:
+    def set_rate_limit(self, per_minute: int) -> None:
         """Set the maximum number of requests per minute."""
         self._per_minute = per_minute
 

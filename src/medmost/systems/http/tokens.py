@@ -19,13 +19,13 @@ class TokenLease(Protocol):
     async def is_leader(self) -> bool:
         """Try to acquire the lease, and return whether this process holds it."""
 
-    async def give_up(self) -> None: ...
+    async def release(self) -> None: ...
 
 
 class TokenVault(Protocol):
     """Persistent storage for tokens. It encrypts the values and does not interpret them."""
 
-    def turn(self, name: str) -> TokenLease | None:
+    def renewal_lease(self, name: str) -> TokenLease | None:
         """Return the lease for renewing a secret, or None if no other process uses the secret."""
 
     async def load(self, name: str) -> bytes | None: ...
@@ -80,9 +80,9 @@ class TokenManager:
         load: Callable[[], Awaitable[bytes | None]],
         save: Callable[[bytes | None], Awaitable[None]],
         clock: Clock,
-        turn: TokenLease | None = None,
+        lease: TokenLease | None = None,
     ) -> None:
-        self._lease, self._rejected = turn, ""
+        self._lease, self._rejected = lease, ""
         self._obtain = obtain
         self._load = load
         self._save = save
@@ -167,7 +167,7 @@ class TokenManager:
         try:
             return await self._adopt_stored_token() or await self._fetch_token()
         finally:
-            await self._lease.give_up()
+            await self._lease.release()
 
     async def _adopt_stored_token(self) -> str | None:
         """Return the token that another process stored, if it is new and not due for renewal."""

@@ -108,7 +108,7 @@ async def test_deletes_add_up_across_an_interrupted_polling_cycle(tmp_path: Path
             ]
             await env.database.write(lambda tx: cursors.start_cycle(tx, "emias", "policy", at))
             await env.database.write(
-                lambda tx: ingest_mapped(tx, env.context, observations, act="poll.changes")
+                lambda tx: ingest_mapped(tx, env.context, observations, action="poll.changes")
             )
 
         now = env.context.clock.now()
@@ -174,7 +174,7 @@ async def test_repeated_tombstone_is_counted_once(tmp_path: Path) -> None:
             ]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, act="poll.changes"
+                    tx, env.context, observations, action="poll.changes"
                 )
             )
             for ref in refs[:15]:
@@ -191,7 +191,7 @@ async def test_deletes_from_individual_webhooks_add_up(tmp_path: Path) -> None:
             observations = [env.context.map_observation(env.emias.observation("policy", ref))]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, act="webhook"
+                    tx, env.context, observations, action="webhook"
                 )
             )
         assert [stop[0] for stop in await active_stops(env)] == ["MM-BRAKE-DELETES"]
@@ -220,7 +220,7 @@ async def test_repeated_edits_of_one_record_count_as_one_change(tmp_path: Path) 
             observations = [env.context.map_observation(env.emias.observation("policy", refs[0]))]
             await env.database.write(
                 lambda tx, observations=observations: ingest_mapped(
-                    tx, env.context, observations, act="webhook"
+                    tx, env.context, observations, action="webhook"
                 )
             )
         assert await active_stops(env) == []
@@ -291,9 +291,9 @@ async def test_late_webhooks_and_reads_are_not_version_regressions(tmp_path: Pat
         await env.database.write(
             lambda tx: cursors.start_cycle(tx, "emias", "policy", env.context.clock.now() + 1)
         )
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, act=action))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, action=action))
         assert await active_stops(env) == []
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, act="poll.changes"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, late, action="poll.changes"))
         assert await active_stops(env) == [("MM-BRAKE-VERSIONS", "emias", "policy", "versions:25/20")]
 
 

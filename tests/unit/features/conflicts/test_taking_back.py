@@ -7,13 +7,13 @@ import copy
 import pytest
 
 from medmost.domain import decisions
-from medmost.domain.record import Pair, Side, SideState, Wanted
+from medmost.domain.record import Pair, PendingDecision, Side, SideState
 
 
 def pair(**overrides: object) -> Pair:
     sides = {
-        "gosuslugi": SideState(presence="here", now={"f": "b"}, settled={"f": "a", "other": 1}),
-        "emias": SideState(presence="here", now={"f": "c"}, settled={"other": 1}),
+        "gosuslugi": SideState(presence="here", current={"f": "b"}, baseline={"f": "a", "other": 1}),
+        "emias": SideState(presence="here", current={"f": "c"}, baseline={"other": 1}),
     }
     return Pair(id=1, kind="thing", **{**sides, **overrides})
 
@@ -22,37 +22,37 @@ def pair(**overrides: object) -> Pair:
     "before",
     [
         pair(),
-        pair(unsure=["f"]),
-        pair(wanted={"f": Wanted(value="x", todo=[Side.EMIAS])}),
+        pair(review_fields=["f"]),
+        pair(pending_decisions={"f": PendingDecision(value="x", pending_sides=[Side.EMIAS])}),
         pair(emias=SideState()),
     ],
 )
 def test_field_decision_is_undone(before: Pair) -> None:
     after = copy.deepcopy(before)
-    snapshot = decisions.take_snapshot(after, "f", whole=False)
+    snapshot = decisions.take_snapshot(after, "f", entire_record=False)
     decisions.decide(after, "f", "b")
     assert after != before
     decisions.restore_snapshot(after, "f", snapshot)
-    assert (after.unsure, after.wanted) == (before.unsure, before.wanted)
-    assert [after.side(side).settled or {} for side in Side] == [
-        before.side(side).settled or {} for side in Side
+    assert (after.review_fields, after.pending_decisions) == (before.review_fields, before.pending_decisions)
+    assert [after.side(side).baseline or {} for side in Side] == [
+        before.side(side).baseline or {} for side in Side
     ]
 
 
 def test_undo_does_not_duplicate_an_unsure_field() -> None:
-    after = pair(unsure=["f"])
-    snapshot = decisions.take_snapshot(after, "f", whole=False)
+    after = pair(review_fields=["f"])
+    snapshot = decisions.take_snapshot(after, "f", entire_record=False)
     decisions.decide(after, "f", "b")
-    after.unsure.append("f")
+    after.review_fields.append("f")
     decisions.restore_snapshot(after, "f", snapshot)
-    assert after.unsure == ["f"]
+    assert after.review_fields == ["f"]
 
 
 def test_record_decision_is_undone() -> None:
     before = pair()
     after = copy.deepcopy(before)
-    snapshot = decisions.take_snapshot(after, "*", whole=True)
+    snapshot = decisions.take_snapshot(after, "*", entire_record=True)
     after.put(Side.EMIAS, SideState())
-    after.wanted = {"*": Wanted(value=None, todo=[])}
+    after.pending_decisions = {"*": PendingDecision(value=None, pending_sides=[])}
     decisions.restore_snapshot(after, "*", snapshot)
     assert after == before

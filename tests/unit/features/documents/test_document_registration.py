@@ -131,7 +131,7 @@ async def test_rejected_signature_is_requested_again_after_release(tmp_path: Pat
             work = UnitOfWork(tx, env.context, "test")
             work.load(pairs.ids_in_states(tx, ["result"], ["refused"], 10))
             for row in work.rows.values():
-                row.pair.refused = None
+                row.pair.rejection = None
                 replan(work, row)
             work.commit()
 

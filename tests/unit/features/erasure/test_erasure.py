@@ -212,10 +212,10 @@ async def test_erased_patient_is_in_no_database_or_backup(tmp_path: Path) -> Non
         await env.database.backup(copy)
         shutil.copy(tmp_path / "medmost.people", tmp_path / "former.people")
         pairs = await env.database.read(lambda tx: patient_pair_ids(tx, env.context.cipher, ANNA))
-        env.context.behind.keep(PairRow(Pair(id=id_, kind="policy"), behind="E") for id_ in pairs)
+        env.context.pending_pairs.store(PairRow(Pair(id=id_, kind="policy"), behind="E") for id_ in pairs)
         result = await erase(env, certificate)
         assert result["destroy_copies_before"] is None
-        assert env.context.behind.take(pairs) == {}
+        assert env.context.pending_pairs.pop(pairs) == {}
         assert LENSES["name"].quick.__self__ == {}, "names are remembered that were read"
         assert await env.database.read(lambda tx: tables_with(tx, pairs)) <= RETAINED_TABLES
         assert await env.database.read(lambda tx: journal.verify(tx, env.context.cipher)) == []

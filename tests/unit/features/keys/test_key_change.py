@@ -247,7 +247,7 @@ async def test_rotation_survives_a_kill_at_every_step(tmp_path: Path) -> None:
             assert await env.database.read(lambda tx: snapshot(tx, env.context.cipher)) == before, (
                 completed_steps
             )
-            assert env.context.cipher.marked(Cipher(MASTER_KEY).mark(1, 1)) == (1, 1)
+            assert env.context.cipher.parse_origin_id(Cipher(MASTER_KEY).origin_id(1, 1)) == (1, 1)
             if not completed:
                 assert (await operate(make_app(env, directory), "key.rotate", {}))[1]["done"], completed_steps
             await env.synchronize()
@@ -309,9 +309,9 @@ async def test_page_read_before_rotation_finds_its_pairs(tmp_path: Path) -> None
         ]
         await operate(make_app(env, tmp_path), "key.rotate", {})
         ingested = await env.database.write(
-            lambda tx: ingest_mapped(tx, env.context, observations, act="poll.everything")
+            lambda tx: ingest_mapped(tx, env.context, observations, action="poll.everything")
         )
-        assert ingested.number == 0
+        assert ingested.new_count == 0
         assert await env.states("result") == {"level": 2}
 
 
@@ -346,7 +346,7 @@ async def test_second_rotation_retires_both_old_keys(tmp_path: Path) -> None:
     async with memory_env(tmp_path, systems=systems) as env:
         before = await env.database.read(lambda tx: snapshot(tx, env.context.cipher))
         for _ in range(2):
-            origin_ids.append(env.context.cipher.mark(1, 1))
+            origin_ids.append(env.context.cipher.origin_id(1, 1))
             old_cipher = env.context.cipher.with_keys(env.context.cipher.keys)
             await operate(make_app(env, tmp_path), "key.rotate", {})
             assert await env.database.read(lambda tx: snapshot(tx, env.context.cipher)) == before
@@ -356,9 +356,9 @@ async def test_second_rotation_retires_both_old_keys(tmp_path: Path) -> None:
                 )
                 == []
             )
-        assert [env.context.cipher.marked(origin_id) for origin_id in origin_ids] == [(1, 1), (1, 1)]
+        assert [env.context.cipher.parse_origin_id(origin_id) for origin_id in origin_ids] == [(1, 1), (1, 1)]
         # An old key is not valid for new origin IDs or signatures.
-        assert env.context.cipher.marked(Cipher(MASTER_KEY).mark(10**9, 1)) is None
+        assert env.context.cipher.parse_origin_id(Cipher(MASTER_KEY).origin_id(10**9, 1)) is None
         forged = Cipher(MASTER_KEY).sign(b"heads")
         assert not env.context.cipher.signed(b"heads", forged, env.context.clock.now() + 60)
 
@@ -451,7 +451,7 @@ async def test_backup_from_before_rotation_is_restored(tmp_path: Path) -> None:
         await env.database.backup(tmp_path / "copy.db")
         await operate(make_app(env, tmp_path), "key.rotate", {})
         await env.database.write(lambda tx: close_link(tx, env.context, before["links"][1].id, "officer"))
-        origin_id = env.context.cipher.mark(3, 1)
+        origin_id = env.context.cipher.origin_id(3, 1)
     state = SimpleNamespace(
         on_server=False, path=tmp_path / "state.db", key=read_master_key(tmp_path), people="medmost.people"
     )
@@ -468,7 +468,7 @@ async def test_backup_from_before_rotation_is_restored(tmp_path: Path) -> None:
             before["conflicts"],
             [],
         )
-        assert env.context.cipher.marked(origin_id) == (3, 1)
+        assert env.context.cipher.parse_origin_id(origin_id) == (3, 1)
         assert await env.database.read(key_ring.master_key_names) == [
             LocalKey(read_master_key(tmp_path)).name
         ]

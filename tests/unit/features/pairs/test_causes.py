@@ -23,7 +23,7 @@ from support.console.server import ConsoleEnv, policy
 async def office(directory: Path, **settings: Any) -> AsyncIterator[ConsoleEnv]:
     """Yield a test console after the startup steps that load amendments and check mapping versions."""
     async with console_server.console_env(directory, **settings) as env:
-        await env.app.amended.check()
+        await env.app.amended_mappings.check()
         await check_mapping_versions(env.backend.context, env.backend.database)
         yield env
 

@@ -70,14 +70,14 @@ def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
 def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int) -> None:
     """The pair ID in the origin ID now belongs to another record, or has not been assigned yet."""
     bench.synced_policy()
-    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(pair, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.origin_id(pair, 0)))
     assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", None)]
 
 
 def test_origin_id_of_a_lost_pair_stops_sending(bench: Bench) -> None:
     """rule: rollback-stops-sending"""
     bench.database.write_sync(lambda tx: settings.set_setting(tx, rollback.SKIPPED_IDS, "[[99, 99]]"))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.mark(99, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.origin_id(99, 0)))
     assert [stop.detail for stop in bench.database.read_sync(brakes.active)] == ["origin:unknown"]
 
 
@@ -99,7 +99,7 @@ def test_restored_record_does_not_rejoin_its_previous_patient(bench: Bench) -> N
     """The origin ID still refers to the previous patient, who has a new copy (rule: patient-stays)."""
     bench.poll_both("visit")
     bench.receive(visit(bench, G, "a"))
-    copy = msgspec.structs.replace(visit(bench, E, "1"), origin=CIPHER.mark(1, 0))
+    copy = msgspec.structs.replace(visit(bench, E, "1"), origin=CIPHER.origin_id(1, 0))
     corrected = visit(bench, E, "1", policy_number=OTHER_NUMBERS[0]).doc
     for version, doc in ((1, copy.doc), (2, corrected), (3, None)):
         bench.receive(msgspec.structs.replace(copy, version=version, doc=doc))
@@ -128,7 +128,7 @@ def test_visit_mistaken_for_the_copy_gets_its_own_pair(bench: Bench, status: str
     bench.start_delivery(E)
     bench.receive(visit(bench, E, "own"))
     bench.receive(msgspec.structs.replace(visit(bench, E, "own", status=status), version=2))
-    bench.receive(msgspec.structs.replace(visit(bench, E, "ours"), origin=CIPHER.mark(1, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "ours"), origin=CIPHER.origin_id(1, 0)))
     assert refs(bench) == [("a", "ours"), (None, "own")]
     assert [row.pair.hold for row in bench.rows()] == [None, hold]
 
@@ -193,7 +193,7 @@ def test_origin_id_of_a_reassigned_visit_is_ignored(bench: Bench, patient: str) 
     bench.receive(visit(bench, E, "1"))
     reassign_visit(bench, E)
     moved = visit(bench, E, "2", policy_number=patient, **bench.users.time_slot())
-    bench.receive(msgspec.structs.replace(moved, origin=CIPHER.mark(1, 0)))
+    bench.receive(msgspec.structs.replace(moved, origin=CIPHER.origin_id(1, 0)))
     assert refs(bench) == [("a", None), (None, "2")]
 
 
@@ -204,7 +204,7 @@ def test_late_copy_for_the_previous_patient_joins_its_pair(bench: Bench) -> None
     bench.step(bench.start_delivery(E), Transient(*LOST))
     bench.commit_results()
     reassign_visit(bench, G)
-    bench.receive(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.mark(1, 0)))
+    bench.receive(msgspec.structs.replace(visit(bench, E, "late"), origin=CIPHER.origin_id(1, 0)))
     assert refs(bench) == [(None, "late")]
 
 
@@ -419,8 +419,8 @@ def test_visit_that_this_system_rejected_matches_none_of_its_records(
     bench: Bench, observed: str, stored: str, has_baseline: bool, previous_ref: str | None, same: bool
 ) -> None:
     pair = Pair(id=1, kind="visit")
-    pair.gosuslugi.now = {"status": stored}
-    pair.gosuslugi.settled = {"status": stored} if has_baseline else None
+    pair.gosuslugi.current = {"status": stored}
+    pair.gosuslugi.baseline = {"status": stored} if has_baseline else None
     pair.emias.ref = previous_ref
     observation, reading = visit(bench, E, "e", status=observed), Reading({"status": observed})
     assert _is_same_occurrence(bench.context.kind("visit"), pair, observation, reading) is same
@@ -492,7 +492,7 @@ def test_surviving_policy_of_a_merged_patient_is_no_longer_a_duplicate(bench: Be
     assert bench.rows()[1].pair.hold == "duplicate"
     record = bench.context.map_observation(msgspec.structs.replace(replaced, version=2))
     record.moved_to = "survivor"
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], act="poll"))
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], action="poll"))
     assert (refs(bench), bench.row.pair.hold) == ([(g, "survivor")], None)
 
 
@@ -501,7 +501,7 @@ def test_replaced_record_that_is_reported_again_changes_nothing(bench: Bench) ->
     bench.receive(moved_away(bench))
     bench.receive(visit(bench, E, "2", **bench.users.time_slot()))
     bench.receive(moved_away(bench, version=3))
-    assert bench.row.pair.emias.now is not None
+    assert bench.row.pair.emias.current is not None
 
 
 def test_visit_moved_from_an_unknown_visit_is_new(bench: Bench) -> None:

@@ -5,55 +5,55 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain.traffic.rate_limits import SHARES, Purpose, SharedWindow, Traffic
+from medmost.domain.traffic.rate_limits import SHARES, Purpose, RequestStats, SharedWindow
 
 PURPOSES: list[Purpose] = ["sync", "retry", "audit", "interactive"]
 
 
 # ---------------------------------------------------------------- the retry budget
 def test_retries_are_limited_to_a_tenth_of_calls_during_failures() -> None:
-    traffic, retries, calls = Traffic(), 0, 0
+    traffic, retries, calls = RequestStats(), 0, 0
     for tick in range(6000):  # 100 calls per second, half of which fail and request a retry
         now = tick / 100
-        traffic.note(now, tick % 2 == 0, False)
+        traffic.record(now, tick % 2 == 0, False)
         calls += 1
         if tick % 2 and traffic.may_retry(now):
-            traffic.note(now, False, True)
+            traffic.record(now, False, True)
             retries, calls = retries + 1, calls + 1
-    assert 0.05 * calls < retries <= 0.1 * calls + Traffic.RESERVE
-    assert traffic.held_back > 0
+    assert 0.05 * calls < retries <= 0.1 * calls + RequestStats.MIN_RETRIES
+    assert traffic.denied_retries > 0
 
 
 def test_retries_are_unlimited_while_calls_succeed() -> None:
-    traffic = Traffic()
+    traffic = RequestStats()
     for tick in range(1000):
         assert traffic.may_retry(tick / 100)
-        traffic.note(tick / 100, True, True)
-    assert traffic.held_back == 0
+        traffic.record(tick / 100, True, True)
+    assert traffic.denied_retries == 0
 
 
 def test_last_minute_is_counted_separately() -> None:
-    traffic = Traffic()
-    traffic.note(1.0, False, True)
-    traffic.note(30.0, True, False)
-    traffic.note(70.0, False, True)
+    traffic = RequestStats()
+    traffic.record(1.0, False, True)
+    traffic.record(30.0, True, False)
+    traffic.record(70.0, False, True)
     assert traffic.last_minute(70.0) == (2, 1, 1)
 
 
 def test_reserve_of_retries_is_always_available() -> None:
-    traffic = Traffic()
-    for _ in range(Traffic.RESERVE):
+    traffic = RequestStats()
+    for _ in range(RequestStats.MIN_RETRIES):
         assert traffic.may_retry(1.0)
-        traffic.note(1.0, False, True)
+        traffic.record(1.0, False, True)
     assert not traffic.may_retry(1.0)
     assert traffic.may_retry(62.0)
 
 
 def test_reset_restores_the_retry_budget() -> None:
-    traffic = Traffic()
-    for _ in range(Traffic.RESERVE):
-        traffic.note(1.0, False, True)
-    traffic.forget()
+    traffic = RequestStats()
+    for _ in range(RequestStats.MIN_RETRIES):
+        traffic.record(1.0, False, True)
+    traffic.reset()
     assert traffic.may_retry(1.0)
 
 
@@ -62,15 +62,15 @@ def test_sixty_calls_are_shared_as_documented() -> None:
     window = SharedWindow(60)
     for purpose in PURPOSES:
         window.take(purpose, 0.0)
-    assert [window.room(purpose, 0.0) for purpose in PURPOSES] == [39, 6, 9, 60]
+    assert [window.limit_for(purpose, 0.0) for purpose in PURPOSES] == [39, 6, 9, 60]
     assert sum(SHARES.values()) == 1.0
 
 
 def test_unused_share_is_available_to_other_purposes() -> None:
     window = SharedWindow(60)
-    assert [window.room(purpose, 0.0) for purpose in PURPOSES] == [54, 6, 54, 60]
+    assert [window.limit_for(purpose, 0.0) for purpose in PURPOSES] == [54, 6, 54, 60]
     window.take("sync", 0.0)
-    assert (window.room("sync", 0.0), window.room("audit", 0.0)) == (54, 9)
+    assert (window.limit_for("sync", 0.0), window.limit_for("audit", 0.0)) == (54, 9)
 
 
 @given(asked=st.lists(st.tuples(st.sampled_from(PURPOSES), st.floats(0, 2)), max_size=300))

@@ -57,29 +57,64 @@ def in_rows(at: str, change: Callable[[Doc], Any]) -> Callable[[Doc], None]:
     ("kind", "side", "change", "expected"),
     [
         ("policy", Side.EMIAS, rename("validTo", "validUntil"), ("valid_to", "validTo", "validUntil")),
-        ("policy", Side.EMIAS, rename("validTo", "validUntil", "2031-01-01"), ("valid_to", "validTo",
-        "validUntil")),
+        (
+            "policy",
+            Side.EMIAS,
+            rename("validTo", "validUntil", "2031-01-01"),
+            ("valid_to", "validTo", "validUntil"),
+        ),
         ("policy", Side.EMIAS, rename("validTo", "end", "31.12.2030"), ("valid_to", "validTo", "end")),
         ("policy", Side.EMIAS, rename("email", "contact"), ("email", "email", "contact")),
-        ("policy", Side.GOSUSLUGI, rename("Электронная почта", "Почта"), ("email", "Электронная почта",
-        "Почта")),
-        ("policy", Side.EMIAS, lambda doc: doc.update(period={"end": doc.pop("validTo")}),
-         ("valid_to", "validTo", "period.end")),
-        ("policy", Side.EMIAS, lambda doc: doc["insurer"].update(title=doc["insurer"].pop("name")),
-         ("insurer_name", "insurer.name", "insurer.title")),
-        ("policy", Side.EMIAS, rename("validTo", "expiryDate", 1924905600),
-         ("valid_to", "validTo", "expiryDate")),
-        ("policy", Side.EMIAS, lambda doc: doc.update(emails=["b@example.ru", doc.pop("email")]),
-         ("email", "email", "emails[]")),
-        ("policy", Side.EMIAS,
-         lambda doc: doc.update(contacts=[{"value": "1"}, {"type": "mobile", "value": doc.pop("phone")}]),
-         ("phone", "phone", "contacts[].value")),
-        ("result", Side.EMIAS, in_rows("observations", rename("unit", "units")),
-         ("observations", "observations[].unit", "observations[].units")),
-        ("result", Side.EMIAS, rename("observations", "measurements"),
-         ("observations", "observations", "measurements")),
+        (
+            "policy",
+            Side.GOSUSLUGI,
+            rename("Электронная почта", "Почта"),
+            ("email", "Электронная почта", "Почта"),
+        ),
+        (
+            "policy",
+            Side.EMIAS,
+            lambda doc: doc.update(period={"end": doc.pop("validTo")}),
+            ("valid_to", "validTo", "period.end"),
+        ),
+        (
+            "policy",
+            Side.EMIAS,
+            lambda doc: doc["insurer"].update(title=doc["insurer"].pop("name")),
+            ("insurer_name", "insurer.name", "insurer.title"),
+        ),
+        (
+            "policy",
+            Side.EMIAS,
+            rename("validTo", "expiryDate", 1924905600),
+            ("valid_to", "validTo", "expiryDate"),
+        ),
+        (
+            "policy",
+            Side.EMIAS,
+            lambda doc: doc.update(emails=["b@example.ru", doc.pop("email")]),
+            ("email", "email", "emails[]"),
+        ),
+        (
+            "policy",
+            Side.EMIAS,
+            lambda doc: doc.update(contacts=[{"value": "1"}, {"type": "mobile", "value": doc.pop("phone")}]),
+            ("phone", "phone", "contacts[].value"),
+        ),
+        (
+            "result",
+            Side.EMIAS,
+            in_rows("observations", rename("unit", "units")),
+            ("observations", "observations[].unit", "observations[].units"),
+        ),
+        (
+            "result",
+            Side.EMIAS,
+            rename("observations", "measurements"),
+            ("observations", "observations", "measurements"),
+        ),
     ],
-)  # fmt: skip
+)
 def test_value_is_found_under_new_name(
     kind: str, side: Side, change: Callable[[Doc], Any], expected: tuple[str, str, str], known_paths: bool
 ) -> None:
@@ -145,12 +180,18 @@ def test_rename_is_detected_if_old_path_remains_empty() -> None:
 @pytest.mark.parametrize(
     ("known", "remote_value", "member"),
     [
-        (None, None, None), ("", None, None), ([], None, None), ("a", "b", None), (0, None, ""), (False, None,
-        ""),
-        ("a", None, ""), ([{"a": 1}], [], ""), ([{"a": 1}], [{"a": 2}], None), ([{"a": 1, "b": 2}],
-        [{"a": 1}], "b"),
+        (None, None, None),
+        ("", None, None),
+        ([], None, None),
+        ("a", "b", None),
+        (0, None, ""),
+        (False, None, ""),
+        ("a", None, ""),
+        ([{"a": 1}], [], ""),
+        ([{"a": 1}], [{"a": 2}], None),
+        ([{"a": 1, "b": 2}], [{"a": 1}], "b"),
         ([{"a": 1}, {"a": None}], [{"a": None}, {"a": 3}], None),
     ],
-)  # fmt: skip
+)
 def test_lost_member_identifies_missing_part(known: Any, remote_value: Any, member: str | None) -> None:
     assert lost_member(known, remote_value) == member

@@ -191,7 +191,7 @@ async def test_exception_in_one_webhook_affects_no_other(
             signature = Webhook(SECRET).sign(ref, now, body.decode())
             timestamp = str(int(now.timestamp()))
             headers = {"webhook-id": ref, "webhook-timestamp": timestamp, "webhook-signature": signature}
-            return await receiver.take(headers, body)
+            return await receiver.receive(headers, body)
 
         assert await asyncio.gather(*map(post, refs)) == ["accepted"] * 5
         assert await env.states(KIND) == {"behind": 4, "invalid": 1}

@@ -26,7 +26,7 @@ from medmost.store.history import events
 from medmost.store.leader import LEASE_SECONDS, Leader
 from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
-from medmost.sync.engine.schedule import Freshness, PollInterval, Schedule
+from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
 from medmost.sync.pairs.context import Context, Limits
 from medmost.systems.contract import Cursor, Page
 from support.memory.app import MemoryEnv, mappings, memory_env
@@ -42,12 +42,12 @@ class HandClock(StoreClock):
         return self.at
 
 
-def schedule(pace: PollInterval | None = None) -> tuple[Schedule, HandClock]:
+def schedule(poll_interval: PollInterval | None = None) -> tuple[PollSchedule, HandClock]:
     clock = HandClock()
-    scheduler = Schedule(
-        Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), pace or PollInterval()
+    scheduler = PollSchedule(
+        Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), poll_interval or PollInterval()
     )
-    scheduler.begin()
+    scheduler.start()
     return scheduler, clock
 
 
@@ -62,7 +62,7 @@ def test_interval_increases_under_load_and_recovers() -> None:
     scheduler, _ = schedule()
     intervals = []
     for error in [None, limited(), limited(), limited(), limited(), *[None] * 11]:
-        scheduler.after(E, "policy", error, False)
+        scheduler.reschedule(E, "policy", error, False)
         intervals.append(scheduler.intervals[E, "policy"])
     assert intervals[:5] == [300, 450, 675, 900, 900]
     assert intervals[5:] == [840, 780, 720, 660, 600, 540, 480, 420, 360, 300, 300]
@@ -70,24 +70,24 @@ def test_interval_increases_under_load_and_recovers() -> None:
 
 def test_failed_calls_for_any_kind_increase_interval() -> None:
     scheduler, _ = schedule()
-    scheduler.after(E, "policy", None, False)
-    scheduler.after(E, "policy", None, True)
+    scheduler.reschedule(E, "policy", None, False)
+    scheduler.reschedule(E, "policy", None, True)
     assert scheduler.intervals[E, "policy"] == 450
 
 
 def test_outage_does_not_change_interval() -> None:
     scheduler, _ = schedule()
-    scheduler.after(E, "policy", None, False)
-    scheduler.after(E, "policy", Transient("MM-SYS-UNREACHABLE", "нет", "no", arrived=False), False)
+    scheduler.reschedule(E, "policy", None, False)
+    scheduler.reschedule(E, "policy", Transient("MM-SYS-UNREACHABLE", "нет", "no", arrived=False), False)
     assert scheduler.intervals[E, "policy"] == 300
 
 
-@given(told=st.lists(st.sampled_from([None, limited(), limited(30.0), "slow"]), max_size=60))
-def test_polling_interval_stays_between_5_and_15_minutes(told: list[Any]) -> None:
+@given(poll_results=st.lists(st.sampled_from([None, limited(), limited(30.0), "slow"]), max_size=60))
+def test_polling_interval_stays_between_5_and_15_minutes(poll_results: list[Any]) -> None:
     scheduler, clock = schedule()
-    for item in told:
+    for item in poll_results:
         error: MedmostError | None = None if item == "slow" else item
-        scheduler.after(E, "policy", error, item == "slow")
+        scheduler.reschedule(E, "policy", error, item == "slow")
         pause = scheduler.next_poll[E, "policy"] - clock.at
         assert 300 <= pause <= 900
         clock.at += pause
@@ -95,20 +95,20 @@ def test_polling_interval_stays_between_5_and_15_minutes(told: list[Any]) -> Non
 
 def test_retry_after_takes_precedence() -> None:
     scheduler, clock = schedule()
-    scheduler.after(E, "policy", limited(2000.0), False)
+    scheduler.reschedule(E, "policy", limited(2000.0), False)
     assert 2000 <= scheduler.next_poll[E, "policy"] - clock.at <= 2200
 
 
 def test_fixed_interval_stays_fixed() -> None:
     scheduler, _ = schedule(PollInterval(60, 60))
     for error in (None, limited(), None):
-        scheduler.after(E, "policy", error, False)
+        scheduler.reschedule(E, "policy", error, False)
         assert scheduler.intervals[E, "policy"] == 60
 
 
 def test_clock_set_back_does_not_delay_poll() -> None:
     scheduler, clock = schedule()
-    scheduler.after(E, "policy", None, False)
+    scheduler.reschedule(E, "policy", None, False)
     assert "policy" not in scheduler.due(E)
     clock.at -= 86_400
     assert "policy" in scheduler.due(E)
@@ -125,7 +125,7 @@ def test_every_kind_is_polled_despite_frequent_restarts() -> None:
 
 def test_invalid_page_is_retried_soon() -> None:
     scheduler, clock = schedule()
-    scheduler.after(E, "policy", Transient("MM-SYS-PAGE", "не то", "not it"), False)
+    scheduler.reschedule(E, "policy", Transient("MM-SYS-PAGE", "не то", "not it"), False)
     assert scheduler.next_poll[E, "policy"] - clock.at <= 5
 
 
@@ -134,11 +134,11 @@ def test_failing_list_is_retried_with_backoff(code: str) -> None:
     scheduler, clock = schedule(PollInterval(300, 300))
     pauses = []
     for _ in range(8):
-        scheduler.after(E, "policy", MedmostError(code, "не то", "not it"), False)
+        scheduler.reschedule(E, "policy", MedmostError(code, "не то", "not it"), False)
         pauses.append(scheduler.next_poll[E, "policy"] - clock.at)
     assert pauses == [5, 10, 20, 40, 80, 160, 300, 300]
-    scheduler.after(E, "policy", None, False)
-    scheduler.after(E, "policy", MedmostError(code, "не то", "not it"), False)
+    scheduler.reschedule(E, "policy", None, False)
+    scheduler.reschedule(E, "policy", MedmostError(code, "не то", "not it"), False)
     assert scheduler.next_poll[E, "policy"] - clock.at == 5
 
 
@@ -146,9 +146,9 @@ def test_end_of_outage_does_not_restart_failed_poll() -> None:
     scheduler, _ = schedule()
     down = Transient("MM-SYS-DOWN", "ошибка", "it failed")
     for kind in scheduler.context.mappings:
-        scheduler.after(E, kind, None, False)
-    scheduler.after(E, "visit", down, False)
-    scheduler.after(E, "policy", down, False, reachable=False)
+        scheduler.reschedule(E, kind, None, False)
+    scheduler.reschedule(E, "visit", down, False)
+    scheduler.reschedule(E, "policy", down, False, reachable=False)
     scheduler.after_outage(E)
     assert set(scheduler.due(E)) == set(scheduler.context.mappings) - {"visit"}
 
@@ -206,8 +206,8 @@ async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
     async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as env:
         rival = Rival(env, clock)
         assert await rival.own.is_leader()
-        poll_result = await env.engine.pollers[E].poll_once("policy", leads=rival)
-        assert (poll_result.read, poll_result.handed_over) == (5, False)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=rival)
+        assert (poll_result.read, poll_result.lease_lost) == (5, False)
         assert rival.denied == [True] * 5
 
 
@@ -216,11 +216,11 @@ async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
     async with slow_pages(tmp_path, clock, each=1.0) as env:
         rival = Rival(env, clock, silence=LEASE_SECONDS)
         assert await rival.own.is_leader()
-        poll_result = await env.engine.pollers[E].poll_once("policy", leads=rival)
-        assert (rival.denied, poll_result.read, poll_result.handed_over) == ([True, False], 1, True)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=rival)
+        assert (rival.denied, poll_result.read, poll_result.lease_lost) == ([True, False], 1, True)
         clock.at += 61
         rest = await env.engine.pollers[E].poll_once("policy")
-        assert (rest.handed_over, len(env.emias.refs("policy"))) == (False, 5)
+        assert (rest.lease_lost, len(env.emias.refs("policy"))) == (False, 5)
         assert await env.database.read(lambda tx: tx.execute("SELECT COUNT(*) FROM pair").fetchone()) == (5,)
 
 
@@ -238,8 +238,8 @@ async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> Non
         before = await env.database.read(all_rows)
         leader = Stopped(env.context.clock, env.context.writer, env.database, "poll.emias")
         assert await Leader.is_leader(leader)
-        poll_result = await env.engine.pollers[E].poll_once("policy", leads=leader)
-        assert (poll_result.read, poll_result.handed_over) == (0, True)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=leader)
+        assert (poll_result.read, poll_result.lease_lost) == (0, True)
         assert await env.database.read(all_rows) == before
 
 
@@ -261,8 +261,8 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
                 yield page
 
         env.emias.changes = stopped  # type: ignore[method-assign]  # advances the clock for each page
-        poll_result = await env.engine.pollers[E].poll_once("policy", leads=leader.term())
-        assert (poll_result.read, poll_result.handed_over) == (0, True)
+        poll_result = await env.engine.pollers[E].poll_once("policy", leadership=leader.term())
+        assert (poll_result.read, poll_result.lease_lost) == (0, True)
         assert await leader.is_leader()
 
 
@@ -292,7 +292,7 @@ async def slow_pages(directory: Path, clock: HandClock, each: float) -> AsyncIte
 async def test_stale_data_is_reported_once(tmp_path: Path) -> None:
     clock = HandClock()
     async with memory_env(tmp_path, clock=clock) as env:
-        fresh = Freshness(env.context, env.database, PollInterval(), alarm=300)
+        fresh = Freshness(env.context, env.database, PollInterval(), stale_grace_seconds=300)
         reachable_since: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
         await env.engine.poll_once()
         clock.at += fresh.limit
@@ -303,13 +303,13 @@ async def test_stale_data_is_reported_once(tmp_path: Path) -> None:
         for _ in range(2):
             await fresh.check(reachable_since)
         assert len(fresh.stale) == 2 * (len(env.context.mappings) - 1)
-        assert await told(env, "stale") == len(fresh.stale)
+        assert await poll_results(env, "stale") == len(fresh.stale)
         await env.engine.poll_once()
         await fresh.check(reachable_since)
-        assert (fresh.stale, await told(env, "stale-ok")) == (set(), 30)
+        assert (fresh.stale, await poll_results(env, "stale-ok")) == (set(), 30)
 
 
-async def told(env: MemoryEnv, event: str) -> int:
+async def poll_results(env: MemoryEnv, event: str) -> int:
     return sum(row[2] == event for row in await env.database.read(lambda tx: events.events_after(tx, 0)))
 
 
@@ -394,7 +394,7 @@ async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
             while not (await env.database.read(deliveries.pending))["due"]:
                 await asyncio.sleep(0.02)
             await asyncio.sleep(2.5)  # one monitoring cycle, whose probe fails
-            assert (await told(env, "unreachable"), env.gosuslugi.calls["write"]) == (0, 0)
+            assert (await poll_results(env, "unreachable"), env.gosuslugi.calls["write"]) == (0, 0)
             env.gosuslugi.end_outage()
             clock.at = at("2026-11-23 04:01")
             while not env.gosuslugi.written():
@@ -402,4 +402,4 @@ async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
                 await asyncio.sleep(0.02)
         stop.set()
         await running
-        assert await told(env, "unreachable") == 0
+        assert await poll_results(env, "unreachable") == 0

@@ -19,7 +19,7 @@ class Field:
         self.kind, self.name, self.pair, self.now = kind, name, Pair(id=1, kind=kind.name), 0.0
 
     def set_value(self, side: Side, value: str) -> None:
-        self.pair.side(side).now = {self.name: value}
+        self.pair.side(side).current = {self.name: value}
 
     def tried(self, side: Side, value: str) -> bool:
         """Attempt a write that is not applied. Return whether the field is now suspect."""
@@ -32,7 +32,7 @@ class Field:
         if not stopped:
             self.set_value(side, value)
             for state in (self.pair.gosuslugi, self.pair.emias):
-                state.settled = {self.name: (state.now or {}).get(self.name)}
+                state.baseline = {self.name: (state.current or {}).get(self.name)}
         return stopped
 
 
@@ -45,7 +45,7 @@ def test_one_side_may_alternate_values() -> None:
 def test_unapplied_write_is_not_a_flip() -> None:
     policy = Field(POLICY, "email")
     policy.set_value(Side.EMIAS, "old@example.ru")
-    policy.pair.emias.settled = {"email": "old@example.ru"}
+    policy.pair.emias.baseline = {"email": "old@example.ru"}
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
 
 
@@ -54,7 +54,7 @@ def test_first_write_can_be_retried_indefinitely() -> None:
     policy = Field(POLICY, "email")
     policy.set_value(Side.EMIAS, "old@example.ru")
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
-    policy.pair.emias.settled = {"phone": None}
+    policy.pair.emias.baseline = {"phone": None}
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
 
 
@@ -67,7 +67,7 @@ def test_competing_sides_require_review() -> None:
     stops.append(policy.propagate(Side.GOSUSLUGI, "ИВАНОВ"))
     stops.append(policy.propagate(Side.EMIAS, "ИВАНОВ" if stops[-1] else "Иванов"))
     assert stops == [False, False, True]
-    assert policy.pair.unsure == ["last_name"]
+    assert policy.pair.review_fields == ["last_name"]
 
 
 def test_repeatedly_reverted_value_requires_review() -> None:

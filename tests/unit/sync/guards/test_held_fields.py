@@ -83,14 +83,14 @@ def entry(bench: Bench) -> dict[str, Any]:
 
 def stored_fields(bench: Bench) -> dict[str, Any]:
     """Return the stored EMIAS fields of the policy."""
-    return bench.row.pair.emias.now or {}
+    return bench.row.pair.emias.current or {}
 
 
 # ---------------------------------------------------------------- findings
 def test_breaking_finding_holds_field_and_alerts_once(bench: Bench) -> None:
     record_findings(bench, LOST, LOST)
     assert [item.field for item in open_findings(bench)] == ["phone"]
-    assert bench.context.watch.held == {POLICY: {"phone"}}
+    assert bench.context.schema_watch.held == {POLICY: {"phone"}}
     assert events(bench) == [("drift", "MM-DRIFT-LOST")]
     assert entry(bench)["drift"] == "MM-DRIFT-LOST emias policy phone"
 
@@ -98,7 +98,7 @@ def test_breaking_finding_holds_field_and_alerts_once(bench: Bench) -> None:
 def test_new_field_is_recorded_without_hold(bench: Bench) -> None:
     record_findings(bench, NEW, NEW)
     assert [(item.at, item.risk) for item in open_findings(bench)] == [("fax", "safe")]
-    assert (bench.context.watch.held, events(bench)) == ({}, [])
+    assert (bench.context.schema_watch.held, events(bench)) == ({}, [])
     assert entry(bench)["drift"] == "MM-DRIFT-NEW emias policy fax"
 
 
@@ -113,14 +113,14 @@ def test_held_field_gets_no_second_finding(bench: Bench) -> None:
 
 def test_finding_of_another_process_holds_field_locally(bench: Bench) -> None:
     record_findings(bench, LOST)
-    bench.context.watch.held = {}
+    bench.context.schema_watch.held = {}
     record_findings(bench, LOST)
-    assert (len(open_findings(bench)), bench.context.watch.held) == (1, {POLICY: {"phone"}})
+    assert (len(open_findings(bench)), bench.context.schema_watch.held) == (1, {POLICY: {"phone"}})
 
 
 def test_rolled_back_finding_is_recorded_again(bench: Bench) -> None:
     """The process still holds the field, but the database has no finding."""
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     record_findings(bench, LOST)
     assert [item.field for item in open_findings(bench)] == ["phone"]
 
@@ -192,14 +192,14 @@ def apply_holds(bench: Bench, reading: Reading) -> Reading:
 def test_held_field_retains_value_while_others_change(bench: Bench) -> None:
     bench.synced_policy()
     before = stored_fields(bench)
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     assert apply_holds(bench, read(bench, phone=None, email=None)).fields == {**before, "email": None}
     assert apply_holds(bench, read(bench, "phone", "email", phone="?")) == read(bench, "email")
 
 
 def test_returned_value_of_held_field_is_accepted(bench: Bench) -> None:
     bench.synced_policy()
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     remote = read(bench, phone="+79990000009")
     assert apply_holds(bench, remote) is remote
 
@@ -207,31 +207,31 @@ def test_returned_value_of_held_field_is_accepted(bench: Bench) -> None:
 def test_held_field_without_known_value_stays_unknown(bench: Bench) -> None:
     """If the current version is unreadable, the baseline is used."""
     bench.synced_policy()
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     row, remote = bench.row, read(bench, phone=None)
-    row.pair.emias.now = None
+    row.pair.emias.current = None
     assert (
         with_held_values(bench.context, POLICY, remote, row).fields["phone"] == stored_fields(bench)["phone"]
     )
-    row.pair.emias.settled = None
+    row.pair.emias.baseline = None
     assert with_held_values(bench.context, POLICY, remote, row) is remote
 
 
 def test_held_list_retains_its_rows(bench: Bench) -> None:
     bench.synced_policy()
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     pair = bench.row
-    pair.pair.emias.now = {"phone": [{"kind": "home", "number": "1"}]}
+    pair.pair.emias.current = {"phone": [{"kind": "home", "number": "1"}]}
     remote = Reading({"phone": [{"kind": "home", "number": None}]}, ())
-    assert with_held_values(bench.context, POLICY, remote, pair).fields == pair.pair.emias.now
-    pair.pair.emias.now = {"phone": []}
+    assert with_held_values(bench.context, POLICY, remote, pair).fields == pair.pair.emias.current
+    pair.pair.emias.current = {"phone": []}
     assert with_held_values(bench.context, POLICY, Reading({"phone": None}, ()), pair).fields == {"phone": []}
 
 
 def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
     """The value is not retained if it is invalid, a reread omitted it again, or medmost cleared it."""
     _, e = bench.synced_policy()
-    bench.context.watch.doubts = {(*POLICY, "phone"): {e}}
+    bench.context.schema_watch.suspect_refs = {(*POLICY, "phone"): {e}}
     before, emptied, row = stored_fields(bench), read(bench, phone=None), bench.row
     assert apply_holds(bench, emptied).fields == before
     changed = read(bench, phone="+79990000009")
@@ -242,7 +242,7 @@ def test_suspect_field_is_retained_for_one_record(bench: Bench) -> None:
         op="put", fields={"phone": None}, source={}, doc={}, expected=1, ref=e, key="", origin=None
     )
     assert with_held_values(bench.context, POLICY, emptied, row) is emptied
-    row.pair.emias.sent, row.pair.emias.unshown = None, ("phone",)
+    row.pair.emias.sent, row.pair.emias.omitted_fields = None, ("phone",)
     assert with_held_values(bench.context, POLICY, emptied, row) is emptied
 
 
@@ -251,7 +251,7 @@ def test_record_is_indexed_by_held_value(bench: Bench) -> None:
     _, e = bench.synced_policy()
     row, observation = bench.row, bench.systems[E].observation("policy", e)
     doc = {name: value for name, value in (observation.doc or {}).items() if name != "policyNumber"}
-    bench.context.watch.hold(POLICY, "policy_number")
+    bench.context.schema_watch.hold(POLICY, "policy_number")
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
     assert (mapped.key_index, mapped.patient_index) == (None, None)
     apply_field_holds(bench.context, mapped, row)
@@ -261,7 +261,7 @@ def test_record_is_indexed_by_held_value(bench: Bench) -> None:
 
 def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None:
     _, e = bench.synced_policy()
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     observation = bench.systems[E].observation("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "12", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
@@ -271,7 +271,7 @@ def test_record_with_invalid_patient_retains_patient_index(bench: Bench) -> None
 
 def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
     _, e = bench.synced_policy()
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     observation = bench.systems[E].observation("policy", e)
     doc = {**(observation.doc or {}), "policyNumber": "7756410834100001", "phone": None}
     mapped = bench.context.map_observation(msgspec.structs.replace(observation, doc=doc))
@@ -282,7 +282,7 @@ def test_other_patient_is_detected_during_hold(bench: Bench) -> None:
 
 def test_deleted_record_has_no_held_values(bench: Bench) -> None:
     _, e = bench.synced_policy()
-    bench.context.watch.hold(POLICY, "phone")
+    bench.context.schema_watch.hold(POLICY, "phone")
     gone = bench.context.map_observation(Observation(side=E, kind="policy", ref=e, version=9, doc=None))
     apply_field_holds(bench.context, gone, bench.row)
     assert gone.reading is None
@@ -300,7 +300,7 @@ def test_write_includes_values_omitted_by_system(bench: Bench) -> None:
 
     remote = stored_fields(bench)
     assert sent() == {}
-    bench.context.watch.doubts = {(*POLICY, "email"): {e}}
+    bench.context.schema_watch.suspect_refs = {(*POLICY, "email"): {e}}
     assert sent() == {"email": remote["email"]}
     record_findings(bench, LOST, msgspec.structs.replace(LOST, what="renamed", field="email", to="mail"))
     assert sent() == {"phone": remote["phone"]}
@@ -328,7 +328,7 @@ def test_unread_record_has_no_omitted_values(bench: Bench) -> None:
 )
 def test_only_incomplete_writes_wait(bench: Bench, field: str | None, op: str, waits: bool) -> None:
     if field is not None:
-        bench.context.watch.hold((E, "visit"), field)
+        bench.context.schema_watch.hold((E, "visit"), field)
     assert must_wait(bench.context, "visit", E, op) is waits
     assert not must_wait(bench.context, "visit", G, op)
 
@@ -350,12 +350,16 @@ def test_release_is_reported_and_records_are_merged_again(
     bench: Bench, started_runs: list[tuple[Any, ...]]
 ) -> None:
     record_findings(bench, LOST, NEW)
-    bench.context.watch.back[*POLICY, "phone"] = {"ref"}
+    bench.context.schema_watch.returned_refs[*POLICY, "phone"] = {"ref"}
     found_at = bench.clock.at
     bench.clock.at += 60.0
     release_all(bench)
     assert entry(bench)["drift-ended"] == "emias policy phone ivanov, emias policy fax ivanov"
-    assert (open_findings(bench), bench.context.watch.held, bench.context.watch.back) == ([], {}, {})
+    assert (
+        open_findings(bench),
+        bench.context.schema_watch.held,
+        bench.context.schema_watch.returned_refs,
+    ) == ([], {}, {})
     assert events(bench) == [("drift", "MM-DRIFT-LOST"), ("drift-ok", "MM-DRIFT-LOST")]
     assert started_runs == [(E, "policy", "phone", found_at - drift.DETECTION_DELAY_SECONDS)]
 
@@ -402,11 +406,11 @@ def test_holds_are_loaded_from_database(bench: Bench, learn: Callable[..., None]
     store_finding(bench, "last_name", risk="safe")
     if learn is reload_holds:
         store_finding(bench, "phone", kind="unknown")
-        bench.context.watch.hold(POLICY, "sex")  # released elsewhere in the meantime
+        bench.context.schema_watch.hold(POLICY, "sex")  # released elsewhere in the meantime
         bench.database.write_sync(lambda tx: reload_holds(tx, bench.context))
     else:
         in_unit_of_work(bench, restore_holds)
-    assert bench.context.watch.held == {POLICY: {"phone", "email"}}
+    assert bench.context.schema_watch.held == {POLICY: {"phone", "email"}}
 
 
 def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
@@ -417,7 +421,7 @@ def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
     store_finding(bench, "phone", kind="unknown")
     store_finding(bench, "last_name")
     doc = {name: value for name, value in bench.remote_doc(E).items() if name != "phone"}
-    bench.context.watch.doubts = {(*POLICY, "phone"): {e}, (*POLICY, "email"): {e}}
+    bench.context.schema_watch.suspect_refs = {(*POLICY, "phone"): {e}, (*POLICY, "email"): {e}}
 
     def start(tx: Transaction) -> None:
         work = UnitOfWork(tx, bench.context, "start")
@@ -426,12 +430,15 @@ def test_changed_mapping_ends_hold_at_startup(bench: Bench) -> None:
         restore_holds(work)
 
     bench.database.write_sync(start)
-    assert ([item.field for item in open_findings(bench)], bench.context.watch.held) == (
+    assert ([item.field for item in open_findings(bench)], bench.context.schema_watch.held) == (
         ["last_name"],
         {POLICY: {"last_name"}},
     )
     assert events(bench) == [("drift-ok", "MM-DRIFT-LOST")] * 2
-    assert (bench.row.pair.emias.now, bench.context.watch.doubts) == (None, {(*POLICY, "email"): {e}})
+    assert (bench.row.pair.emias.current, bench.context.schema_watch.suspect_refs) == (
+        None,
+        {(*POLICY, "email"): {e}},
+    )
 
 
 def test_startup_without_changes_writes_nothing(bench: Bench) -> None:

@@ -107,7 +107,7 @@ def test_legacy_quarantined_records_are_read_once(bench: Bench, monkeypatch: pyt
 def test_temporarily_unreadable_record_is_skipped(bench: Bench) -> None:
     _, e = bench.synced_policy()
     hold(bench, bench.row.pair.id)
-    bench.pollers[E].resting.now = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
+    bench.pollers[E].read_backoff.active_refs = lambda: {("policy", e)}  # type: ignore[method-assign]  # read rejected
     assert read_legacy_batch(bench) == (0, str(bench.row.pair.id))
 
 
@@ -195,7 +195,7 @@ def test_record_without_time_slot_does_not_wait_for_one(bench: Bench) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
         wait_for_slot(work, work.rows[1], E)
-        work.rows[1].pair.gosuslugi.now = None
+        work.rows[1].pair.gosuslugi.current = None
         wait_for_slot(work, work.rows[1], E)
         work.commit()
 

@@ -84,7 +84,7 @@ def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWo
     assert not refers_to_other_patient(work, row, next_version(work, "policy", policy_number=BORIS))
     row.pair.hold = Hold.IDENTITY
     assert not refers_to_other_patient(work, row, other), "the identity is already under review"
-    row.pair.hold, row.pair.emias.now = None, None
+    row.pair.hold, row.pair.emias.current = None, None
     assert not refers_to_other_patient(work, row, other)
     organization = synced_pair(work, "organization")
     assert not refers_to_other_patient(work, organization, next_version(work, "organization", oid="1.2"))
@@ -93,14 +93,14 @@ def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWo
 def test_only_policies_get_an_identity_check(work: UnitOfWork) -> None:
     """A custom kind may contain names without describing a patient, such as a list of rooms and staff."""
     row, other = synced_pair(work, "organization"), next_version(work, "organization", **OTHER_PERSON)
-    row.pair.emias.now = example("policy")
+    row.pair.emias.current = example("policy")
     assert not refers_to_other_patient(work, row, other)
 
 
-@pytest.mark.parametrize("how", ["vouched", "gone", "unreadable"])
+@pytest.mark.parametrize("how", ["confirmed", "gone", "unreadable"])
 def test_approved_deleted_or_invalid_policy_is_not_compared(work: UnitOfWork, how: str) -> None:
     row, other = synced_pair(work), next_version(work, "policy", **OTHER_PERSON)
-    other.vouched = how == "vouched"
+    other.identity_confirmed = how == "confirmed"
     if how == "gone":
         other.reading = None
     elif how == "unreadable":
@@ -118,7 +118,7 @@ def test_changed_number_alone_is_a_correction() -> None:
 # ---------------------------------------------------------------- matching two records
 def half_pair(work: UnitOfWork, kind: str = "policy", **more: Any) -> PairRow:
     """Return a pair with Anna's Gosuslugi record, ready to be matched with an EMIAS record."""
-    return pair(work, kind, plan=False, gosuslugi=here("g", example(kind), settled=None), **more)
+    return pair(work, kind, plan=False, gosuslugi=here("g", example(kind), baseline=None), **more)
 
 
 def test_records_of_possibly_different_patients_are_held(work: UnitOfWork) -> None:
@@ -151,8 +151,8 @@ def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, how: str) ->
         ({}, True, True),
         ({}, False, False),
         ({"hold": Hold.SURPLUS}, True, False),
-        ({"vouched": True}, True, False),
-        ({"settled": True}, True, False),
+        ({"confirmed": True}, True, False),
+        ({"baseline": True}, True, False),
     ],
 )
 def test_record_that_becomes_valid_is_compared_once(
@@ -160,9 +160,9 @@ def test_record_that_becomes_valid_is_compared_once(
 ) -> None:
     row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON)
     row.pair.hold = change.get("hold")
-    other.vouched = "vouched" in change
-    if "settled" in change:
-        row.pair.gosuslugi.settled = example("policy")
+    other.identity_confirmed = "confirmed" in change
+    if "baseline" in change:
+        row.pair.gosuslugi.baseline = example("policy")
     run_deferred_identity_check(work, row, other, first=first)
     assert row.pair.hold == (Hold.IDENTITY if needs_review else change.get("hold"))
 
@@ -227,9 +227,9 @@ def test_write_must_refer_to_patient_of_pair(work: UnitOfWork) -> None:
     assert is_for(work, row, None)
     assert not is_for(work, row, document(work, "visit", policy_number=BORIS))
     assert not is_for(work, row, document(work, "visit", policy_number=BORIS) | {"Номер полиса": None})
-    row.pair.emias.now = example("visit", policy_number=BORIS)
+    row.pair.emias.current = example("visit", policy_number=BORIS)
     assert not is_for(work, row, document(work, "visit")), "one record belongs to another patient"
-    row.pair.emias.now, row.patient_index = example("visit"), None
+    row.pair.emias.current, row.patient_index = example("visit"), None
     assert not is_for(work, row, document(work, "visit"))
 
 
@@ -238,22 +238,22 @@ def test_policy_write_must_use_one_of_its_numbers(work: UnitOfWork) -> None:
     assert is_for(work, row, document(work, "policy"))
     assert not is_for(work, row, document(work, "policy", policy_number=BORIS))
     assert is_for(work, row, None)
-    row.pair.emias.now = row.pair.gosuslugi.now = None
+    row.pair.emias.current = row.pair.gosuslugi.current = None
     assert is_for(work, row, document(work, "policy")), "known by its previous number"
     assert not is_for(work, row, document(work, "policy") | {"Номер полиса": None})
     assert not is_for(work, row, document(work, "policy", policy_number=BORIS))
-    row.pair.emias.now, row.patient_index = example("policy"), None
+    row.pair.emias.current, row.patient_index = example("policy"), None
     assert is_for(work, row, document(work, "policy")), "matches the other side"
-    row.pair.emias.now = None
+    row.pair.emias.current = None
     assert is_for(work, row, None), "a delete refers to no patient"
 
 
 def test_non_personal_record_is_always_allowed(work: UnitOfWork) -> None:
     row = synced_pair(work, "organization")
     assert is_for(work, row, document(work, "organization", oid="1.2"))
-    row.pair.gosuslugi.now = None
+    row.pair.gosuslugi.current = None
     assert is_for(work, row, None)
-    row.pair.emias.now = None
+    row.pair.emias.current = None
     assert is_for(work, row, document(work, "organization"))
 
 

@@ -217,7 +217,7 @@ async def test_pair_never_sends_data_of_other_patient(tmp_path: Path) -> None:
         def corrupt(tx: Any) -> None:
             (id_,) = [row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = 'result'")]
             row = pairs.by_ids(tx, env.context.cipher, [id_])[id_]
-            row.pair.emias.now = {**(row.pair.emias.now or {}), "policy_number": BORIS}
+            row.pair.emias.current = {**(row.pair.emias.current or {}), "policy_number": BORIS}
             row.row_version += 1
             pairs.save(tx, env.context.cipher, [row])
 
@@ -396,7 +396,7 @@ async def test_unlinked_records_are_also_quarantined(tmp_path: Path) -> None:
         env.emias.edit("result", ref, conclusion="новое")
         env.emias.return_wrong_record("result", ref, other)
         mapped = [env.context.map_observation(env.emias.observation("result", ref))]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, act="test"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, action="test"))
         assert await env.states("result") == {"no_consent": 1, "quarantined": 1}
 
 
@@ -416,7 +416,7 @@ async def test_other_patient_data_is_not_stored_after_linking(tmp_path: Path) ->
         rows = await env.database.read(lambda tx: pairs.by_ids(tx, env.context.cipher, ids))
         (held,) = [row.pair.emias for row in rows.values() if row.state == "quarantined"]
         assert held.doc is None
-        assert held.now is None
+        assert held.current is None
         env.emias.return_correct_records()
         assert (await release_pair(env, "result", "d-1"))[0] == 0
         await env.synchronize()

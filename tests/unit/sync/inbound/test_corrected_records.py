@@ -106,13 +106,13 @@ def test_invalid_record_is_not_a_correction(bench: Bench) -> None:
 def test_policy_is_never_reassigned(bench: Bench) -> None:
     """A policy's number may change, but the policy never moves to another person."""
     record = next_version(bench, synchronize(bench, "policy"))
-    record.vouched = True
+    record.identity_confirmed = True
     assert not corrected(bench, record)
 
 
 def test_operator_approval_allows_other_key_changes(bench: Bench) -> None:
     record = next_version(bench, synchronize(bench, "result"), document_id="another")
-    record.vouched = True
+    record.identity_confirmed = True
     assert corrected(bench, record)
 
 
@@ -130,7 +130,7 @@ def test_only_key_is_compared_for_unlinked_patient(
     )
 
     def erase_body(row: Any) -> None:
-        row.pair.emias.now = None
+        row.pair.emias.current = None
 
     assert corrected(bench, record, erase_body) is same
 
@@ -152,7 +152,7 @@ def test_body_of_another_known_record_is_a_mix_up(
 ) -> None:
     """It is a correction if the other record has ended, or if an operator approves the swap."""
     record = next_version(bench, synchronize(bench, "result"))
-    record.vouched = vouched
+    record.identity_confirmed = vouched
 
     def action(work: UnitOfWork) -> bool:
         competitor = work.new_pair("result")
@@ -183,16 +183,23 @@ def test_canceled_visit_matching_released_key_is_a_mix_up(bench: Bench) -> None:
 # ---------------------------------------------------------------- corrected before the first read
 @pytest.mark.parametrize(
     ("how", "is_same_record"),
-    [("ours", True), ("of another pair", False), ("moved", True), ("moved from elsewhere", False),
-     ("vouched", True), ("alone", True), ("nothing", False)],
-)  # fmt: skip
+    [
+        ("ours", True),
+        ("of another pair", False),
+        ("moved", True),
+        ("moved from elsewhere", False),
+        ("vouched", True),
+        ("alone", True),
+        ("nothing", False),
+    ],
+)
 def test_unread_record_must_prove_its_identity(bench: Bench, how: str, is_same_record: bool) -> None:
     record = next_version(bench, synchronize(bench, "visit"))
     mark = {"ours": 1, "of another pair": 2}.get(how)
-    origin = None if mark is None else bench.context.cipher.mark(mark, 0)
+    origin = None if mark is None else bench.context.cipher.origin_id(mark, 0)
     record.observation = msgspec.structs.replace(record.observation, origin=origin)
     record.moved_from = {"moved": bench.row.pair.emias.ref, "moved from elsewhere": "x"}.get(how)
-    record.vouched = how == "vouched"
+    record.identity_confirmed = how == "vouched"
 
     def never_read(row: Any) -> None:
         row.pair.emias.version = -1
@@ -209,7 +216,7 @@ def reassign(bench: Bench, record: MappedObservation, change: Callable[[Any], No
     def action(work: UnitOfWork) -> tuple[int, int]:
         change(work.rows[1])
         right = reassign_record(work, work.rows[1], record)
-        return right.pair.id, work.tallies.get((record.observation.side, right.pair.kind), [0])[0]
+        return right.pair.id, work.brake_counts.get((record.observation.side, right.pair.kind), [0])[0]
 
     right, deletes = in_work(bench, action, keep=True)
     rows = {row.pair.id: row.pair for row in bench.rows()}

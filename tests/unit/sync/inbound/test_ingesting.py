@@ -46,10 +46,10 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
 
 def ingest_record(bench: Bench, observation: Observation, act: str, *, asked: bool = False) -> int:
     mapped_record = bench.context.map_observation(observation)
-    mapped_record.asked = asked
+    mapped_record.requested = asked
     return bench.database.write_sync(
-        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], act=act)
-    ).number
+        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], action=act)
+    ).new_count
 
 
 def visit(bench: Bench, side: Side, ref: str, patient: str = NUMBER, **fields: Any) -> Observation:
@@ -71,7 +71,9 @@ def test_only_pages_with_changes_are_journaled(bench: Bench) -> None:
 def test_cursor_commits_with_its_page(bench: Bench) -> None:
     """rule: cursor-with-page"""
     page, cursor = [visit(bench, E, "1")], ("emias", "visit", {"after": "1"})
-    bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", cursor=cursor))
+    bench.database.write_sync(
+        lambda tx: ingest_list_page(tx, bench.context, page, action="poll", cursor=cursor)
+    )
     assert bench.database.read_sync(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
 
 
@@ -84,7 +86,7 @@ def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
         observation.correlation = own
         bench.database.write_sync(
             lambda tx, observation=observation: ingest_mapped(
-                tx, bench.context, [observation], act="poll", correlation="page"
+                tx, bench.context, [observation], action="poll", correlation="page"
             )
         )
         query = "SELECT correlation FROM delivery ORDER BY pair DESC"
@@ -117,13 +119,15 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, m
         observation = [
             bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])
         ]
-        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, observation, act="poll"))
+        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, observation, action="poll"))
     if what == "a record reads otherwise":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
     elif what == "a field is held":
-        bench.context.watch.hold((G, "policy"), "phone")
+        bench.context.schema_watch.hold((G, "policy"), "phone")
     known: dict[int, Any] = {}
-    bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=known))
+    bench.database.write_sync(
+        lambda tx: ingest_list_page(tx, bench.context, page, action="poll", mapped=known)
+    )
     assert len(known) == mapped
 
 
@@ -139,9 +143,9 @@ def test_silent_change_is_ingested_only_during_repair(bench: Bench, state: str) 
         observation, doc={**(observation.doc or {}), "Телефон": "+7(910)7777777"}
     )
     assert (ingest_record(bench, silent, "poll"), bench.row.state) == (0, state)
-    assert (bench.row.pair.gosuslugi.now or {})["phone"] != "+79107777777"
+    assert (bench.row.pair.gosuslugi.current or {})["phone"] != "+79107777777"
     assert ingest_record(bench, silent, REPAIR) == 1
-    assert (bench.row.pair.gosuslugi.now or {})["phone"] == "+79107777777"
+    assert (bench.row.pair.gosuslugi.current or {})["phone"] == "+79107777777"
 
 
 def test_record_that_becomes_valid_is_ingested(bench: Bench) -> None:
@@ -203,7 +207,7 @@ def test_corrected_result_moves_to_correct_patient(bench: Bench) -> None:
     for version, patient in ((1, NUMBER), (2, "7756410834100001")):
         doc = bench.users.document("result", E, fields | {"policy_number": patient})
         bench.receive(Observation(side=E, kind="result", ref="1", version=version, doc=doc))
-    known = [(row.pair.emias.now or {}).get("policy_number") for row in bench.rows()]
+    known = [(row.pair.emias.current or {}).get("policy_number") for row in bench.rows()]
     assert known == ["7756410834100001"]
 
 
@@ -233,13 +237,15 @@ def test_previous_record_of_moved_visit_does_not_cancel_it(bench: Bench) -> None
     bench.receive(previous)
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
     bench.receive(msgspec.structs.replace(visit(bench, E, "1", status="cancelled"), version=2))
-    assert (bench.row.pair.emias.now or {})["status"] == "booked"
+    assert (bench.row.pair.emias.current or {})["status"] == "booked"
 
 
 def test_list_may_contain_deleted_records(bench: Bench) -> None:
     page = [Observation(side=E, kind="visit", ref="1", version=1, doc=None), visit(bench, E, "2")]
     assert (
-        bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
+        bench.database.write_sync(
+            lambda tx: ingest_list_page(tx, bench.context, page, action="poll")
+        ).new_count
         == 1
     )
 
@@ -247,8 +253,8 @@ def test_list_may_contain_deleted_records(bench: Bench) -> None:
 def test_tombstone_with_stored_version_is_sampled_like_any_unchanged_record(bench: Bench) -> None:
     g, _ = bench.synced_policy()
     page = [msgspec.structs.replace(bench.systems[G].observation("policy", g), doc=None)]
-    result = bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll"))
-    assert (result.number, bench.row.state) == (0, "level")
+    result = bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, action="poll"))
+    assert (result.new_count, bench.row.state) == (0, "level")
 
 
 @pytest.mark.parametrize(
@@ -310,14 +316,14 @@ def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
     ingest_record(bench, observation, CITIZEN_REQUEST, asked=True)
     assert bench.row.state == "behind"
     bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
-    assert (bench.row.pair.emias.now or {})["room"] == "7"
+    assert (bench.row.pair.emias.current or {})["room"] == "7"
 
 
 def test_known_visit_needs_no_link_once_patient_changes_it(bench: Bench) -> None:
     bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
     changed = msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2)
     ingest_record(bench, changed, CITIZEN_REQUEST, asked=True)
-    assert (bench.row.pair.emias.now or {}).get("room") == "7"
+    assert (bench.row.pair.emias.current or {}).get("room") == "7"
 
 
 @pytest.mark.parametrize("patient", [NUMBER, UNLINKED_PATIENT])
@@ -325,7 +331,7 @@ def test_new_visit_that_was_moved_is_indexed_and_stored_only_with_link(bench: Be
     """A reference to another visit excludes the record from the fast path."""
     moved = visit(bench, E, "2", patient)
     bench.receive(msgspec.structs.replace(moved, doc={**(moved.doc or {}), "movedFrom": "1"}))
-    assert (bench.row.pair.emias.now is not None) is (patient == NUMBER)
+    assert (bench.row.pair.emias.current is not None) is (patient == NUMBER)
     assert bench.row.patient_index == patient_index(CIPHER, patient)
     assert bench.row.key_index == bench.context.map_observation(moved).key_index
 
@@ -519,7 +525,7 @@ def test_counters_record_outcome_of_each_record(bench: Bench) -> None:
 def test_records_left_out_of_a_page_are_counted_as_unchanged(bench: Bench) -> None:
     left_out = {(E, "policy"): 3, (E, "visit"): 0}
     bench.database.write_sync(
-        lambda tx: ingest_list_page(tx, bench.context, [], act="poll", unchanged=left_out)
+        lambda tx: ingest_list_page(tx, bench.context, [], action="poll", unchanged=left_out)
     )
     query = "SELECT kind, account, count FROM books"
     counters = bench.database.read_sync(lambda tx: tx.execute(query).fetchall())
@@ -599,7 +605,7 @@ def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
         for request in bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests
     ]
     error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="", means="unknown_parent")
-    outcome = Outcome(flight=requests[1], what=SendResult.REFUSED, error=error)
+    outcome = Outcome(request=requests[1], result=SendResult.REFUSED, error=error)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     query = "SELECT state, reason FROM delivery WHERE kind = 'visit'"
     waits = (DeliveryState.WAITING, f"{WaitReason.PARENT}:1")

@@ -118,7 +118,9 @@ def stored_rows(directory: Path, pages: list[list[Observation]]) -> dict[str, li
     for observations in pages:
         for side in BOTH:
             part = [observation for observation in observations if observation.side is side]
-            database.write_sync(lambda tx, part=part: ingest.ingest_list_page(tx, context, part, act="poll"))
+            database.write_sync(
+                lambda tx, part=part: ingest.ingest_list_page(tx, context, part, action="poll")
+            )
     tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'"
     stored = database.read_sync(
         lambda tx: {

@@ -184,7 +184,7 @@ def test_link_does_not_extend_to_closed_or_from_unread_policy(work: UnitOfWork, 
         own.rows[new].pair.closed, own.rows[new].state = True, PairState.CLOSED
     else:
         for side in (own.rows[old].pair.gosuslugi, own.rows[old].pair.emias):
-            side.now = side.settled = None
+            side.current = side.baseline = None
     own.dirty |= {old, new}
     own.commit()
     compare(work, new)
@@ -202,11 +202,11 @@ def test_register_does_not_confirm_policy_missing_from_emias(work: UnitOfWork) -
 def test_deleted_policy_uses_last_known_fields() -> None:
     item = PairRow(Pair(id=1, kind="policy"))
     assert _last_known_fields(item) is None
-    item.pair.gosuslugi.settled = {"a": 1}
+    item.pair.gosuslugi.baseline = {"a": 1}
     assert _last_known_fields(item) == {"a": 1}
-    item.pair.emias.settled = {"a": 2}
+    item.pair.emias.baseline = {"a": 2}
     assert _last_known_fields(item) == {"a": 2}
-    item.pair.gosuslugi.now = {"a": 3}
+    item.pair.gosuslugi.current = {"a": 3}
     assert _last_known_fields(item) == {"a": 3}
 
 
@@ -273,9 +273,9 @@ def test_closed_or_deleted_policy_has_ended(work: UnitOfWork) -> None:
     assert not ended(item)
     item.pair.closed = True
     assert ended(item)
-    item.pair.closed, item.pair.emias.now, item.pair.gosuslugi.now = False, None, None
+    item.pair.closed, item.pair.emias.current, item.pair.gosuslugi.current = False, None, None
     assert ended(item)
-    item.pair.emias.now = example("policy", status="closed")
+    item.pair.emias.current = example("policy", status="closed")
     assert ended(item)
 
 
@@ -488,6 +488,6 @@ def test_policy_that_must_be_read_again_can_be_confirmed(work: UnitOfWork) -> No
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
     for side in (own.rows[new].pair.gosuslugi, own.rows[new].pair.emias):
-        side.now = side.settled = None
+        side.current = side.baseline = None
     policy_changes._extend_confirmed(own, own.rows[new], own.rows[old])
     assert linked(work, NEW)

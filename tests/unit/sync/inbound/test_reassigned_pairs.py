@@ -36,7 +36,9 @@ def kind(source: Side | None = None) -> Kind:
 
 
 def side(ref: str, text: str = "a", **more: Any) -> SideState:
-    return SideState(ref=ref, version=3, presence="here", now={"text": text}, settled={"text": "a"}, **more)
+    return SideState(
+        ref=ref, version=3, presence="here", current={"text": text}, baseline={"text": "a"}, **more
+    )
 
 
 def pair(text: str = "a", **more: Any) -> Pair:
@@ -58,9 +60,9 @@ def test_only_patient_may_differ(day: str, same: bool) -> None:
 
 @pytest.mark.parametrize("source", [None, E])
 def test_copy_created_by_medmost_is_deleted(source: Side | None) -> None:
-    stored_pair = pair(hold="quarantined", refused="emias X")
+    stored_pair = pair(hold="quarantined", rejection="emias X")
     detach_record(stored_pair, E, copied=True)
-    assert (stored_pair.hold, stored_pair.refused, stored_pair.emias.presence, stored_pair.emias.ref) == (
+    assert (stored_pair.hold, stored_pair.rejection, stored_pair.emias.presence, stored_pair.emias.ref) == (
         Hold.REASSIGNED,
         None,
         "gone",
@@ -81,13 +83,13 @@ def test_copy_is_deleted_even_without_stored_body() -> None:
     """The record bodies of an unlinked patient are erased."""
     stored_pair = pair()
     detach_record(stored_pair, E, copied=False)
-    stored_pair.gosuslugi.now = stored_pair.gosuslugi.settled = None
+    stored_pair.gosuslugi.current = stored_pair.gosuslugi.baseline = None
     assert writes(stored_pair, kind(E)) == {G: "delete"}
-    stored_pair.refused = "gosuslugi X"
+    stored_pair.rejection = "gosuslugi X"
     assert writes(stored_pair, kind(E)) == {}
-    stored_pair.refused, stored_pair.gosuslugi = None, SideState(presence="gone")
+    stored_pair.rejection, stored_pair.gosuslugi = None, SideState(presence="gone")
     assert side_to_delete(stored_pair, kind(E)) is None
-    assert merge(stored_pair, kind(E)).over
+    assert merge(stored_pair, kind(E)).finished
 
 
 def test_altered_copy_is_recreated() -> None:

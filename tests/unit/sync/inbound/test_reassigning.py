@@ -455,7 +455,7 @@ async def test_older_version_does_not_change_patient(tmp_path: Path) -> None:
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
         assert patients(env, G, "result") == []
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [previous], act="test"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [previous], action="test"))
         assert await env.states("result") == {"no_consent": 1}
 
 
@@ -468,7 +468,7 @@ async def test_edit_and_correction_on_same_page_are_both_applied(tmp_path: Path)
         for change in ({"conclusion": "Норма"}, {"policyNumber": BORIS}):
             env.emias.edit("result", ref, **change)
             page.append(env.context.map_observation(env.emias.observation("result", ref)))
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, page, act="test"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, page, action="test"))
         await env.synchronize()
         assert patients(env, G, "result") == [BORIS]
 
@@ -504,7 +504,7 @@ async def test_delete_is_not_attributed_to_previous_patient(tmp_path: Path) -> N
                 tx,
                 env.context,
                 [env.context.map_observation(env.emias.observation("visit", ref))],
-                act="test",
+                action="test",
             )
         )
         assert patients(env, G, "visit") == [ANNA]
@@ -536,7 +536,7 @@ async def test_delete_is_not_attributed_to_visit_retained_by_operator(tmp_path: 
         assert (await operate(app, "conflicts.resolve", {"id": conflict.id, "take": "gosuslugi"}))[0] == 0  # type: ignore[arg-type]
         await env.synchronize()
         ended = env.context.map_observation(env.emias.observation("visit", ref))
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [ended], act="test"))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [ended], action="test"))
         await env.synchronize()
         assert patients(env, G, "visit") == [ANNA]
         assert await env.states("visit") == {"refused": 1}

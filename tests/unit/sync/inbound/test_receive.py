@@ -110,7 +110,7 @@ async def test_outage_and_recovery_are_each_logged_once(tmp_path: Path) -> None:
                     "webhook-timestamp": stamp,
                     "webhook-signature": signature,
                 }
-                verdicts.add(await receiver.take(headers, body))
+                verdicts.add(await receiver.receive(headers, body))
             return verdicts
 
         with capture_logs() as lines:

@@ -176,7 +176,7 @@ async def test_delayed_response_from_before_restore_is_ignored(env: MemoryEnv) -
     restore()
     env.emias.put("result", result(ANNA, "lab", conclusion="после"))
     await env.synchronize()
-    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [delayed], act=WEBHOOK))
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, [delayed], action=WEBHOOK))
     await env.synchronize()
     assert [fields["conclusion"] for fields in records(env, G, "result")] == ["после"]
 
@@ -249,7 +249,7 @@ async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
     def make_way(tx) -> None:
         work = UnitOfWork(tx, env.context, "test")
         row = work.rows[work.alias("visit", E, ref)[0]]
-        row.pair.gosuslugi.makes_way = True
+        row.pair.gosuslugi.must_recreate = True
         replan(work, row)
         work.commit()
 
@@ -325,7 +325,7 @@ async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryE
     tombstone = env.emias.observation("result", ref)
     faulty = msgspec.structs.replace(tombstone, doc=other.doc, stamp=tombstone.stamp + timedelta(seconds=5))
     await env.database.write(
-        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(faulty)], act=WEBHOOK)
+        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(faulty)], action=WEBHOOK)
     )
     await env.engine.deliverers[G].run_until_idle(0.0)
     assert results(env, G) == []

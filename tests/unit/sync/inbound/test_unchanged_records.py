@@ -52,7 +52,9 @@ def listed(bench: Bench) -> list[Observation]:
 
 
 def ingest_page(bench: Bench, page: Sequence[Observation]) -> int:
-    return bench.database.write_sync(lambda tx: ingest_list_page(tx, bench.context, page, act="poll")).number
+    return bench.database.write_sync(
+        lambda tx: ingest_list_page(tx, bench.context, page, action="poll")
+    ).new_count
 
 
 def changed(item: Observation, **values: str) -> Observation:
@@ -79,7 +81,7 @@ def test_few_unchanged_records_are_mapped(
 
 def test_changed_codes_are_detected_in_unchanged_records(bench: Bench, listed: list[Observation]) -> None:
     """rule: held-field"""
-    held = bench.context.watch.held
+    held = bench.context.schema_watch.held
     ingest_page(bench, [changed(item, Пол="1-M") for item in listed])
     assert held == {(G, "policy"): {"sex"}}
     ingest_page(bench, listed)
@@ -91,7 +93,7 @@ def test_retried_transaction_maps_nothing_twice(bench: Bench, listed: list[Obser
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:
-        return ingest_list_page(tx, bench.context, updates, act="poll", mapped=mapped).number
+        return ingest_list_page(tx, bench.context, updates, action="poll", mapped=mapped).new_count
 
     def fails(tx: Transaction) -> None:
         page(tx)
@@ -117,13 +119,13 @@ def test_known_unchanged_records_are_counted_but_not_mapped(bench: Bench, listed
     mapped: dict[int, MappedObservation] = {}
     page, left_out = [*headers[:7], new, *headers[8:100]], {(G, "policy"): COUNT - 100}
     learned = bench.database.write_sync(
-        lambda tx: ingest_list_page(tx, bench.context, page, act="poll", mapped=mapped, unchanged=left_out)
-    ).number
+        lambda tx: ingest_list_page(tx, bench.context, page, action="poll", mapped=mapped, unchanged=left_out)
+    ).new_count
     now = counted()
     assert (learned, list(mapped)) == (1, [7])
     assert now["detected"] - before["detected"] == COUNT
     assert now["unchanged"] - before["unchanged"] == COUNT - 1
-    assert bench.context.watch.held == {}
+    assert bench.context.schema_watch.held == {}
 
 
 def test_record_changed_by_another_process_is_found_by_key(bench: Bench, listed: list[Observation]) -> None:
@@ -131,7 +133,7 @@ def test_record_changed_by_another_process_is_found_by_key(bench: Bench, listed:
     mapped: dict[int, MappedObservation] = {}
 
     def page(tx: Transaction) -> int:
-        return ingest_list_page(tx, bench.context, listed[:1], act="poll", mapped=mapped).number
+        return ingest_list_page(tx, bench.context, listed[:1], action="poll", mapped=mapped).new_count
 
     bench.database.write_sync(page)
     assert mapped[0].key_index is None

@@ -54,8 +54,8 @@ def claimed(bench: Bench) -> OutboundRequest:
     return request
 
 
-def apply_result(bench: Bench, flight: OutboundRequest, what: SendResult, **more: Any) -> None:
-    outcome = Outcome(flight=flight, what=what, **more)
+def apply_result(bench: Bench, request: OutboundRequest, send_result: SendResult, **more: Any) -> None:
+    outcome = Outcome(request=request, result=send_result, **more)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
@@ -75,13 +75,13 @@ def not_before(bench: Bench) -> float:
     return float(bench.database.read_sync(lambda tx: tx.execute(query).fetchone()[0]))
 
 
-def response(bench: Bench, flight: OutboundRequest, ref: str = "made") -> Observation:
+def response(bench: Bench, request: OutboundRequest, ref: str = "made") -> Observation:
     """Return the EMIAS observation of the record that this request created."""
-    return Observation(side=E, kind="policy", ref=ref, version=1, doc=flight.doc, origin=flight.origin)
+    return Observation(side=E, kind="policy", ref=ref, version=1, doc=request.doc, origin=request.origin)
 
 
 @pytest.mark.parametrize(
-    ("what", "more", "reason"),
+    ("send_result", "more", "reason"),
     [
         (SendResult.LATE, {}, WaitReason.LATE),
         (SendResult.OTHER, {}, WaitReason.OTHER),
@@ -93,9 +93,9 @@ def response(bench: Bench, flight: OutboundRequest, ref: str = "made") -> Observ
     ],
 )
 def test_unfinished_delivery_waits_with_reason(
-    bench: Bench, what: SendResult, more: dict[str, Any], reason: str
+    bench: Bench, send_result: SendResult, more: dict[str, Any], reason: str
 ) -> None:
-    apply_result(bench, created(bench), what, **more)
+    apply_result(bench, created(bench), send_result, **more)
     assert waiting(bench) == (DeliveryState.WAITING, reason)
 
 
@@ -106,33 +106,33 @@ def test_only_possibly_applied_write_stays_unconfirmed(bench: Bench, arrived: bo
 
 
 def test_empty_read_back_after_deadline_discards_write(bench: Bench) -> None:
-    request = msgspec.structs.replace(created(bench), again=True, ended=True)
+    request = msgspec.structs.replace(created(bench), unconfirmed=True, deadline_passed=True)
     apply_result(bench, request, SendResult.NOTHING)
     state = bench.row.pair.emias
     assert (state.sent, state.incarnation, waiting(bench)) == (None, 1, (DeliveryState.DUE, ""))
 
 
 def test_duplicate_may_be_own_record_before_deadline(bench: Bench) -> None:
-    request = msgspec.structs.replace(created(bench), again=True)
+    request = msgspec.structs.replace(created(bench), unconfirmed=True)
     apply_result(bench, request, SendResult.TWIN)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.UNANSWERED)
     assert bench.row.pair.emias.sent is not None
 
 
 def test_duplicate_after_deadline_is_another_record(bench: Bench) -> None:
-    request = msgspec.structs.replace(created(bench), again=True, ended=True)
+    request = msgspec.structs.replace(created(bench), unconfirmed=True, deadline_passed=True)
     apply_result(bench, request, SendResult.TWIN)
     assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TWIN), None)
 
 
 def test_create_may_still_be_applied_after_retry_is_rejected(bench: Bench) -> None:
     """rule: late-write-is-no-change"""
-    request = msgspec.structs.replace(created(bench), again=True)
+    request = msgspec.structs.replace(created(bench), unconfirmed=True)
     apply_result(
         bench, request, SendResult.REFUSED, error=Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason="")
     )
     state = bench.row.pair.emias
-    assert (state.late["policy_number"], bench.row.state) == ([NUMBER], "refused")
+    assert (state.late_values["policy_number"], bench.row.state) == ([NUMBER], "refused")
 
 
 def test_result_after_lease_expiry_does_not_change_delivery(bench: Bench) -> None:
@@ -148,7 +148,7 @@ def test_response_after_poll_completes_delivery(bench: Bench) -> None:
     request = created(bench)
     bench.receive(response(bench, request))
     assert bench.row.pair.emias.sent is not None
-    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request))
     assert (waiting(bench), bench.row.state) == (None, "level")
 
 
@@ -158,7 +158,7 @@ def test_created_record_bound_to_another_pair_holds_both(bench: Bench) -> None:
     bench.enter(E, "7756410834100003")
     bench.poll_policies(E)
     (taken,) = bench.systems[E].refs("policy")
-    apply_result(bench, request, SendResult.OK, seen=response(bench, request, taken))
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request, taken))
     assert [row.pair.hold for row in bench.rows()] == [Hold.DUPLICATE, Hold.DUPLICATE]
 
 
@@ -168,14 +168,14 @@ def test_read_back_of_other_pairs_record_waits(bench: Bench) -> None:
     bench.enter(E, "7756410834100003")
     bench.poll_policies(E)
     (taken,) = bench.systems[E].refs("policy")
-    apply_result(bench, request, SendResult.SEEN, seen=response(bench, request, taken))
+    apply_result(bench, request, SendResult.SEEN, observation=response(bench, request, taken))
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.BOUND)
 
 
 def test_read_back_of_deleted_copy_propagates_delete(bench: Bench) -> None:
     request = created(bench)
     gone = msgspec.structs.replace(response(bench, request), version=2, doc=None)
-    apply_result(bench, request, SendResult.SEEN, seen=gone)
+    apply_result(bench, request, SendResult.SEEN, observation=gone)
     state = bench.row.pair.emias
     assert (state.presence, state.ref, waiting(bench)) == (Presence.GONE, "made", None)
     assert bench.due() == [("gosuslugi", "due")]
@@ -191,7 +191,9 @@ def test_tombstone_before_response_applies_unless_older(
     request = created(bench)
     returned = response(bench, request)
     bench.receive(msgspec.structs.replace(returned, version=2, doc=None, origin=None))
-    apply_result(bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, version=version))
+    apply_result(
+        bench, request, SendResult.OK, observation=msgspec.structs.replace(returned, version=version)
+    )
     assert (bench.row.pair.emias.presence, bench.due()) == (presence, due)
 
 
@@ -235,7 +237,7 @@ def test_response_after_lost_lease_is_not_counted_as_delivery(bench: Bench) -> N
     """The returned record is ingested like any other (rule: one-request-at-a-time)."""
     request = created(bench)
     bench.database.write_sync(lambda tx: tx.execute("UPDATE delivery SET token = token + 1"))
-    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request))
     assert (bench.row.pair.emias.ref, counter(bench, "delivered")) == ("made", 0)
 
 
@@ -245,7 +247,7 @@ def test_update_confirmed_by_poll_unblocks_next(bench: Bench) -> None:
     assert bench.row.pair.emias.sent is None
     bench.edit(G, bench.systems[G].refs("policy")[0], "phone", "+7(910)2222222")
     bench.poll_policies(G)
-    apply_result(bench, request, SendResult.OK, seen=returned)
+    apply_result(bench, request, SendResult.OK, observation=returned)
     assert waiting(bench) == (DeliveryState.DUE, "")
 
 
@@ -253,7 +255,7 @@ def test_response_for_erased_pair_is_ingested_as_new_record(bench: Bench) -> Non
     request = created(bench)
     for query in ("DELETE FROM delivery", "DELETE FROM alias", "DELETE FROM pair"):
         bench.database.write_sync(lambda tx, query=query: tx.execute(query))
-    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [(None, "made")]
 
 
@@ -269,18 +271,18 @@ def changed(bench: Bench, **document: Any) -> tuple[OutboundRequest, Observation
 
 
 @pytest.mark.parametrize(
-    ("what", "document", "dropped_fields"),
+    ("send_result", "document", "dropped_fields"),
     [
         (SendResult.OK, {"email": None}, ("email",)),
         (SendResult.OK, {"email": None, "birthDate": "вчера"}, ()),  # an invalid record is inconclusive
     ],
 )
 def test_field_dropped_from_write_is_not_an_edit(
-    bench: Bench, what: SendResult, document: dict[str, Any], dropped_fields: tuple[str, ...]
+    bench: Bench, send_result: SendResult, document: dict[str, Any], dropped_fields: tuple[str, ...]
 ) -> None:
     request, returned = changed(bench, **document)
-    apply_result(bench, request, what, seen=returned)
-    assert bench.row.pair.emias.unkept == dropped_fields
+    apply_result(bench, request, send_result, observation=returned)
+    assert bench.row.pair.emias.dropped_fields == dropped_fields
 
 
 @pytest.mark.parametrize(
@@ -296,25 +298,30 @@ def test_dropped_field_is_recorded_if_the_new_version_arrives_without_a_response
     bench: Bench, version: int, document: dict[str, Any], dropped_fields: tuple[str, ...]
 ) -> None:
     request, returned = changed(bench, email=None, **document)
-    apply_result(bench, request, SendResult.SEEN, seen=msgspec.structs.replace(returned, version=version))
-    assert bench.row.pair.emias.unkept == dropped_fields
+    apply_result(
+        bench, request, SendResult.SEEN, observation=msgspec.structs.replace(returned, version=version)
+    )
+    assert bench.row.pair.emias.dropped_fields == dropped_fields
 
 
 def test_field_dropped_from_create_is_not_an_edit(bench: Bench) -> None:
     request = created(bench)
     doc = {name: value for name, value in (request.doc or {}).items() if name != "email"}
     returned = msgspec.structs.replace(response(bench, request), doc=doc)
-    apply_result(bench, request, SendResult.OK, seen=returned)
-    assert bench.row.pair.emias.unkept == ("email",)
+    apply_result(bench, request, SendResult.OK, observation=returned)
+    assert bench.row.pair.emias.dropped_fields == ("email",)
 
 
 def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
     """A user may have cleared the field since the write (rule: unanswered-until-seen)."""
     request, returned = changed(bench, email=None)
     apply_result(
-        bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, version=3, read_back=True)
+        bench,
+        request,
+        SendResult.OK,
+        observation=msgspec.structs.replace(returned, version=3, read_back=True),
     )
-    assert bench.row.pair.emias.unkept == ()
+    assert bench.row.pair.emias.dropped_fields == ()
 
 
 def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
@@ -326,21 +333,24 @@ def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
     bench.enter(G)
     bench.poll_policies(G)
     apply_result(
-        bench, request, SendResult.OK, seen=Observation(side=E, kind="policy", ref=e, version=2, doc=None)
+        bench,
+        request,
+        SendResult.OK,
+        observation=Observation(side=E, kind="policy", ref=e, version=2, doc=None),
     )
     assert bench.due() == [("emias", "due")]
 
 
 def test_update_of_concurrently_deleted_record_ends(bench: Bench) -> None:
     request, returned = changed(bench)
-    apply_result(bench, request, SendResult.OK, seen=msgspec.structs.replace(returned, doc=None))
+    apply_result(bench, request, SendResult.OK, observation=msgspec.structs.replace(returned, doc=None))
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
 
 
 def test_policy_with_corrected_number_is_not_held(bench: Bench) -> None:
     """A user corrects the number while the update is in flight (rule: patient-stays)."""
     request, returned = changed(bench, policyNumber="7756410834100001")
-    apply_result(bench, request, SendResult.OK, seen=returned)
+    apply_result(bench, request, SendResult.OK, observation=returned)
     assert bench.row.pair.hold is None
 
 
@@ -351,7 +361,7 @@ def test_update_with_outdated_schema_is_rebuilt(bench: Bench) -> None:
         bench,
         request,
         SendResult.OUTDATED,
-        seen=msgspec.structs.replace(returned, version=1, doc=request.base),
+        observation=msgspec.structs.replace(returned, version=1, doc=request.base),
     )
     assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TURN), None)
 
@@ -375,7 +385,7 @@ def test_response_without_patient_is_not_a_mix_up(bench: Bench) -> None:
     request = booked(bench)
     doc = {name: value for name, value in (request.doc or {}).items() if name != "policyNumber"}
     observation = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=request.origin)
-    apply_result(bench, request, SendResult.OK, seen=observation)
+    apply_result(bench, request, SendResult.OK, observation=observation)
     assert bench.row.state == "invalid"
 
 
@@ -394,19 +404,19 @@ def test_response_with_other_patient_quarantines_pair(
     request = booked(bench)
     doc = (request.doc or {}) | returned
     observation = Observation(side=E, kind="visit", ref="made", version=1, doc=doc, origin=request.origin)
-    apply_result(bench, request, SendResult.OK, seen=observation)
+    apply_result(bench, request, SendResult.OK, observation=observation)
     assert (bench.row.state, bench.row.pair.emias.doc is None) == (state, state == "quarantined")
 
 
-@pytest.mark.parametrize("what", [SendResult.OK, SendResult.OTHER])
-def test_response_for_another_policy_quarantines_pair(bench: Bench, what: SendResult) -> None:
+@pytest.mark.parametrize("send_result", [SendResult.OK, SendResult.OTHER])
+def test_response_for_another_policy_quarantines_pair(bench: Bench, send_result: SendResult) -> None:
     """rule: patient-stays"""
     request = created(bench)
     doc = (request.doc or {}) | {"policyNumber": "7756410834100001"}
     observation = (
-        msgspec.structs.replace(response(bench, request), doc=doc) if what == SendResult.OK else None
+        msgspec.structs.replace(response(bench, request), doc=doc) if send_result == SendResult.OK else None
     )
-    apply_result(bench, request, what, seen=observation)
+    apply_result(bench, request, send_result, observation=observation)
     assert bench.row.state == "quarantined"
 
 
@@ -440,7 +450,7 @@ def test_two_created_records_require_review(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     request = created(bench)
     bench.receive(response(bench, request, "copied"))
-    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request))
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
@@ -454,32 +464,32 @@ def entered_there(bench: Bench, *, deleted: bool) -> OutboundRequest:
     return request
 
 
-@pytest.mark.parametrize("what", [SendResult.OK, SendResult.SEEN])
-def test_created_record_replaces_concurrently_entered_record(bench: Bench, what: SendResult) -> None:
+@pytest.mark.parametrize("send_result", [SendResult.OK, SendResult.SEEN])
+def test_created_record_replaces_concurrently_entered_record(bench: Bench, send_result: SendResult) -> None:
     """The other record gets its own pair (rule: one-pair-per-record)."""
     request = entered_there(bench, deleted=False)
-    apply_result(bench, request, what, seen=response(bench, request))
+    apply_result(bench, request, send_result, observation=response(bench, request))
     assert [row.pair.emias.ref for row in bench.rows()] == ["made", "theirs"]
 
 
 def test_created_record_replaces_concurrently_deleted_record(bench: Bench) -> None:
     request = entered_there(bench, deleted=True)
-    apply_result(bench, request, SendResult.OK, seen=response(bench, request))
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", None)
 
 
 def test_read_back_replaces_concurrently_deleted_record(bench: Bench) -> None:
     request = entered_there(bench, deleted=True)
-    apply_result(bench, request, SendResult.SEEN, seen=response(bench, request))
+    apply_result(bench, request, SendResult.SEEN, observation=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == ("made", Presence.HERE)
 
 
-@pytest.mark.parametrize("again", [False, True])
-def test_read_back_older_than_delete_restores_nothing(bench: Bench, again: bool) -> None:
+@pytest.mark.parametrize("unconfirmed", [False, True])
+def test_read_back_older_than_delete_restores_nothing(bench: Bench, unconfirmed: bool) -> None:
     """rule: newer-versions-only"""
-    request = msgspec.structs.replace(entered_there(bench, deleted=True), again=again)
+    request = msgspec.structs.replace(entered_there(bench, deleted=True), unconfirmed=unconfirmed)
     observation = msgspec.structs.replace(response(bench, request, "theirs"), origin=None)
-    apply_result(bench, request, SendResult.SEEN, seen=observation)
+    apply_result(bench, request, SendResult.SEEN, observation=observation)
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
 
 
@@ -490,12 +500,12 @@ def test_other_person_replacing_deleted_record_requires_review(bench: Bench) -> 
     returned = msgspec.structs.replace(
         response(bench, request), doc={**(request.doc or {}), **person}, origin=None
     )
-    apply_result(bench, request, SendResult.SEEN, seen=returned)
+    apply_result(bench, request, SendResult.SEEN, observation=returned)
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", Hold.IDENTITY)
 
 
 @pytest.mark.parametrize(
-    ("again", "ended", "returned", "reason"),
+    ("unconfirmed", "deadline_passed", "returned", "reason"),
     [
         (True, False, {}, WaitReason.UNANSWERED),  # it may still be applied
         (True, True, {}, ""),
@@ -504,15 +514,15 @@ def test_other_person_replacing_deleted_record_requires_review(bench: Bench) -> 
     ],
 )
 def test_unapplied_update_is_discarded_once_it_cannot_arrive(
-    bench: Bench, again: bool, ended: bool, returned: dict[str, str], reason: str
+    bench: Bench, unconfirmed: bool, deadline_passed: bool, returned: dict[str, str], reason: str
 ) -> None:
     """rule: unanswered-until-seen"""
     request, observation = changed(bench)
-    request = msgspec.structs.replace(request, again=again, ended=ended)
+    request = msgspec.structs.replace(request, unconfirmed=unconfirmed, deadline_passed=deadline_passed)
     observation = msgspec.structs.replace(
         observation, version=2 if returned else 1, doc=(request.base or {}) | returned
     )
-    apply_result(bench, request, SendResult.SEEN, seen=observation)
+    apply_result(bench, request, SendResult.SEEN, observation=observation)
     assert waiting(bench) == (DeliveryState.WAITING if reason else DeliveryState.DUE, reason)
 
 
@@ -528,14 +538,14 @@ def test_read_back_of_other_person_requires_review_unless_origin_id_matches(
         bench,
         request,
         SendResult.SEEN,
-        seen=existing if own_origin else msgspec.structs.replace(existing, origin=None),
+        observation=existing if own_origin else msgspec.structs.replace(existing, origin=None),
     )
     assert bench.row.pair.hold == hold
 
 
 def test_read_back_of_deleted_record_ends_update(bench: Bench) -> None:
     request, returned = changed(bench)
-    apply_result(bench, request, SendResult.SEEN, seen=msgspec.structs.replace(returned, doc=None))
+    apply_result(bench, request, SendResult.SEEN, observation=msgspec.structs.replace(returned, doc=None))
     assert (bench.row.pair.emias.presence, bench.open()) == (Presence.GONE, ["*"])
 
 
@@ -543,7 +553,7 @@ def test_persistent_duplicate_requires_review(bench: Bench) -> None:
     request = created(bench)
     set_attempts(bench, 10, WaitReason.TWIN)
     apply_result(bench, request, SendResult.TWIN)
-    assert (bench.row.state, bench.row.pair.refused, waiting(bench)) == ("refused", "emias MM-TWIN", None)
+    assert (bench.row.state, bench.row.pair.rejection, waiting(bench)) == ("refused", "emias MM-TWIN", None)
 
 
 def test_create_does_not_treat_lasting_duplicate_as_parent(bench: Bench) -> None:
@@ -588,7 +598,7 @@ AFTER_RESTORE = BEFORE_RESTORE + timedelta(hours=1)
 def confirm_create(bench: Bench, request: OutboundRequest, stamp: datetime, version: int = 1) -> Observation:
     """Apply a response with this modification time and return it."""
     returned = msgspec.structs.replace(response(bench, request), version=version, stamp=stamp)
-    apply_result(bench, request, SendResult.OK, seen=returned)
+    apply_result(bench, request, SendResult.OK, observation=returned)
     return returned
 
 
@@ -611,7 +621,7 @@ def test_update_response_without_new_version_is_not_a_restore(bench: Bench) -> N
     stored = confirm_create(bench, created(bench), BEFORE_RESTORE)
     request = phone_update(bench)
     returned = msgspec.structs.replace(stored, doc=request.doc, stamp=AFTER_RESTORE)
-    apply_result(bench, request, SendResult.OK, seen=returned)
+    apply_result(bench, request, SendResult.OK, observation=returned)
     assert not bench.database.read_sync(lambda tx: settings.setting(tx, rescan_setting(E)))
     assert counter(bench, "delivered") == 2
 
@@ -621,25 +631,27 @@ def test_tombstone_from_before_restore_does_not_apply_to_update(bench: Bench) ->
     request = created(bench)
     bench.receive(Observation(side=E, kind="policy", ref="made", version=5, doc=None))
     stored = confirm_create(bench, request, BEFORE_RESTORE, version=6)
-    apply_result(bench, phone_update(bench), SendResult.SEEN, seen=msgspec.structs.replace(stored, version=1))
+    apply_result(
+        bench, phone_update(bench), SendResult.SEEN, observation=msgspec.structs.replace(stored, version=1)
+    )
     request = claimed(bench)
     returned = msgspec.structs.replace(stored, version=2, doc=request.doc, stamp=AFTER_RESTORE)
-    apply_result(bench, request, SendResult.OK, seen=returned)
+    apply_result(bench, request, SendResult.OK, observation=returned)
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.version) == (Presence.HERE, 2)
 
 
 @pytest.mark.parametrize(
-    ("again", "polled", "version"), [(False, False, 1), (True, False, 2), (False, True, 3)]
+    ("unconfirmed", "polled", "version"), [(False, False, 1), (True, False, 2), (False, True, 3)]
 )
 def test_older_version_is_a_restore_only_if_read_after_stored_version(
-    bench: Bench, again: bool, polled: bool, version: int
+    bench: Bench, unconfirmed: bool, polled: bool, version: int
 ) -> None:
     """Otherwise, it may be a delayed response (rule: restored-system)."""
     stored = confirm_create(bench, created(bench), BEFORE_RESTORE, version=2)
-    request = msgspec.structs.replace(phone_update(bench), again=again)
+    request = msgspec.structs.replace(phone_update(bench), unconfirmed=unconfirmed)
     if polled:
         bench.receive(msgspec.structs.replace(stored, version=3))
-    apply_result(bench, request, SendResult.SEEN, seen=msgspec.structs.replace(stored, version=1))
+    apply_result(bench, request, SendResult.SEEN, observation=msgspec.structs.replace(stored, version=1))
     assert bench.row.pair.emias.version == version
 
 
@@ -648,8 +660,8 @@ def test_older_version_is_a_restore_only_if_read_after_stored_version(
     [
         ({}, False),
         ({"op": "delete"}, True),
-        ({"again": False}, True),
-        ({"ended": False}, True),
+        ({"unconfirmed": False}, True),
+        ({"deadline_passed": False}, True),
         ({"read_first": False}, False),
     ],
 )
@@ -657,38 +669,42 @@ def test_expired_update_of_lost_record_is_discarded(
     bench: Bench, difference: dict[str, Any], retained: bool
 ) -> None:
     """A pending write would prevent a repair from creating the record again (rule: restored-system)."""
-    expired = {"again": True, "ended": True, "read_first": True}
+    expired = {"unconfirmed": True, "deadline_passed": True, "read_first": True}
     apply_result(bench, msgspec.structs.replace(changed(bench)[0], **expired | difference), SendResult.SEEN)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.MISSING)
     assert (bench.row.pair.emias.sent is not None) is retained
 
 
-@pytest.mark.parametrize(("again", "reason"), [(False, WaitReason.MISSING), (True, WaitReason.UNANSWERED)])
-def test_update_of_missing_record_is_retried(bench: Bench, again: bool, reason: WaitReason) -> None:
+@pytest.mark.parametrize(
+    ("unconfirmed", "reason"), [(False, WaitReason.MISSING), (True, WaitReason.UNANSWERED)]
+)
+def test_update_of_missing_record_is_retried(bench: Bench, unconfirmed: bool, reason: WaitReason) -> None:
     """The update stays unconfirmed only if an earlier attempt may have arrived."""
-    apply_result(bench, msgspec.structs.replace(changed(bench)[0], again=again), SendResult.NOTHING)
+    apply_result(
+        bench, msgspec.structs.replace(changed(bench)[0], unconfirmed=unconfirmed), SendResult.NOTHING
+    )
     assert waiting(bench) == (DeliveryState.WAITING, reason)
-    assert (bench.row.pair.emias.sent is not None) is again
+    assert (bench.row.pair.emias.sent is not None) is unconfirmed
 
 
 def test_persistently_missing_record_requires_review(bench: Bench) -> None:
     request, _ = changed(bench)
     set_attempts(bench, 8, WaitReason.MISSING)
     apply_result(bench, request, SendResult.NOTHING)
-    assert (bench.row.pair.refused, waiting(bench)) == ("emias not_found", None)
+    assert (bench.row.pair.rejection, waiting(bench)) == ("emias not_found", None)
 
 
 # ---------------------------------------------------------------- waits
-@pytest.mark.parametrize("again", [False, True])
-@pytest.mark.parametrize("what", ["unready", "unreachable"])
-def test_unsent_first_attempt_is_discarded(bench: Bench, what: str, again: bool) -> None:
+@pytest.mark.parametrize("unconfirmed", [False, True])
+@pytest.mark.parametrize("send_result", ["unready", "unreachable"])
+def test_unsent_first_attempt_is_discarded(bench: Bench, send_result: str, unconfirmed: bool) -> None:
     """A retry stays unconfirmed, because an earlier attempt may have arrived (rule: look-before-repeat)."""
-    request = msgspec.structs.replace(created(bench), again=again)
-    if what == "unready":
+    request = msgspec.structs.replace(created(bench), unconfirmed=unconfirmed)
+    if send_result == "unready":
         apply_result(bench, request, SendResult.UNREADY, unready=Unready(WaitReason.SIGNATURE))
     else:
         apply_result(bench, request, SendResult.WAIT, error=Transient("MM-SYS-DOWN", "", "", arrived=False))
-    assert (bench.row.pair.emias.sent is not None) is again
+    assert (bench.row.pair.emias.sent is not None) is unconfirmed
 
 
 @pytest.mark.parametrize("search_first", [False, True])
@@ -713,15 +729,17 @@ def rejection(means: Any = None) -> Refused:
 
 
 @pytest.mark.parametrize(
-    ("op", "again", "retained"), [("create", False, True), ("put", False, False), ("put", True, True)]
+    ("op", "unconfirmed", "retained"), [("create", False, True), ("put", False, False), ("put", True, True)]
 )
 def test_update_rejected_by_busy_system_is_rebuilt(
-    bench: Bench, op: str, again: bool, retained: bool
+    bench: Bench, op: str, unconfirmed: bool, retained: bool
 ) -> None:
     """A create stays pending as it was sent, and so does any write that may have been applied."""
     request = created(bench) if op == "create" else changed(bench)[0]
     busy = Transient("MM-SYS-BUSY", "", "", refusal=rejection())
-    apply_result(bench, msgspec.structs.replace(request, again=again), SendResult.WAIT, error=busy)
+    apply_result(
+        bench, msgspec.structs.replace(request, unconfirmed=unconfirmed), SendResult.WAIT, error=busy
+    )
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.AT_WORK)
     assert (bench.row.pair.emias.sent is not None) is retained
 
@@ -734,7 +752,7 @@ def test_persistently_busy_system_counts_as_rejection(bench: Bench) -> None:
 
 
 def test_retry_delay_uses_jitter_of_context(bench: Bench) -> None:
-    outcome = Outcome(flight=created(bench), what=SendResult.WAIT, error=Transient("MM-X", "", ""))
+    outcome = Outcome(request=created(bench), result=SendResult.WAIT, error=Transient("MM-X", "", ""))
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome]))
     assert not_before(bench) > bench.clock.at
 
@@ -754,8 +772,8 @@ def test_copy_is_found_by_slot_after_source_is_canceled(bench: Bench, before: st
         bench.receive(own)
         bench.receive(msgspec.structs.replace(own, version=2, doc=None))
     bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
-    again = msgspec.structs.replace(request, again=True, ended=True)
-    apply_result(bench, again, SendResult.SEEN, seen=visit(bench, E, "made"))
+    unconfirmed = msgspec.structs.replace(request, unconfirmed=True, deadline_passed=True)
+    apply_result(bench, unconfirmed, SendResult.SEEN, observation=visit(bench, E, "made"))
     assert [(row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()] == [("a", "made")]
 
 
@@ -764,7 +782,7 @@ def test_copy_is_found_by_slot_after_source_is_canceled(bench: Bench, before: st
 def test_rejection_is_stored_with_remote_message(bench: Bench, reason: str, expected_message: str) -> None:
     error = Refused("MM-SYS-REFUSED", "нет", "no", said="NO", reason=reason)
     apply_result(bench, created(bench), SendResult.REFUSED, error=error)
-    assert bench.row.pair.refused == expected_message
+    assert bench.row.pair.rejection == expected_message
 
 
 @pytest.mark.parametrize("then", ["corrected", "deleted"])
@@ -794,7 +812,7 @@ def test_rejected_create_of_deleted_source_closes_pair(bench: Bench) -> None:
 def test_rejected_first_attempt_records_no_late_values(bench: Bench) -> None:
     """If the same value appears later, it is a user's edit (rule: late-write-is-no-change)."""
     apply_result(bench, created(bench), SendResult.REFUSED, error=rejection())
-    assert bench.row.pair.emias.late == {}
+    assert bench.row.pair.emias.late_values == {}
 
 
 @pytest.mark.parametrize(
@@ -819,8 +837,8 @@ def test_visit_rejected_for_other_reason_ignores_freed_slot(bench: Bench) -> Non
     holder = visit(bench, E, "h", "7756410834100001")
     bench.receive(holder)
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
-    ended = visit(bench, E, "h", "7756410834100001", status="cancelled")
-    bench.receive(msgspec.structs.replace(ended, version=2))
+    deadline_passed = visit(bench, E, "h", "7756410834100001", status="cancelled")
+    bench.receive(msgspec.structs.replace(deadline_passed, version=2))
     assert bench.rows()[0].state == "refused"
 
 
@@ -834,7 +852,7 @@ def test_visit_without_slot_is_rejected_at_source(bench: Bench, cancelled: bool)
     if cancelled:
         bench.receive(msgspec.structs.replace(visit(bench, G, "a", status="cancelled"), version=2))
     apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
-    wanted = {name: item.value for name, item in bench.row.pair.wanted.items()}
+    wanted = {name: item.value for name, item in bench.row.pair.pending_decisions.items()}
     assert wanted == ({} if cancelled else {"status": "rejected", "cancel_reason": "занято"})
 
 
@@ -852,7 +870,7 @@ def test_visit_that_cannot_move_requires_review(bench: Bench) -> None:
         bench.receive(visit(bench, side, ref))
     bench.receive(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
-    assert (bench.row.pair.refused, bench.row.pair.wanted) == ("emias TAKEN: занято", {})
+    assert (bench.row.pair.rejection, bench.row.pair.pending_decisions) == ("emias TAKEN: занято", {})
 
 
 @pytest.mark.parametrize("tries", [1, 8])
@@ -867,8 +885,8 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
     set_attempts(bench, tries, WaitReason.HOUR)
     apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
-    ended = visit(bench, G, "h", "7756410834100001", status="cancelled")
-    bench.receive(msgspec.structs.replace(ended, version=2))
+    deadline_passed = visit(bench, G, "h", "7756410834100001", status="cancelled")
+    bench.receive(msgspec.structs.replace(deadline_passed, version=2))
     assert ("gosuslugi", "due") in bench.due()
 
 
@@ -913,7 +931,7 @@ def parent_of(bench: Bench, pair: int, *, read: bool = True) -> int | None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([pair])
         if not read:
-            work.rows[pair].pair.gosuslugi.now = None
+            work.rows[pair].pair.gosuslugi.current = None
         return pending_parent(work, work.rows[pair], E)
 
     return bench.database.write_sync(query)
@@ -940,7 +958,7 @@ def test_child_is_due_as_soon_as_parent_exists(bench: Bench) -> None:
     bench.database.write_sync(lambda tx: tx.execute(child))
     page = [bench.context.map_observation(response(bench, request))]
     owed = [
-        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, act="poll")).owed
+        bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, page, action="poll")).due_sides
         for _ in range(2)
     ]
     assert owed == [{E}, set()]

@@ -105,7 +105,7 @@ def test_patients_outside_rollout_percentage_wait(due: Bench) -> None:
 
 def test_create_waits_for_held_field(due: Bench) -> None:
     """The record would otherwise be created without the field (rule: held-field)."""
-    due.context.watch.hold((E, "policy"), "phone")
+    due.context.schema_watch.hold((E, "policy"), "phone")
     assert (claims(due), waits(due)) == ([], [WaitReason.HELD_FIELD])
 
 
@@ -133,8 +133,8 @@ def test_visit_requested_by_patient_is_sent_without_link(bench: Bench) -> None:
     bench.poll_both("visit")
     doc = bench.users.document("visit", G, bench.users.new_fields("visit", UNLINKED_PATIENT))
     record = bench.context.map_observation(Observation(side=G, kind="visit", ref="a", version=1, doc=doc))
-    record.asked = True
-    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], act=CITIZEN_REQUEST))
+    record.requested = True
+    bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, [record], action=CITIZEN_REQUEST))
     assert [claimed.op for claimed in claims(bench)] == ["create"]
 
 
@@ -172,7 +172,7 @@ def test_copy_of_previous_patient_is_deleted_without_link(bench: Bench) -> None:
 
 
 def set_other_patient(row: PairRow) -> None:
-    row.pair.gosuslugi.now = (row.pair.gosuslugi.now or {}) | {"policy_number": "7756410834100001"}
+    row.pair.gosuslugi.current = (row.pair.gosuslugi.current or {}) | {"policy_number": "7756410834100001"}
 
 
 @pytest.mark.parametrize("tried", [False, True])
@@ -183,7 +183,7 @@ def test_nothing_is_written_for_another_patient(bench: Bench, tried: bool) -> No
         lose_request(bench)
         bench.clock.at += 60.0
     edit_pair(bench, set_other_patient)
-    assert [claimed.only_look for claimed in claims(bench)] == ([True] if tried else [])
+    assert [claimed.read_only for claimed in claims(bench)] == ([True] if tried else [])
     assert bench.row.state == ("behind" if tried else "quarantined")
 
 
@@ -217,7 +217,7 @@ def test_only_approved_changes_pass_safety_stop(due: Bench, held: int, pairs: li
     assert claims(due) == []
     let_through(due, stop, "2.emias")
     slots = SlotsSnapshot(Bulkheads(5), {"policy": held}, {})
-    assert [claimed.pair for claimed in claims(due, wire=slots)] == pairs
+    assert [claimed.pair for claimed in claims(due, slots=slots)] == pairs
 
 
 def test_stop_of_one_kind_does_not_block_others(due: Bench) -> None:
@@ -260,7 +260,7 @@ def test_only_deliveries_named_by_broker_are_claimed(due: Bench) -> None:
 def test_patient_with_many_requests_in_flight_waits(bench: Bench) -> None:
     visits(bench, 2)
     slots = SlotsSnapshot(Bulkheads(10), {}, {patient_index(CIPHER, NUMBER): 1})
-    assert (len(claims(bench, wire=slots)), waits(bench)) == (1, [WaitReason.TURN])
+    assert (len(claims(bench, slots=slots)), waits(bench)) == (1, [WaitReason.TURN])
 
 
 def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -276,10 +276,10 @@ def test_non_personal_records_have_no_patient_limit(bench: Bench, monkeypatch: p
         bench.receive(Observation(side=E, kind="organization", ref=str(number), version=1, doc=doc))
     bulkheads = Bulkheads(10)
     for _ in range(3):  # fast responses raise the kind's limit above the per-patient limit
-        bulkheads.leave("organization", bench.clock.at)
+        bulkheads.start_request("organization", bench.clock.at)
         bulkheads.finish_request("organization", bench.clock.at, bench.clock.at)
     slots = SlotsSnapshot(bulkheads, {}, {})
-    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5, wire=slots)).requests
+    requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5, slots=slots)).requests
     assert len(requests) == 3
 
 
@@ -290,7 +290,7 @@ def test_claim_reports_whether_more_work_may_be_due(due: Bench, kinds: int, limi
 
 
 def test_kind_without_free_slots_waits(due: Bench) -> None:
-    assert claims(due, wire=SlotsSnapshot(Bulkheads(5), {"policy": 5}, {})) == []
+    assert claims(due, slots=SlotsSnapshot(Bulkheads(5), {"policy": 5}, {})) == []
     assert due.due() == [("emias", "due")]
 
 
@@ -298,10 +298,10 @@ def test_request_that_outlives_its_lease_is_not_sent_twice(due: Bench) -> None:
     """The machine was suspended. A response that still arrives is accepted (rule: one-request-at-a-time)."""
     (claimed,) = claims(due)
     due.clock.at += due.context.lease + 1.0
-    assert claims(due, aloft={claimed.pair: claimed.token}) == []
+    assert claims(due, active_tokens={claimed.pair: claimed.token}) == []
     assert due.due() == [("emias", "in_flight")]
     response = Observation(side=E, kind="policy", ref="e", version=1, doc=claimed.doc, origin=claimed.origin)
-    outcome = Outcome(flight=claimed, what=SendResult.OK, seen=response)
+    outcome = Outcome(request=claimed, result=SendResult.OK, observation=response)
     due.database.write_sync(lambda tx: apply_results(tx, due.context, [outcome], lambda: 0.5))
     assert (due.row.state, due.due()) == ("level", [])
 
@@ -313,7 +313,7 @@ def test_delivery_claimed_by_another_process_waits_for_local_request(due: Bench)
     (other,) = claims(due)
     due.clock.at += due.context.lease + 1.0
     assert other.token != claimed.token
-    assert claims(due, aloft={claimed.pair: claimed.token}) == []
+    assert claims(due, active_tokens={claimed.pair: claimed.token}) == []
     assert waits(due) == [WaitReason.TURN]
 
 
@@ -363,7 +363,7 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
     bench.poll_both("visit")
     bench.clock.at += 60.0
     (claimed,) = claims(bench)
-    assert (claimed.again, claimed.only_look) == (True, meanwhile != "nothing")
+    assert (claimed.unconfirmed, claimed.read_only) == (True, meanwhile != "nothing")
     sent = bench.row.pair.emias.sent
     assert sent is not None
     assert (sent.until > bench.clock.at) is (meanwhile == "nothing")  # the retry extends the deadline
@@ -377,7 +377,7 @@ def test_lost_create_is_not_retried_after_record_expires(
     lose_request(bench)
     edit_pair(bench, lambda row: setattr(row, "expires_at", bench.clock.at + seconds))
     bench.clock.at += 60.0
-    assert [claimed.only_look for claimed in claims(bench)] == [read_only]
+    assert [claimed.read_only for claimed in claims(bench)] == [read_only]
 
 
 @pytest.mark.parametrize("personal", [False, True])
@@ -414,7 +414,7 @@ def test_lost_create_never_overwrites_user_record(due: Bench) -> None:
     due.clock.at += due.context.lease + 1.0
     (retry,) = claims(due)
     assert (retry.op, retry.ref, retry.base) == ("create", None, None)
-    assert retry.repeat  # it counts against the system's retry budget
+    assert retry.is_retry  # it counts against the system's retry budget
 
 
 def test_lost_create_does_not_restore_deleted_record(due: Bench) -> None:
@@ -424,7 +424,7 @@ def test_lost_create_does_not_restore_deleted_record(due: Bench) -> None:
     due.receive(other)
     due.receive(msgspec.structs.replace(other, version=2, doc=None))
     due.clock.at += due.context.lease + 1.0
-    assert [retry.only_look for retry in claims(due)] == [True]
+    assert [retry.read_only for retry in claims(due)] == [True]
 
 
 @pytest.mark.parametrize(
@@ -441,7 +441,7 @@ def test_only_request_that_reached_system_counts_as_retry(
     """Each system has a limited retry budget."""
     query = "UPDATE delivery SET attempts = ?, reason = ?"
     due.database.write_sync(lambda tx: tx.execute(query, (tries, reason.value)))
-    assert [claimed.repeat for claimed in claims(due)] == [repeat]
+    assert [claimed.is_retry for claimed in claims(due)] == [repeat]
 
 
 def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
@@ -455,7 +455,7 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
         keys.append(claimed.key)
         assert (claimed.op, claimed.origin) == ("put", None)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
-        outcome = Outcome(flight=claimed, what=SendResult.WAIT, error=error)
+        outcome = Outcome(request=claimed, result=SendResult.WAIT, error=error)
         bench.database.write_sync(
             lambda tx, outcome=outcome: apply_results(tx, bench.context, [outcome], lambda: 0.5)
         )
@@ -464,7 +464,7 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
     lose_request(bench)
     bench.clock.at += 60.0
     (claimed,) = claims(bench)
-    assert (claimed.again, claimed.only_look) == (True, True)
+    assert (claimed.unconfirmed, claimed.read_only) == (True, True)
 
 
 def test_delete_needs_no_document(bench: Bench) -> None:
@@ -477,7 +477,7 @@ def test_delete_needs_no_document(bench: Bench) -> None:
 def test_create_includes_natural_key_for_search(due: Bench) -> None:
     """rule: look-before-repeat"""
     (claimed,) = claims(due)
-    assert claimed.natural == {"policyNumber": NUMBER}
+    assert claimed.natural_key == {"policyNumber": NUMBER}
 
 
 def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
@@ -487,7 +487,7 @@ def test_create_retains_idempotency_key_until_done(due: Bench) -> None:
         (claimed,) = claims(due)
         keys.append(claimed.key)
         error = Transient("MM-SYS-DOWN", "", "", arrived=False)
-        outcome = Outcome(flight=claimed, what=SendResult.WAIT, error=error)
+        outcome = Outcome(request=claimed, result=SendResult.WAIT, error=error)
         due.database.write_sync(
             lambda tx, outcome=outcome: apply_results(tx, due.context, [outcome], lambda: 0.5)
         )
@@ -523,7 +523,7 @@ def test_only_first_attempt_of_create_skips_search(bench: Bench, tries: int) -> 
 def test_create_without_search_is_checked_for_another_patient(bench: Bench) -> None:
     """rule: patient-stays"""
     new_result(bench)
-    edit_pair(bench, lambda row: (row.pair.emias.now or {}).update(policy_number="7756410834100001"))
+    edit_pair(bench, lambda row: (row.pair.emias.current or {}).update(policy_number="7756410834100001"))
     assert (portal_claims(bench), bench.row.state) == ([], "quarantined")
 
 
@@ -586,7 +586,7 @@ def request(bench: Bench) -> Doc:
     (claimed,) = claims(bench)
     longer = bench.users.with_row(E, claimed.doc or {}, 3)
     response = Observation(side=E, kind="request", ref="e", version=1, doc=longer, origin=claimed.origin)
-    outcome = Outcome(flight=claimed, what=SendResult.OK, seen=response)
+    outcome = Outcome(request=claimed, result=SendResult.OK, observation=response)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
     return doc
 
@@ -596,7 +596,7 @@ def test_new_history_rows_record_their_channel(bench: Bench, row_exists: bool, e
     """The channel is shown to operators who view the request."""
     request(bench)
     if not row_exists:  # the portal no longer has any of the rows
-        edit_pair(bench, lambda row: (row.pair.gosuslugi.now or {}).update(history=None))
+        edit_pair(bench, lambda row: (row.pair.gosuslugi.current or {}).update(history=None))
     assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests) == 1
     assert (
         list(bench.row.pair.row_channels.values()) == [bench.context.kind("request").channel] * expected_count

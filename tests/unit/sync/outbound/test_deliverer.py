@@ -181,7 +181,7 @@ async def test_record_created_by_another_pair_is_not_adopted(tmp_path: Path) -> 
         ).requests
 
         def created_by(pair: int) -> Observation:
-            mark = env.context.cipher.mark(pair, 0)
+            mark = env.context.cipher.origin_id(pair, 0)
             return Observation(
                 side=Side.GOSUSLUGI, kind="policy", ref="new", version=1, doc=first.doc, origin=mark
             )

@@ -51,7 +51,7 @@ class State:
     def __init__(self) -> None:
         self.found: Any = None
         self.claims: list[Claimed] = []
-        self.owed: set[Side] = set()
+        self.due_sides: set[Side] = set()
         self.writes: list[dict[str, Any]] = []
 
     async def read(self, _: Any) -> Any:
@@ -59,7 +59,7 @@ class State:
 
     async def write(self, work: Any) -> Any:
         self.writes.append(work.keywords)
-        return self.owed, self.claims.pop(0) if self.claims else EMPTY_CLAIM
+        return self.due_sides, self.claims.pop(0) if self.claims else EMPTY_CLAIM
 
 
 class Feed:
@@ -68,10 +68,10 @@ class Feed:
     def __init__(self, *, more: bool = False) -> None:
         self.more = more
 
-    def wanted(self, _: int) -> ClaimFilter:
+    def next_filter(self, _: int) -> ClaimFilter:
         return ClaimFilter()
 
-    async def looked(self) -> bool:
+    async def acknowledge_claimed(self) -> bool:
         return self.more
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -79,7 +79,7 @@ class Feed:
 
 
 def make_deliverer(
-    feed: Any = None, told: Callable[[list[Outcome]], None] = lambda _: None, **context: Any
+    feed: Any = None, on_results: Callable[[list[Outcome]], None] = lambda _: None, **context: Any
 ) -> Any:
     clock = SimpleNamespace(now=lambda: 0.0)
     attributes = {"clock": clock, "mappings": mappings(), "in_maintenance": lambda _: False} | context
@@ -90,7 +90,7 @@ def make_deliverer(
         FakeWakeup(),  # type: ignore[arg-type]
         in_flight=5,
         feed=feed,
-        told=told,
+        on_results=on_results,
     )
 
 
@@ -134,9 +134,13 @@ async def test_record_is_adopted_if_unbound_and_equally_active(
 
 @pytest.mark.parametrize(
     ("origin", "mark", "bound", "match_type"),
-    [("mark", "mark", None, "ours"), ("mark", "mark", 2, "stranger"), ("mark", "other", None, "stranger"),
-     (None, None, None, "stranger")],
-)  # fmt: skip
+    [
+        ("mark", "mark", None, "ours"),
+        ("mark", "mark", 2, "stranger"),
+        ("mark", "other", None, "stranger"),
+        (None, None, None, "stranger"),
+    ],
+)
 async def test_origin_id_matches_record_with_changed_key(
     origin: str | None, mark: str | None, bound: int | None, match_type: str
 ) -> None:
@@ -159,7 +163,7 @@ def test_nothing_is_claimed_without_capacity() -> None:
 
 def test_broker_filters_claims_only_while_feed_runs() -> None:
     wanted = ClaimFilter()
-    feed = SimpleNamespace(wanted=lambda _: None)
+    feed = SimpleNamespace(next_filter=lambda _: None)
     deliverer = make_deliverer(feed)
     assert deliverer._claim_filter(5) == wanted
     deliverer._feed_running = True
@@ -170,18 +174,18 @@ def test_broker_filters_claims_only_while_feed_runs() -> None:
 
 async def test_results_and_claims_share_a_transaction() -> None:
     reported: list[list[Outcome]] = []
-    deliverer = make_deliverer(told=reported.append)
+    deliverer = make_deliverer(on_results=reported.append)
     assert (await deliverer._commit(0), deliverer.database.writes) == (EMPTY_CLAIM, [])
-    landed = Outcome(flight=put_request(), what=SendResult.OK)
+    landed = Outcome(request=put_request(), result=SendResult.OK)
     deliverer._results = [landed]
-    deliverer.database.owed = {Side.EMIAS}
+    deliverer.database.due_sides = {Side.EMIAS}
     await deliverer._commit(0)
     assert (reported, deliverer.wakeup.notified, deliverer.database.writes[0]["claim_filter"]) == (
         [[landed]],
         [],
         None,
     )
-    deliverer.database.owed = {Side.GOSUSLUGI}
+    deliverer.database.due_sides = {Side.GOSUSLUGI}
     await deliverer._commit(5)
     assert (reported, deliverer.wakeup.notified) == ([[landed]], ["deliver.gosuslugi"])
 
@@ -191,7 +195,7 @@ async def test_results_and_claims_share_a_transaction() -> None:
 )
 async def test_broker_with_more_messages_is_polled_again(more: bool, room: int, polls_again: bool) -> None:
     deliverer = make_deliverer(Feed(more=more))
-    deliverer._results = [Outcome(flight=put_request(), what=SendResult.OK)]
+    deliverer._results = [Outcome(request=put_request(), result=SendResult.OK)]
     assert (await deliverer._commit(room)).more is polls_again
 
 
@@ -204,7 +208,7 @@ async def test_commit_without_filter_claims_nothing(tmp_path: Path) -> None:
         deliverer = Deliverer(env.context, env.database, env.gosuslugi, env.engine.wakeup)
 
         async def claimed(claim_filter: ClaimFilter | None) -> int:
-            slots = deliverer._slots.wire()
+            slots = deliverer._slots.snapshot()
             _, result = await env.database.write(
                 lambda tx: deliverer._apply_and_claim(tx, [], 5, claim_filter, slots, {})
             )
@@ -226,7 +230,7 @@ async def test_response_during_commit_is_processed_immediately() -> None:
     write = deliverer.database.write
 
     async def landing(work: Any) -> Any:
-        deliverer._results.append(Outcome(flight=put_request(), what=SendResult.OK))
+        deliverer._results.append(Outcome(request=put_request(), result=SendResult.OK))
         return await write(work)
 
     deliverer.database.write = landing
@@ -242,7 +246,7 @@ async def test_few_results_wait_for_many_requests_in_flight(
     """Results share a commit. It starts once there are enough, while other requests stay in flight."""
     deliverer = make_deliverer()
     deliverer._last_commit_seconds = 60.0
-    deliverer._results = [Outcome(flight=put_request(), what=SendResult.OK) for _ in range(landed)]
+    deliverer._results = [Outcome(request=put_request(), result=SendResult.OK) for _ in range(landed)]
     deliverer._in_flight = {asyncio.create_task(asyncio.sleep(0)) for _ in range(pending_count)}
     await deliverer._commit_and_dispatch()
     assert all(task.done() for task in deliverer._in_flight) is (together or not pending_count)
@@ -308,7 +312,7 @@ async def test_single_run_waits_for_delivery_due_soon() -> None:
 
 @pytest.mark.parametrize(("patience", "quiet"), [(None, True), (0.0, False)])
 async def test_single_run_uses_default_timeout_unless_given(patience: float | None, quiet: bool) -> None:
-    deliverer, wakes = make_deliverer(patience=60.0), iter((0.01, None))
+    deliverer, wakes = make_deliverer(wait_timeout=60.0), iter((0.01, None))
 
     async def read(_: Any) -> float | None:
         return next(wakes)
@@ -393,7 +397,7 @@ async def test_shutdown_releases_unsent_requests() -> None:
     deliverer._slots.enqueue([put_request(7)])
     await deliverer.drain()
     (entry,) = deliverer.database.writes
-    assert [(result.flight.pair, result.what) for result in entry["results"]] == [(7, SendResult.WAIT)]
+    assert [(result.request.pair, result.result) for result in entry["results"]] == [(7, SendResult.WAIT)]
 
 
 async def test_shutdown_waits_until_canceled_requests_have_ended(monkeypatch: pytest.MonkeyPatch) -> None:

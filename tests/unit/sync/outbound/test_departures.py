@@ -31,11 +31,11 @@ def put_request(pair: int, kind: str = "policy", patient: bytes | None = None) -
         expected=1,
         key="",
         origin=None,
-        natural=None,
-        again=False,
-        only_look=False,
-        repeat=False,
-        ended=False,
+        natural_key=None,
+        unconfirmed=False,
+        read_only=False,
+        is_retry=False,
+        deadline_passed=False,
         correlation="",
         first_at=0.0,
         patient=patient,
@@ -47,41 +47,41 @@ def fast_slots(number: int) -> SendSlots:
     slots = SendSlots(number)
     for step in range(2 * number):
         slots.enqueue([put_request(step)])
-        for sent_request in list(slots.leaving(step * 0.01)):
-            slots.landed(sent_request, step * 0.01)
+        for sent_request in list(slots.start_ready(step * 0.01)):
+            slots.finish(sent_request, step * 0.01)
     return slots
 
 
 def test_queued_request_takes_next_free_slot() -> None:
     slots, now = fast_slots(10), 0.2
     slots.enqueue(put_request(pair) for pair in range(12))
-    released = list(slots.leaving(now))
+    released = list(slots.start_ready(now))
     assert [sent_request.pair for sent_request in released] == list(range(8))  # a fifth stays reserved
-    assert list(slots.leaving(now)) == []
-    slots.landed(released[3], now)
-    assert [sent_request.pair for sent_request in slots.leaving(now)] == [8]
+    assert list(slots.start_ready(now)) == []
+    slots.finish(released[3], now)
+    assert [sent_request.pair for sent_request in slots.start_ready(now)] == [8]
     assert (len(slots), slots.tokens()[11]) == (11, 110)
 
 
 def test_other_kind_overtakes_queued_requests() -> None:
     slots = fast_slots(10)
     slots.enqueue([*(put_request(pair) for pair in range(12)), put_request(99, "visit")])
-    assert 99 in [sent_request.pair for sent_request in slots.leaving(0.2)]
+    assert 99 in [sent_request.pair for sent_request in slots.start_ready(0.2)]
 
 
 def test_capacity_is_a_full_batch_or_zero() -> None:
     slots = SendSlots(10)
-    assert slots.room() == PREFETCH_PER_SLOT * 10
+    assert slots.claim_capacity() == PREFETCH_PER_SLOT * 10
     slots.enqueue(put_request(pair) for pair in range(PREFETCH_PER_SLOT * 10 - 10))
-    assert slots.room() == 10
+    assert slots.claim_capacity() == 10
     slots.enqueue([put_request(PREFETCH_PER_SLOT * 10)])
-    assert slots.room() == 0
+    assert slots.claim_capacity() == 0
 
 
 def test_queued_requests_are_released_when_responses_slow_down() -> None:
     slots = fast_slots(10)
     slots.enqueue(put_request(pair, patient=b"patient") for pair in range(12))
-    assert len(list(slots.leaving(0.2))) == 8
+    assert len(list(slots.start_ready(0.2))) == 8
     assert slots.release_queued(0.3) == []
     assert [sent_request.pair for sent_request in slots.release_queued(0.3 + SLOW_RESPONSE_SECONDS)] == [
         8,
@@ -89,7 +89,7 @@ def test_queued_requests_are_released_when_responses_slow_down() -> None:
         10,
         11,
     ]
-    assert (len(slots), slots.wire().turn(b"patient", 0)) == (8, False)
+    assert (len(slots), slots.snapshot().admits_patient(b"patient", 0)) == (8, False)
 
 
 async def test_unsent_request_needs_no_read_back_after_restart(tmp_path: Path) -> None:

@@ -50,7 +50,7 @@ def statuses(env: MemoryEnv, side: Side) -> list[str]:
 async def receive_webhook(env: MemoryEnv, observation: Observation) -> None:
     """Ingest an observation as if it came from a webhook."""
     await env.database.write(
-        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(observation)], act=WEBHOOK)
+        lambda tx: ingest_mapped(tx, env.context, [env.context.map_observation(observation)], action=WEBHOOK)
     )
 
 

@@ -72,11 +72,26 @@ class Scripted:
 
 def request(op: str, **more: Any) -> OutboundRequest:
     usual: dict[str, Any] = {
-        "pair": 1, "side": Side.EMIAS, "kind": "policy", "token": 1, "lease_until": STARTED + LEASE, "op": op,
-        "ref": None if op == "create" else "r1", "doc": {"a": 2}, "base": None, "expected": 2, "key": "k",
-        "origin": OWN_ORIGIN, "natural": {"number": 1} if op == "create" else None, "again": False,
-        "only_look": False, "repeat": False, "ended": False, "correlation": "", "first_at": 0.0,
-    }  # fmt: skip
+        "pair": 1,
+        "side": Side.EMIAS,
+        "kind": "policy",
+        "token": 1,
+        "lease_until": STARTED + LEASE,
+        "op": op,
+        "ref": None if op == "create" else "r1",
+        "doc": {"a": 2},
+        "base": None,
+        "expected": 2,
+        "key": "k",
+        "origin": OWN_ORIGIN,
+        "natural_key": {"number": 1} if op == "create" else None,
+        "unconfirmed": False,
+        "read_only": False,
+        "is_retry": False,
+        "deadline_passed": False,
+        "correlation": "",
+        "first_at": 0.0,
+    }
     return OutboundRequest(**usual | more)
 
 
@@ -95,7 +110,7 @@ async def send_request(
 )
 async def test_calls_are_attributed_to_their_purpose(repeat: bool, purpose: Any, expected: str) -> None:
     system = Scripted()
-    await send_request(system, request("put", repeat=repeat), purpose=purpose)
+    await send_request(system, request("put", is_retry=repeat), purpose=purpose)
     assert system.purposes == {expected}
 
 
@@ -103,21 +118,21 @@ async def test_calls_are_attributed_to_their_purpose(repeat: bool, purpose: Any,
 async def test_nothing_is_sent_after_lease_expires(op: str) -> None:
     system = Scripted()
     system.now = STARTED + LEASE
-    assert ((await send_request(system, request(op))).what, system.calls) == (SendResult.LATE, [])
+    assert ((await send_request(system, request(op))).result, system.calls) == (SendResult.LATE, [])
 
 
 async def test_read_that_outlasts_lease_is_not_followed_by_write() -> None:
     """Another process may have claimed the delivery in the meantime."""
     system = Scripted(read=observed(doc={"a": 1}))
     system.each_takes = LEASE
-    assert ((await send_request(system, request("create"))).what, system.calls) == (
+    assert ((await send_request(system, request("create"))).result, system.calls) == (
         SendResult.LATE,
         ["find by key"],
     )
     system.now, system.calls = STARTED, []
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
-    assert (outcome.what, system.calls) == (SendResult.LATE, ["read"])
+    assert (outcome.result, system.calls) == (SendResult.LATE, ["read"])
 
 
 # ---------------------------------------------------------------- creates
@@ -125,34 +140,34 @@ async def test_read_that_outlasts_lease_is_not_followed_by_write() -> None:
     ("more", "calls"),
     [
         ({}, ["find by key", "write"]),
-        ({"again": True}, ["find by mark", "find by key", "write"]),
-        ({"again": True, "origin": None}, ["find by key", "write"]),
-        ({"natural": None}, ["write"]),
+        ({"unconfirmed": True}, ["find by mark", "find by key", "write"]),
+        ({"unconfirmed": True, "origin": None}, ["find by key", "write"]),
+        ({"natural_key": None}, ["write"]),
     ],
 )
 async def test_create_searches_first(more: dict[str, Any], calls: list[str]) -> None:
     """Search by origin ID only after an unconfirmed attempt, and only by the identifiers available."""
     system = Scripted()
     outcome = await send_request(system, request("create", **more))
-    assert (outcome.what, outcome.seen, system.calls) == (SendResult.OK, observed(), calls)
+    assert (outcome.result, outcome.observation, system.calls) == (SendResult.OK, observed(), calls)
 
 
 async def test_read_back_only_request_does_not_write() -> None:
     system = Scripted()
-    assert (await send_request(system, request("create", only_look=True))).what == SendResult.NOTHING
+    assert (await send_request(system, request("create", read_only=True))).result == SendResult.NOTHING
     assert system.calls == ["find by key"]
 
 
 async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> None:
     system = Scripted(marked=[observed("theirs", origin=OTHER_ORIGIN), observed("ours", origin=OWN_ORIGIN)])
-    outcome = await send_request(system, request("create", again=True))
-    assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed("ours", origin=OWN_ORIGIN))
+    outcome = await send_request(system, request("create", unconfirmed=True))
+    assert (outcome.result, outcome.observation) == (SendResult.SEEN, observed("ours", origin=OWN_ORIGIN))
     system = Scripted(marked=[observed("theirs", origin=OTHER_ORIGIN)])
-    assert (await send_request(system, request("create", again=True))).what == SendResult.OK
+    assert (await send_request(system, request("create", unconfirmed=True))).result == SendResult.OK
 
 
 @pytest.mark.parametrize(
-    ("key_matches", "match_type", "what"),
+    ("key_matches", "match_type", "send_result"),
     [
         ([observed("free")], "ours", SendResult.SEEN),
         ([observed("bound")], "twin", SendResult.TWIN),
@@ -163,22 +178,31 @@ async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> 
     ],
 )
 async def test_ownership_of_record_with_same_key_determines_result(
-    key_matches: list[Observation], match_type: MatchType, what: SendResult
+    key_matches: list[Observation], match_type: MatchType, send_result: SendResult
 ) -> None:
     system = Scripted(alike=key_matches)
     outcome = await send_request(system, request("create"), match_type)
-    assert (outcome.what, outcome.seen is not None) == (what, what in (SendResult.SEEN, SendResult.OK))
-    assert ("write" in system.calls) is (what == SendResult.OK)
+    assert (outcome.result, outcome.observation is not None) == (
+        send_result,
+        send_result in (SendResult.SEEN, SendResult.OK),
+    )
+    assert ("write" in system.calls) is (send_result == SendResult.OK)
 
 
-@pytest.mark.parametrize(("origin", "what"), [(None, "ok"), (OWN_ORIGIN, "ok"), (OTHER_ORIGIN, "other")])
-async def test_create_response_is_accepted_unless_origin_id_differs(origin: str | None, what: str) -> None:
-    assert (await send_request(Scripted(write=observed(origin=origin)), request("create"))).what == what
+@pytest.mark.parametrize(
+    ("origin", "send_result"), [(None, "ok"), (OWN_ORIGIN, "ok"), (OTHER_ORIGIN, "other")]
+)
+async def test_create_response_is_accepted_unless_origin_id_differs(
+    origin: str | None, send_result: str
+) -> None:
+    assert (
+        await send_request(Scripted(write=observed(origin=origin)), request("create"))
+    ).result == send_result
 
 
 # ---------------------------------------------------------------- a rejected create searches again
 @pytest.mark.parametrize(
-    ("existing", "what"),
+    ("existing", "send_result"),
     [
         ([observed(origin=OWN_ORIGIN)], SendResult.SEEN),
         ([], SendResult.REFUSED),
@@ -188,11 +212,11 @@ async def test_create_response_is_accepted_unless_origin_id_differs(origin: str 
         (Fatal(*ERROR), SendResult.WAIT),
     ],
 )
-async def test_rejected_create_searches_for_own_copy(existing: Any, what: SendResult) -> None:
+async def test_rejected_create_searches_for_own_copy(existing: Any, send_result: SendResult) -> None:
     error = Refused(*ERROR)
     system = Scripted(write=error, marked=existing)
-    outcome = await send_request(system, request("create", natural=None))
-    assert (outcome.what, system.calls) == (what, ["write", "find by mark"])
+    outcome = await send_request(system, request("create", natural_key=None))
+    assert (outcome.result, system.calls) == (send_result, ["write", "find by mark"])
     if isinstance(existing, (Transient, Refused)):
         assert outcome.error is existing
     elif not existing:
@@ -202,7 +226,7 @@ async def test_rejected_create_searches_for_own_copy(existing: Any, what: SendRe
 @pytest.mark.parametrize("op", ["put", "delete"])
 async def test_rejected_update_does_not_search(op: str) -> None:
     system = Scripted(write=Refused(*ERROR), delete=Refused(*ERROR), marked=[observed()])
-    assert ((await send_request(system, request(op))).what, system.calls) == (
+    assert ((await send_request(system, request(op))).result, system.calls) == (
         SendResult.REFUSED,
         ["write" if op == "put" else "delete"],
     )
@@ -214,7 +238,7 @@ async def test_update_or_delete_is_one_call(op: str, call: str) -> None:
     response = observed() if op == "put" else deleted()
     system = Scripted(**{call: response})
     outcome = await send_request(system, request(op))
-    assert (outcome.what, outcome.seen, system.calls) == (SendResult.OK, response, [call])
+    assert (outcome.result, outcome.observation, system.calls) == (SendResult.OK, response, [call])
 
 
 def deleted() -> Observation:
@@ -225,8 +249,8 @@ def deleted() -> Observation:
 @pytest.mark.parametrize("is_retry", [True, False], ids=["unanswered before", "newer there"])
 async def test_possibly_applied_update_is_read_back_not_repeated(op: str, is_retry: bool) -> None:
     system = Scripted(write=Stale(*ERROR), delete=Stale(*ERROR), read=observed(version=5))
-    outcome = await send_request(system, request(op, again=is_retry))
-    assert (outcome.what, outcome.seen) == (SendResult.SEEN, observed(version=5))
+    outcome = await send_request(system, request(op, unconfirmed=is_retry))
+    assert (outcome.result, outcome.observation) == (SendResult.SEEN, observed(version=5))
     assert system.calls == (["read"] if is_retry else ["write" if op == "put" else "delete", "read"])
 
 
@@ -234,18 +258,18 @@ async def test_possibly_applied_update_is_read_back_not_repeated(op: str, is_ret
 async def test_response_for_another_record_is_discarded(call: str) -> None:
     system = Scripted(**{call: observed("another")})
     outcome = await send_request(
-        system, request("delete" if call == "delete" else "put", again=call == "read")
+        system, request("delete" if call == "delete" else "put", unconfirmed=call == "read")
     )
-    assert (outcome.what, outcome.seen) == (SendResult.OTHER, None)
+    assert (outcome.result, outcome.observation) == (SendResult.OTHER, None)
 
 
 async def test_missing_record_is_not_a_mix_up() -> None:
-    outcome = await send_request(Scripted(read=None), request("put", again=True))
-    assert (outcome.what, outcome.seen) == (SendResult.SEEN, None)
+    outcome = await send_request(Scripted(read=None), request("put", unconfirmed=True))
+    assert (outcome.result, outcome.observation) == (SendResult.SEEN, None)
 
 
 @pytest.mark.parametrize(
-    ("current", "what"),
+    ("current", "send_result"),
     [
         (observed(doc={"a": 1}), SendResult.OK),
         (observed(doc={"b": 1}), SendResult.OUTDATED),
@@ -253,12 +277,14 @@ async def test_missing_record_is_not_a_mix_up() -> None:
     ],
     ids=["as read", "renamed", "renamed and changed"],
 )
-async def test_document_with_outdated_schema_is_not_written(current: Observation, what: SendResult) -> None:
+async def test_document_with_outdated_schema_is_not_written(
+    current: Observation, send_result: SendResult
+) -> None:
     """rule: current-form"""
     system = Scripted(read=current)
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
-    assert (outcome.what, "write" in system.calls) == (what, what == SendResult.OK)
+    assert (outcome.result, "write" in system.calls) == (send_result, send_result == SendResult.OK)
 
 
 @pytest.mark.parametrize(
@@ -313,7 +339,7 @@ def has_other_patient(doc: Any) -> bool:
 
 
 @pytest.mark.parametrize(
-    ("current", "more", "what"),
+    ("current", "more", "send_result"),
     [
         (modified(100), {}, SendResult.OK),
         (modified(100), {"names_other_patient": has_other_patient}, SendResult.OK),
@@ -334,23 +360,27 @@ def has_other_patient(doc: Any) -> bool:
     ],
 )
 async def test_record_that_reuses_the_expected_version_is_not_overwritten(
-    current: Observation | None, more: dict[str, Any], what: SendResult
+    current: Observation | None, more: dict[str, Any], send_result: SendResult
 ) -> None:
     """rule: restored-system"""
     system = Scripted(read=current, delete=deleted())
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outbound = request(**{"op": "put", "read_first": True, "modified_ms": 100_000} | more)
     outcome = await send_request(system, outbound, schema_check=schema)
-    assert (outcome.what, system.calls[0], len(system.calls)) == (what, "read", 1 + (what == SendResult.OK))
+    assert (outcome.result, system.calls[0], len(system.calls)) == (
+        send_result,
+        "read",
+        1 + (send_result == SendResult.OK),
+    )
 
 
 # ---------------------------------------------------------------- deferred results and errors
 async def test_deferred_response_is_reported() -> None:
     accepted, unready = Accepted(patience=5.0), Unready(WaitReason.SIGNATURE)
     outcome = await send_request(Scripted(write=accepted), request("put"))
-    assert (outcome.what, outcome.accepted) == (SendResult.ACCEPTED, accepted)
+    assert (outcome.result, outcome.accepted) == (SendResult.ACCEPTED, accepted)
     outcome = await send_request(Scripted(write=unready), request("put"))
-    assert (outcome.what, outcome.unready) == (SendResult.UNREADY, unready)
+    assert (outcome.result, outcome.unready) == (SendResult.UNREADY, unready)
 
 
 async def test_temporary_failure_waits() -> None:
@@ -359,7 +389,7 @@ async def test_temporary_failure_waits() -> None:
     assert (await send_request(Scripted(write=lost), request("put"))).error is lost
     for error in (Fatal(*ERROR), Stale(*ERROR)):
         outcome = await send_request(Scripted(write=error), request("create"))
-        assert outcome.what == SendResult.WAIT
+        assert outcome.result == SendResult.WAIT
         assert isinstance(outcome.error, Transient)
         assert (outcome.error.retry_after, outcome.error.arrived) == (FATAL_RETRY_SECONDS, False)
 

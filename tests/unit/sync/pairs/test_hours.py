@@ -114,7 +114,7 @@ async def test_rebooked_slot_is_a_separate_visit(tmp_path: Path) -> None:
         rebooked = await env.emias.read("visit", env.emias.put("visit", visit(E, ANNA)))
         assert rebooked is not None
         mapped = [env.context.map_observation(rebooked)]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, act=WEBHOOK))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, mapped, action=WEBHOOK))
         assert await env.states("visit") == {"level": 1, "ambiguous": 1}
         await env.synchronize()
         assert await env.states("visit") == {"level": 2}

@@ -61,8 +61,14 @@ def example(kind: str, **changes: Any) -> Fields:
 
 def here(ref: str, fields: Fields | None, **more: Any) -> SideState:
     """Return a side with a record whose baseline is `fields`, unless `settled` overrides it."""
-    defaults = {"ref": ref, "version": 1, "presence": Presence.HERE, "now": fields, "packed_doc": packed({})}
-    return SideState(**defaults | {"settled": fields} | more)
+    defaults = {
+        "ref": ref,
+        "version": 1,
+        "presence": Presence.HERE,
+        "current": fields,
+        "packed_doc": packed({}),
+    }
+    return SideState(**defaults | {"baseline": fields} | more)
 
 
 def sent(op: Any = "create", **source: Any) -> Sent:
@@ -92,10 +98,10 @@ def behind(work: UnitOfWork, row: PairRow) -> list[Side]:
 def test_outdated_side_has_delivery_until_in_sync(work: UnitOfWork) -> None:
     row = synced_pair(work)
     assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
-    row.pair.emias.now = example("policy", phone="+79990000001")
+    row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
     assert (row.state, row.behind, behind(work, row)) == (PairState.BEHIND, "G", [G])
-    row.pair.emias.now = row.pair.gosuslugi.now
+    row.pair.emias.current = row.pair.gosuslugi.current
     replan(work, row)
     assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
 
@@ -125,7 +131,7 @@ def test_change_ends_wait_for_signature(
     work: UnitOfWork, before: DeliveryState, reason: WaitReason, after: DeliveryState
 ) -> None:
     row = synced_pair(work)
-    row.pair.emias.now = example("policy", phone="+79990000001")
+    row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
     delivery = work.delivery(row.pair.id, G)
     assert delivery is not None
@@ -136,28 +142,28 @@ def test_change_ends_wait_for_signature(
 
 def test_obsolete_document_stops_waiting_for_signature(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    row.pair.emias.now = example("policy", phone="+79990000001")
+    row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
     delivery = work.delivery(row.pair.id, G)
     assert delivery is not None
     delivery.state, delivery.reason = DeliveryState.WAITING, WaitReason.SIGNATURE
-    row.pair.emias.now = row.pair.gosuslugi.now
+    row.pair.emias.current = row.pair.gosuslugi.current
     replan(work, row)
     assert behind(work, row) == []
 
 
 def test_field_returned_again_is_no_longer_marked_missing(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    row.pair.emias.unshown = ("phone",)
+    row.pair.emias.omitted_fields = ("phone",)
     replan(work, row)
-    assert row.pair.emias.unshown == ()
+    assert row.pair.emias.omitted_fields == ()
 
 
 # ---------------------------------------------------------------- closing
 def test_pair_without_records_is_closed_permanently(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    row.pair.emias.now = example("policy", last_name="Другая", birth_date="1990-01-01")
-    row.pair.gosuslugi.now = example("policy", last_name="Третья", birth_date="1991-01-01")
+    row.pair.emias.current = example("policy", last_name="Другая", birth_date="1990-01-01")
+    row.pair.gosuslugi.current = example("policy", last_name="Третья", birth_date="1991-01-01")
     replan(work, row)
     assert work.open_conflicts.get(row.pair.id) or work._new_conflicts
     for side in BOTH:
@@ -193,9 +199,9 @@ def test_copy_deleted_on_receiving_side_is_recreated(work: UnitOfWork) -> None:
     fields = example("result")
 
     def result(target_state: SideState, source: SideState, number: str) -> PairRow:
-        if source.now is not None:
-            source.now = target_state.now = {**fields, "document_id": number}
-            target_state.now = None
+        if source.current is not None:
+            source.current = target_state.current = {**fields, "document_id": number}
+            target_state.current = None
         return pair(work, "result", gosuslugi=target_state, emias=source)
 
     gone = result(SideState(presence=Presence.GONE), here("e", fields), "1")
@@ -213,20 +219,24 @@ def test_copy_deleted_on_receiving_side_is_recreated(work: UnitOfWork) -> None:
 # ---------------------------------------------------------------- the record's patient
 def test_nothing_is_stored_or_sent_without_link(work: UnitOfWork) -> None:
     row = pair(work, "visit", emias=here("e", example("visit", policy_number=BORIS)))
-    assert (row.state, behind(work, row), row.pair.emias.now) == (PairState.NO_CONSENT, [], None)
+    assert (row.state, behind(work, row), row.pair.emias.current) == (PairState.NO_CONSENT, [], None)
     linked = pair(work, "visit", emias=here("e2", example("visit", policy_number=ANNA)))
     assert (linked.state, behind(work, linked)) == (PairState.BEHIND, [G])
     fields = example("visit", policy_number=BORIS, starts_at="2026-12-03T09:00:00+03:00")
-    review_row = pair(work, "visit", emias=here("e3", fields), asked=True)
+    review_row = pair(work, "visit", emias=here("e3", fields), requested=True)
     assert (review_row.state, behind(work, review_row)) == (PairState.BEHIND, [G])
     at = "2026-12-04T09:00:00+03:00"
     sides = (example("visit", policy_number=BORIS, starts_at=at, comment=text) for text in ("a", "b"))
     differing = pair(
-        work, "visit", gosuslugi=here("g5", next(sides)), emias=here("e5", next(sides)), unsure=["comment"]
+        work,
+        "visit",
+        gosuslugi=here("g5", next(sides)),
+        emias=here("e5", next(sides)),
+        review_fields=["comment"],
     )
     assert not work.open_conflicts.get(differing.pair.id)
     policy = pair(work, "policy", emias=here("e4", example("policy", policy_number=BORIS)))
-    assert policy.pair.emias.now is not None
+    assert policy.pair.emias.current is not None
 
 
 def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> None:
@@ -244,7 +254,7 @@ def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> Non
 def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
     row = synced_pair(work, "visit")
     patient = row.patient_index
-    row.pair.emias.now = example("visit", policy_number=BORIS)
+    row.pair.emias.current = example("visit", policy_number=BORIS)
     replan(work, row)
     assert (row.pair.hold, row.state, row.patient_index) == (Hold.QUARANTINED, PairState.QUARANTINED, patient)
     assert ("quarantined", "", "visit", "MM-OTHER-PERSON") in work._events
@@ -257,7 +267,7 @@ def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | 
     previous, row.pair.hold = row.patient_index, hold
     replan(work, row)
     assert work._previous_policy_numbers == []
-    row.pair.emias.now = row.pair.gosuslugi.now = example("policy", policy_number=BORIS)
+    row.pair.emias.current = row.pair.gosuslugi.current = example("policy", policy_number=BORIS)
     replan(work, row)
     assert work._previous_policy_numbers == ([(previous, row.pair.id)] if follows else [])
 
@@ -265,7 +275,7 @@ def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | 
 def test_only_policies_record_previous_numbers(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(work, "same_patient", lambda *_: True)
     row = synced_pair(work, "visit")
-    row.pair.emias.now = row.pair.gosuslugi.now = example("visit", policy_number=BORIS)
+    row.pair.emias.current = row.pair.gosuslugi.current = example("visit", policy_number=BORIS)
     replan(work, row)
     assert (row.pair.hold, work._previous_policy_numbers) == (None, [])
 
@@ -282,9 +292,9 @@ def test_identifying_fields_prefer_emias(work: UnitOfWork) -> None:
     """The fallbacks are the Gosuslugi record, then all source fields of a pending create."""
     first = Pair(id=1, kind="policy", gosuslugi=here("g", {"a": 1}), emias=here("e", {"a": 2}))
     assert identifying_fields(first) == {"a": 2}
-    first.emias.now = None
+    first.emias.current = None
     assert identifying_fields(first) == {"a": 1}
-    first.gosuslugi.now, first.gosuslugi.sent = None, sent("put", a=3)
+    first.gosuslugi.current, first.gosuslugi.sent = None, sent("put", a=3)
     assert identifying_fields(first) is None
     first.gosuslugi.sent = sent("create", a=4)
     assert identifying_fields(first) == {"a": 4}
@@ -301,7 +311,7 @@ def test_slot_expires_at_its_end_time(work: UnitOfWork) -> None:
 # ---------------------------------------------------------------- pairs with the same key
 def half(work: UnitOfWork, side: Side, kind: str = "policy", *, plan: bool = True, **changes: Any) -> PairRow:
     return pair(
-        work, kind, plan=plan, **{side.value: here(f"{side}-half", example(kind, **changes), settled=None)}
+        work, kind, plan=plan, **{side.value: here(f"{side}-half", example(kind, **changes), baseline=None)}
     )
 
 
@@ -319,11 +329,11 @@ def test_two_halves_become_one_pair(work: UnitOfWork) -> None:
 def test_two_complete_pairs_require_review(work: UnitOfWork) -> None:
     """Unsent deliveries are canceled, and those with an unconfirmed write remain."""
     first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
-    first.pair.emias.now = example("policy", phone="+79990000001")
+    first.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, first)
     other.pair.emias.sent = sent("put", phone="1")
     replan(work, other)
-    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     assert behind(work, first) == [G]
     replan(work, other)
     assert [(row.pair.hold, row.state, row.key_live) for row in (first, other)] == [
@@ -351,7 +361,7 @@ def test_released_key_can_be_reused(work: UnitOfWork) -> None:
     """A held pair claims no key, and a canceled visit has released its slot."""
     held, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
     held.pair.hold = Hold.SURPLUS
-    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
     assert (other.pair.hold, other.state) == (None, PairState.LEVEL)
     cancelled = synced_pair(work, "visit", status="cancelled")
@@ -367,8 +377,8 @@ def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks:
     rows = [synced_pair(work), synced_pair(work, policy_number=BORIS)]
     for row, side in zip(rows, marks, strict=True):
         if side is not None:
-            row.pair.side(side).origin = work.context.cipher.mark(row.pair.id, 0)
-    rows[1].pair.emias.now = rows[1].pair.gosuslugi.now = example("policy")
+            row.pair.side(side).origin = work.context.cipher.origin_id(row.pair.id, 0)
+    rows[1].pair.emias.current = rows[1].pair.gosuslugi.current = example("policy")
     replan(work, rows[1])
     assert work.tx.execute("SELECT never FROM trial").fetchone() == (never,)
 
@@ -423,7 +433,7 @@ def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, wha
     elif what == "nobody there":
         target_state.presence = Presence.GONE
     elif what == "another person":
-        mine.now = example(
+        mine.current = example(
             "policy", last_name="Другая", first_name="Анна", birth_date="1990-01-01", snils=None
         )
     assert merge_halves(work, first, other, but) is joins
@@ -466,7 +476,7 @@ def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None
 
 def test_complete_pairs_with_same_key_stay_held(work: UnitOfWork) -> None:
     first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
-    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
     for row in (first, other):
         replan(work, row)
@@ -478,13 +488,13 @@ def test_pair_resumes_once_competitor_releases_key(work: UnitOfWork) -> None:
         synced_pair(work, "visit", status="booked"),
         synced_pair(work, "visit", starts_at="2026-12-03T09:00:00+03:00"),
     ]
-    visits[1].pair.emias.now = visits[1].pair.gosuslugi.now = example("visit", status="booked")
+    visits[1].pair.emias.current = visits[1].pair.gosuslugi.current = example("visit", status="booked")
     replan(work, visits[1])
     key = visits[0].key_index
     assert key is not None
     release_key_duplicates(work, "visit", key)
     assert [row.pair.hold for row in visits] == [Hold.DUPLICATE] * 2
-    visits[1].pair.emias.now = visits[1].pair.gosuslugi.now = example("visit", status="cancelled")
+    visits[1].pair.emias.current = visits[1].pair.gosuslugi.current = example("visit", status="cancelled")
     release_key_duplicates(work, "visit", key)
     assert [row.pair.hold for row in visits] == [None, None]
 
@@ -493,7 +503,7 @@ def test_pair_waits_while_held_competitor_has_key(work: UnitOfWork) -> None:
     first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
     held_for_key(work, first)
     other.pair.hold = Hold.SURPLUS
-    other.pair.emias.now = other.pair.gosuslugi.now = example("policy")
+    other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
     assert first.key_index is not None
     release_key_duplicates(work, "policy", first.key_index)
@@ -514,12 +524,22 @@ CANCELLED = example("visit", status="cancelled")
         ({"gosuslugi": here("g", BOOKED)}, {"gosuslugi": here("g2", BOOKED)}, True),
         ({"gosuslugi": here("g", CANCELLED)}, {"gosuslugi": here("g2", BOOKED)}, False),
         ({"gosuslugi": here("g", CANCELLED)}, {"emias": here("e", BOOKED)}, True),
-        ({"gosuslugi": GONE, "emias": SideState(sent=sent("create", **BOOKED))},
-         {"gosuslugi": here("g", BOOKED)}, False),
+        (
+            {"gosuslugi": GONE, "emias": SideState(sent=sent("create", **BOOKED))},
+            {"gosuslugi": here("g", BOOKED)},
+            False,
+        ),
     ],
-    ids=["one has nothing", "other has nothing", "a create is under way", "both booked", "one is cancelled",
-         "perhaps halves", "one was deleted"],
-)  # fmt: skip
+    ids=[
+        "one has nothing",
+        "other has nothing",
+        "a create is under way",
+        "both booked",
+        "one is cancelled",
+        "perhaps halves",
+        "one was deleted",
+    ],
+)
 def test_pair_with_possibly_same_record_is_a_competitor(
     work: UnitOfWork, first: dict[str, Any], other: dict[str, Any], rivals: bool
 ) -> None:
@@ -547,17 +567,27 @@ BAD = (Problem("phone", "format", "text"),)
         ("policy", {"may_follow": 1}, PairState.AMBIGUOUS),
         ("policy", {"hold": Hold.IDENTITY}, PairState.AMBIGUOUS),
         ("policy", {"hold": Hold.QUARANTINED}, PairState.QUARANTINED),
-        ("policy", {"refused": "emias X"}, PairState.REFUSED),
+        ("policy", {"rejection": "emias X"}, PairState.REFUSED),
         ("policy", {"emias": {"problems": BAD}}, PairState.INVALID),
         ("policy", {"gosuslugi": {"problems": BAD}}, PairState.INVALID),
-        ("policy", {"emias": {"now": None, "doc": None}}, PairState.BEHIND),
-        ("policy", {"unsure": ["phone"], "emias": {"now": example("policy", phone="1")}}, PairState.CONFLICT),
-        ("policy", {"unsure": ["phone"], "emias": {"now": example("policy", phone="1", email="2")}},
-         PairState.BEHIND),
-        ("visit", {"unsure": ["comment"], "emias": {"now": example("visit", comment="1", room="2")}},
-         PairState.CONFLICT),
+        ("policy", {"emias": {"current": None, "doc": None}}, PairState.BEHIND),
+        (
+            "policy",
+            {"review_fields": ["phone"], "emias": {"current": example("policy", phone="1")}},
+            PairState.CONFLICT,
+        ),
+        (
+            "policy",
+            {"review_fields": ["phone"], "emias": {"current": example("policy", phone="1", email="2")}},
+            PairState.BEHIND,
+        ),
+        (
+            "visit",
+            {"review_fields": ["comment"], "emias": {"current": example("visit", comment="1", room="2")}},
+            PairState.CONFLICT,
+        ),
     ],
-)  # fmt: skip
+)
 def test_pair_reports_most_severe_state(
     work: UnitOfWork, kind: str, change: dict[str, Any], expected: PairState
 ) -> None:
@@ -584,8 +614,8 @@ def test_record_only_on_receiving_side_is_foreign(work: UnitOfWork) -> None:
 def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
     """The conflict is updated if a newer version changes it."""
     row = synced_pair(work)
-    row.pair.unsure = ["phone"]
-    row.pair.emias.now = example("policy", phone="+79990000001")
+    row.pair.review_fields = ["phone"]
+    row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
     assert list(work.open_conflicts[row.pair.id]) == ["phone"]
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 1)
@@ -595,7 +625,7 @@ def test_conflict_stays_open_while_values_differ(work: UnitOfWork) -> None:
     row.pair.emias.version = 2
     replan(work, row)
     assert work.open_conflicts[row.pair.id]["phone"] == (1, 2)
-    row.pair.emias.now = row.pair.gosuslugi.now
+    row.pair.emias.current = row.pair.gosuslugi.current
     replan(work, row)
     assert not work.open_conflicts.get(row.pair.id)
 
@@ -648,7 +678,9 @@ def test_past_record_is_created_only_to_replace_a_deleted_copy(
 def test_late_delete_of_a_copy_that_makes_way_recreates_it(
     work: UnitOfWork, unconfirmed: bool, presence: Presence
 ) -> None:
-    copy = here("g", None, presence=Presence.GONE, makes_way=True, sent=sent("put") if unconfirmed else None)
+    copy = here(
+        "g", None, presence=Presence.GONE, must_recreate=True, sent=sent("put") if unconfirmed else None
+    )
     row = pair(work, "visit", gosuslugi=copy, emias=here("e", example("visit")))
     assert (row.pair.gosuslugi.presence, behind(work, row)) == (presence, [G])
 
@@ -665,12 +697,12 @@ def test_changed_or_unread_record_at_gosuslugi_makes_the_pair_behind(
     work: UnitOfWork, fields: Fields | None
 ) -> None:
     row = synced_pair(work)
-    row.pair.gosuslugi.now = fields
+    row.pair.gosuslugi.current = fields
     replan(work, row)
     assert row.state == PairState.BEHIND
 
 
 def test_copy_that_makes_way_is_not_recreated_before_it_is_deleted(work: UnitOfWork) -> None:
     fields = example("visit")
-    row = pair(work, "visit", gosuslugi=here("g", fields, makes_way=True), emias=here("e", fields))
+    row = pair(work, "visit", gosuslugi=here("g", fields, must_recreate=True), emias=here("e", fields))
     assert (row.pair.gosuslugi.ref, row.state) == ("g", PairState.LEVEL)

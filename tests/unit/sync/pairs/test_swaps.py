@@ -142,7 +142,7 @@ async def test_reentered_result_moves_to_correct_patient(env: MemoryEnv, tombsto
     correct = env.emias.put("result", result(BORIS, "lab"))
     if not tombstone_first:
         early = [env.context.map_observation(env.emias.observation("result", correct))]
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, early, act=WEBHOOK))
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, early, action=WEBHOOK))
     await run(env)
     assert (results(env, G), await env.states("result")) == ([("lab", BORIS)], {"level": 1})
 

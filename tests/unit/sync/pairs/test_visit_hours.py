@@ -48,7 +48,7 @@ def claimed(bench: Bench, side: Side) -> list[OutboundRequest]:
 
 
 def reject(bench: Bench, flight: OutboundRequest, error: Refused = TAKEN) -> None:
-    outcome = Outcome(flight=flight, what=SendResult.REFUSED, error=error)
+    outcome = Outcome(request=flight, result=SendResult.REFUSED, error=error)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
@@ -61,7 +61,7 @@ def confirm(bench: Bench, flight: OutboundRequest, ref: str = "made") -> None:
         doc=flight.doc,
         origin=flight.origin,
     )
-    outcome = Outcome(flight=flight, what=SendResult.OK, seen=observation)
+    outcome = Outcome(request=flight, result=SendResult.OK, observation=observation)
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [outcome], lambda: 0.5))
 
 
@@ -120,7 +120,10 @@ def test_visit_waits_for_a_slot_only_while_both_visits_need_it(
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1, 2])
         holder, waiting = work.rows[1].pair.gosuslugi, work.rows[2].pair.emias
-        holder.now, waiting.now = (holder.now or {}) | holder_change, (waiting.now or {}) | waiting_change
+        holder.current, waiting.current = (
+            (holder.current or {}) | holder_change,
+            (waiting.current or {}) | waiting_change,
+        )
         row = waiting_for_slot_of(work, work.rows[1], G)
         return None if row is None else row.pair.id
 
@@ -173,7 +176,7 @@ def test_free_slot_does_not_end_unrelated_wait(bench: Bench) -> None:
 def mark_rejected(tx: Transaction, bench: Bench, side: Side) -> None:
     work = UnitOfWork(tx, bench.context, "test")
     work.load([2])
-    work.rows[2].pair.refused = f"{side.value} NO"
+    work.rows[2].pair.rejection = f"{side.value} NO"
     work.dirty.add(2)
     work.commit()
 
@@ -227,7 +230,9 @@ def test_visit_resumes_once_competing_create_is_found_unapplied(bench: Bench) ->
     bench.receive(visit(bench, E, "1", 2))
     bench.receive(msgspec.structs.replace(visit(bench, G, "a", 2), doc=None))
     assert [row.pair.hold for row in bench.rows()] == ["duplicate", "duplicate"]
-    nothing = Outcome(flight=msgspec.structs.replace(request, ended=True), what=SendResult.NOTHING)
+    nothing = Outcome(
+        request=msgspec.structs.replace(request, deadline_passed=True), result=SendResult.NOTHING
+    )
     bench.database.write_sync(lambda tx: apply_results(tx, bench.context, [nothing], lambda: 0.5))
     assert [(row.pair.emias.ref, row.pair.hold) for row in bench.rows()] == [("1", None)]
 
@@ -265,7 +270,7 @@ def test_delete_rejected_as_slot_taken_is_retried(bench: Bench) -> None:
 def slots(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> Bench:
     """Add the slot kind to the bench and clear the pending reads."""
     monkeypatch.setitem(bench.context.mappings, "slot", load_mappings()["slot"])
-    bench.context.watch.to_read.clear()
+    bench.context.schema_watch.to_read.clear()
     return bench
 
 
@@ -282,7 +287,7 @@ def slot(bench: Bench, status: str) -> None:
 
 def is_read_again(bench: Bench) -> bool:
     (row,) = [row for row in bench.rows() if row.pair.kind == "slot"]
-    assert (E in bench.context.watch.to_read) is (row.pair.emias.doc is None)
+    assert (E in bench.context.schema_watch.to_read) is (row.pair.emias.doc is None)
     return row.pair.emias.doc is None
 
 
@@ -316,7 +321,7 @@ def test_visit_outside_schedule_has_no_slot(slots: Bench) -> None:
             visit(slots, E, "x", schedule_id=None, status="cancelled", **slots.users.time_slot()),
         )
     ]
-    slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, act="test"))
+    slots.database.write_sync(lambda tx: ingest_mapped(tx, slots.context, page, action="test"))
     assert is_read_again(slots)
 
 
@@ -351,7 +356,7 @@ def test_deleted_slot_is_not_read(slots: Bench) -> None:
     slot(slots, "free")
     slots.receive(Observation(side=E, kind="slot", ref="s", version=2, doc=None))
     slots.receive(visit(slots, E, "v"))
-    assert E not in slots.context.watch.to_read
+    assert E not in slots.context.schema_watch.to_read
 
 
 def test_write_of_another_kind_affects_no_slot(slots: Bench) -> None:
@@ -361,7 +366,7 @@ def test_write_of_another_kind_affects_no_slot(slots: Bench) -> None:
     def refresh(tx: Transaction) -> None:
         work = UnitOfWork(tx, slots.context, "test")
         work.load([row.pair.id])
-        refresh_affected_slots(work, slots.context.kind("slot"), E, None, row.pair.emias.now)
+        refresh_affected_slots(work, slots.context.kind("slot"), E, None, row.pair.emias.current)
         work.commit()
 
     slots.database.write_sync(refresh)

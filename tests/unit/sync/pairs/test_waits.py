@@ -86,10 +86,10 @@ def test_children_resume_once_parent_exists(
     parent = pair(work, kind, plan=False)
     waiting_for(work, parent)
     parent.pair.gosuslugi.presence, parent.pair.hold = presence, hold
-    work.owed.clear()
+    work.due_sides.clear()
     work.dirty = {parent.pair.id}
     release_children(work)
-    assert (states(work), work.owed) == ((["due"], {G}) if wakes else (["waiting"], set()))
+    assert (states(work), work.due_sides) == ((["due"], {G}) if wakes else (["waiting"], set()))
 
 
 def test_large_batch_skips_release_if_nothing_is_waiting(
@@ -135,5 +135,5 @@ def test_repeated_failure_doubles_delay(work: UnitOfWork) -> None:
         will_retry = wait_with_backoff(work, row, delivery, reason, 3)
         delays.append(delivery.not_before - work.now if will_retry else None)
     assert delays == [0.5, 1.0, None, 0.5]
-    assert wait_with_backoff(work, row, delivery, WaitReason.HOUR, 3, least=60.0)
+    assert wait_with_backoff(work, row, delivery, WaitReason.HOUR, 3, min_delay_seconds=60.0)
     assert delivery.not_before == work.now + 60.0

@@ -151,5 +151,5 @@ async def test_repair_removes_a_refused_vaccination_that_an_earlier_release_deli
         assert len(await gosuslugi_docs(app, "vaccination")) == 1
         clinic.server.records["Immunization"]["i"]["status"] = "not-done"  # the version stays the same
         record = app.context.map_observation(await clinic.record("vaccination", "i"))
-        await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], act=REPAIR))
+        await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], action=REPAIR))
         assert await gosuslugi_docs(app, "vaccination") == []

@@ -211,14 +211,14 @@ def complete_write(
         expected=document.version - 1,
         key=document.contents.key,
         origin=document.contents.origin,
-        natural=None,
-        again=False,
-        only_look=False,
-        repeat=False,
-        ended=True,
+        natural_key=None,
+        unconfirmed=False,
+        read_only=False,
+        is_retry=False,
+        deadline_passed=True,
         correlation=delivery.correlation if delivery else "",
         first_at=delivery.first_at if delivery else context.clock.now(),
     )
     unready = Unready(WaitReason.ORGANIZATION, FIRST_PROBE_SECONDS) if what is SendResult.UNREADY else None
-    outcome = Outcome(flight=request, what=what, seen=observation, error=error, unready=unready)
+    outcome = Outcome(request=request, result=what, observation=observation, error=error, unready=unready)
     return G in apply_results(tx, context, [outcome])

@@ -132,7 +132,7 @@ def can_serve_file(tx: Transaction, context: Context, document: StoredDocument) 
 
 def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> bool:
     """Return whether a document may be sent to РЭМД: consent is active and the record is not on hold."""
-    row = context.stored(tx, [document.pair]).get(document.pair)
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
     if row is None or row.pair.closed or row.patient_index is None:
         return False
     row_allowed = authorize(WorkingSet(tx, context), row.patient_index, row.pair) is Access.ALLOWED
@@ -141,7 +141,7 @@ def can_submit(tx: Transaction, context: Context, document: StoredDocument) -> b
 
 def is_authorized(tx: Transaction, context: Context, document: StoredDocument) -> bool:
     """Return whether the document may be disclosed: its patient consents, and its record is not on hold."""
-    row = context.stored(tx, [document.pair]).get(document.pair)
+    row = context.load_pairs(tx, [document.pair]).get(document.pair)
     return authorize(WorkingSet(tx, context), document.patient, row.pair if row else None) is Access.ALLOWED
 
 
@@ -171,7 +171,7 @@ class RegisteredRecords:
 
     async def find_by_origin(self, kind: str, origin: str) -> Observation | None:
         """Return the record that medmost created with this origin ID, or None."""
-        parsed = self._context.cipher.marked(origin)
+        parsed = self._context.cipher.parse_origin_id(origin)
         document = await self.document(kind, parsed[0]) if parsed is not None else None
         observation = as_observation(document) if document is not None else None
         return observation if observation is not None and observation.origin == origin else None

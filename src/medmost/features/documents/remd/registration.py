@@ -171,7 +171,7 @@ class Registration:
                 [DataProblem("", *_("the dictionary {oid} is not loaded").format(oid=oid)) for oid in missing]
             )
         contents = document.contents
-        source = self._context.stored(tx, [document.pair])[document.pair].pair.emias.doc
+        source = self._context.load_pairs(tx, [document.pair])[document.pair].pair.emias.doc
         mapping = self._context.mappings[document.kind]
         return DocumentCard(
             record=mapping.read(Side.EMIAS, source).fields if source is not None else {},

@@ -109,7 +109,7 @@ async def release_quarantined(
             if observation is not None and observation.ref == ref
         ]
         work = partial(
-            quarantine.release_corrected, context=context, ids=ids, seen=records, correlation=correlation
+            quarantine.release_corrected, context=context, ids=ids, records=records, correlation=correlation
         )
         released += await database.write(work)
         after = ids[-1]
@@ -176,7 +176,7 @@ def _repair_batch(
     correlation: str,
 ) -> _BatchResult:
     kind = batch[0].kind
-    learned = ingest_mapped(tx, context, records, act=REPAIR, correlation=correlation).number
+    learned = ingest_mapped(tx, context, records, action=REPAIR, correlation=correlation).new_count
     known = find_known_pairs(tx, kind, _locations(batch))
     tasks = []
     for finding in batch:

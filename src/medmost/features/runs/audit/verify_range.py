@@ -98,7 +98,7 @@ class RangeVerifier:
     def _load(self, record_refs: Sequence[str], tx: Transaction) -> dict[str, PairRow]:
         """Return the open pair of each record that is the current record of one."""
         ids = refs.pair_ids(tx, self._kind.name, self._side.value, record_refs)
-        rows = self._context.stored(tx, ids.values()).values()
+        rows = self._context.load_pairs(tx, ids.values()).values()
         return {ref: row for row in rows if (ref := row.pair.side(self._side).ref) and not row.pair.closed}
 
     def _vanished(self, record_refs: Sequence[str], tx: Transaction) -> list[Verdict]:
@@ -135,16 +135,16 @@ class RangeVerifier:
             if is_valid_alone(self._kind, self._side, reading.fields):
                 return one_sided_category(self._kind)
             return self._difference(MISSING_AT[self._side.other], record, row)
-        if reading.fields == other.now:
+        if reading.fields == other.current:
             return "level"
-        fields = self._digester.differing(reading.fields, other.now or {})
+        fields = self._digester.differing(reading.fields, other.current or {})
         return self._difference("differing", record, row, fields) if fields else "level"
 
     def _check_absent(self, row: PairRow) -> Verdict:
         """Return the difference for a record that is deleted or missing, if its counterpart still exists."""
         other = row.pair.side(self._side.other)
         if other.presence != Presence.HERE or (
-            other.now and self._context.is_past(self._kind.name, other.now, self._context.clock.now())
+            other.current and self._context.is_past(self._kind.name, other.current, self._context.clock.now())
         ):
             return None
         record_refs = {self._side: None, self._side.other: other.ref}
@@ -190,11 +190,11 @@ class RangeVerifier:
 
     def _key_holders(self, tx: Transaction, pair_ids: Sequence[int]) -> list[str]:
         """Return the IDs of these pairs' records on this side that have not released their key."""
-        states = [row.pair.side(self._side) for row in self._context.stored(tx, pair_ids).values()]
+        states = [row.pair.side(self._side) for row in self._context.load_pairs(tx, pair_ids).values()]
         return [
             state.ref
             for state in states
-            if state.ref and state.presence == Presence.HERE and not self._kind.key_released(state.now)
+            if state.ref and state.presence == Presence.HERE and not self._kind.key_released(state.current)
         ]
 
     def _difference(

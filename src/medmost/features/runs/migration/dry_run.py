@@ -92,7 +92,11 @@ async def plan_migration(
         scratch = await SqliteDatabase(path).open()
         try:
             return await _build_plan(
-                replace(context, watch=copy.deepcopy(context.watch)), scratch, systems, kinds, progress
+                replace(context, schema_watch=copy.deepcopy(context.schema_watch)),
+                scratch,
+                systems,
+                kinds,
+                progress,
             )
         finally:
             await scratch.close()
@@ -113,7 +117,7 @@ async def _build_plan(
             def on_progress(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
                 progress(step, done, total)
 
-            result = await poller.poll_once(kind, "everything", told=on_progress)
+            result = await poller.poll_once(kind, "everything", on_progress=on_progress)
             plan.read[side.value] += result.read
             if result.error is not None:
                 plan.errors[f"{kind} {side}"] = result.error.code
@@ -130,7 +134,7 @@ async def _build_plan(
 
 def _read_page(tx: Transaction, context: Context, kind: str, after: int) -> tuple[list[PairRow], int | None]:
     ids = pairs.open_ids(tx, kind, after, PAGE)
-    return list(context.stored(tx, ids).values()), ids[-1] if ids else None
+    return list(context.load_pairs(tx, ids).values()), ids[-1] if ids else None
 
 
 class _OutcomeClassifier:
@@ -158,7 +162,7 @@ class _OutcomeClassifier:
 
     def _outcome_without_writes(self, row: PairRow) -> Fate:
         present_sides = [side for side in BOTH if row.pair.side(side).presence == Presence.HERE]
-        if any(row.pair.side(side).now is None for side in present_sides):
+        if any(row.pair.side(side).current is None for side in present_sides):
             return "unread"
         if len(present_sides) < 2:
             return "alone"
@@ -179,9 +183,13 @@ class _OutcomeClassifier:
 
     def _example(self, row: PairRow, fields: Sequence[str]) -> SampleObject:
         gosuslugi, emias = row.pair.gosuslugi, row.pair.emias
-        current = emias.now or gosuslugi.now or {}
+        current = emias.current or gosuslugi.current or {}
         values = [
-            (name, mask_value((gosuslugi.now or {}).get(name)), mask_value((emias.now or {}).get(name)))
+            (
+                name,
+                mask_value((gosuslugi.current or {}).get(name)),
+                mask_value((emias.current or {}).get(name)),
+            )
             for name in fields
         ]
         return SampleObject(self._kind.masked_key(current), gosuslugi.ref, emias.ref, values)

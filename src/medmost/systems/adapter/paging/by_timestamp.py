@@ -40,7 +40,7 @@ class TimestampPaginator:
         position, number, deletes = self._position(cursor)
         if position.started is None and position.border is not None:
             first, size = await _first_page(fetch, position.border, size)
-            if clock_step := lists.their_time.backward_jump(kind, first.time):
+            if clock_step := lists.remote_clock.backward_jump(kind, first.time):
                 position = ScanPosition(border=position.border - clock_step)
                 deletes = position.border
             else:
@@ -52,7 +52,7 @@ class TimestampPaginator:
             if after.done and not chase:
                 deleted = await lists.deleted_since(kind, deletes)
                 if after.started is not None:
-                    lists.their_time.finished(kind, after.started, start_time)
+                    lists.remote_clock.finished(kind, after.started, start_time)
             yield page_of([*records, *deleted], self._cursor(after, number, deletes), total)
 
     def position_at(self, at: datetime) -> Cursor:

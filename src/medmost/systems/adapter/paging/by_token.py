@@ -96,7 +96,7 @@ class TokenPaginator:
                 deleted: list[Observation] = []
                 if not chase:
                     deleted = await lists.deleted_since(kind, since)
-                    lists.their_time.finished(kind, started, start_time)
+                    lists.remote_clock.finished(kind, started, start_time)
                 yield page_of([*page.records, *deleted], {"since": text(started)})
                 return
             if after in used_tokens:
@@ -135,7 +135,7 @@ class TokenPaginator:
         if (
             fresh
             and since is not None
-            and (clock_step := self._lists.their_time.backward_jump(kind, page.time))
+            and (clock_step := self._lists.remote_clock.backward_jump(kind, page.time))
         ):
             since = since - clock_step
             page = await self._page(kind, since, None, size)

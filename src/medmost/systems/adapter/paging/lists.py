@@ -62,7 +62,7 @@ class PageReader:
         self.definition = system.list
         self.form = form.time
         self.clock = clock
-        self.their_time = RemoteClock(clock)
+        self.remote_clock = RemoteClock(clock)
         size = system.list.pages.size
         self.page_size = size if isinstance(size, int) else settings.page_size
         self.overlap = timedelta(seconds=settings.overlap)
@@ -114,7 +114,7 @@ class PageReader:
             server_time = self._server_time(body, response.headers.get("Date"))
         except (TypeError, ValueError):
             raise self._missing_time_error() from None
-        self.their_time.observe(server_time)
+        self.remote_clock.observe(server_time)
         return ListPage(listed, body, server_time)
 
     async def _observations(self, kind: str, rows: list[Any], until: float) -> list[Observation]:
@@ -204,7 +204,9 @@ class PageReader:
         found_nothing = body.get(ROOT_PATH) == []
         if self._time is not None and not found_nothing:
             raise ValueError("the page has no time")
-        return self.their_time.now() if found_nothing and date is None else parsedate_to_datetime(date or "")
+        return (
+            self.remote_clock.now() if found_nothing and date is None else parsedate_to_datetime(date or "")
+        )
 
 
 def page_of(records: Sequence[Observation | None], cursor: Cursor, total: int | None = None) -> Page:

@@ -40,8 +40,7 @@ class FaultCounts:
         others = ", ".join(f"{count} × {fault}" for fault, count in sorted(self.others.items()))
         return (
             f"{self.kills} kills, {self.in_transaction} inside a transaction and {self.unconfirmed} "
-            "between commit and "
-            f"confirmation; {others or 'nothing else'}"
+            f"between commit and confirmation; {others or 'no other faults'}"
         )
 
 

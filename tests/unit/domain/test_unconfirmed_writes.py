@@ -9,7 +9,17 @@ import pytest
 from medmost.domain import decisions, pairing
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import Observation, Pair, Problem, Reading, Sent, Side, SideState, Wanted, packed
+from medmost.domain.record import (
+    Observation,
+    Pair,
+    PendingDecision,
+    Problem,
+    Reading,
+    Sent,
+    Side,
+    SideState,
+    packed,
+)
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
@@ -36,8 +46,8 @@ def side(value: Any, **overrides: Any) -> SideState:
         "ref": "r",
         "version": 2,
         "presence": "here",
-        "now": {"f": value},
-        "settled": {"f": "a"},
+        "current": {"f": value},
+        "baseline": {"f": "a"},
         "packed_doc": packed({}),
     }
     return SideState(**{**defaults, **overrides})
@@ -48,30 +58,41 @@ def make_pair(emias_state: SideState, sent: Sent | None, g: Any = "b", **overrid
     return Pair(id=1, kind="thing", gosuslugi=side(g), emias=emias_state, **overrides)
 
 
-DELETED = {"presence": "gone", "now": None, "version": 2}
+DELETED = {"presence": "gone", "current": None, "version": 2}
 OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
     # operation, EMIAS state, phases in which the write is resolved, outcome
     "a put at the version it was made for": ("put", {"version": 1}, "ended", "late"),
-    "a put that arrived": ("put", {"now": {"f": "b"}}, "flying asked ended", "arrived"),
-    "a put that did not, another field moved": ("put", {"now": {"f": "a"}}, "asked ended", "late"),
-    "a put over a third value": ("put", {"now": {"f": "x"}}, "asked ended", "unsure"),
-    "a put at what cannot be read": ("put", {"now": None}, "", ""),
+    "a put that arrived": ("put", {"current": {"f": "b"}}, "flying asked ended", "arrived"),
+    "a put that did not, another field moved": ("put", {"current": {"f": "a"}}, "asked ended", "late"),
+    "a put over a third value": ("put", {"current": {"f": "x"}}, "asked ended", "review_fields"),
+    "a put at what cannot be read": ("put", {"current": None}, "", ""),
     "a put at a record that is gone": ("put", DELETED, "asked ended", ""),
-    "a create nobody has seen": ("create", {"presence": "never", "now": None, "version": -1}, "", ""),
-    "a create that is there": ("create", {"now": {"f": "b"}, "origin": "mark"}, "asked ended", "arrived"),
+    "a create nobody has seen": ("create", {"presence": "never", "current": None, "version": -1}, "", ""),
+    "a create that is there": ("create", {"current": {"f": "b"}, "origin": "mark"}, "asked ended", "arrived"),
     "a create that has the version of a former one": (
-        "create", {"version": 1, "now": {"f": "b"}, "origin": "mark"}, "asked ended", "arrived",
+        "create",
+        {"version": 1, "current": {"f": "b"}, "origin": "mark"},
+        "asked ended",
+        "arrived",
     ),
     "a create changed since": (
-        "create", {"now": {"f": "x"}, "origin": "mark", "settled": None}, "asked ended", "settled",
+        "create",
+        {"current": {"f": "x"}, "origin": "mark", "baseline": None},
+        "asked ended",
+        "baseline",
     ),
-    "a create that met the system's own": ("create", {"now": {"f": "b"}, "origin": None}, "asked ended", ""),
+    "a create that met the system's own": (
+        "create",
+        {"current": {"f": "b"}, "origin": None},
+        "asked ended",
+        "",
+    ),
     "a create that is gone": ("create", DELETED, "ended", ""),
     "a delete that is done": ("delete", DELETED, "flying asked ended", "recreate_side"),
     "a delete at the version it was made for": ("delete", {"version": 1}, "ended", ""),
-    "a delete at a newer version": ("delete", {"now": {"f": "x"}}, "asked ended", ""),
-    "a delete at what cannot be read": ("delete", {"now": None}, "asked ended", ""),
-}  # fmt: skip
+    "a delete at a newer version": ("delete", {"current": {"f": "x"}}, "asked ended", ""),
+    "a delete at what cannot be read": ("delete", {"current": None}, "asked ended", ""),
+}
 PHASES = {
     "flying": (True, False),
     "asked": (False, False),
@@ -87,14 +108,14 @@ def test_unconfirmed_write_is_resolved_as_early_as_possible(
 ) -> None:
     in_flight, ended = PHASES[phase]
     pair = make_pair(side("?", **remote), write(op))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=in_flight, ended=ended)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=in_flight, deadline_passed=ended)
     state = pair.emias
     is_resolved = ("ended" if ended else phase) in resolved_in.split()
     assert (state.sent is None) is is_resolved
     arrived = learned == "arrived" and (is_resolved or in_flight) and op != "delete"
-    assert ((state.settled or {}).get("f") == "b") is (arrived or (is_resolved and learned == "settled"))
-    assert (state.late == {"f": ["b"]}) is (is_resolved and learned == "late")
-    assert (pair.unsure == ["f"]) is (is_resolved and learned == "unsure")
+    assert ((state.baseline or {}).get("f") == "b") is (arrived or (is_resolved and learned == "baseline"))
+    assert (state.late_values == {"f": ["b"]}) is (is_resolved and learned == "late")
+    assert (pair.review_fields == ["f"]) is (is_resolved and learned == "review_fields")
     assert (state.presence == "never" and state.ref is None) is (learned == "recreate_side")
 
 
@@ -119,9 +140,9 @@ def test_deferred_write_is_confirmed_once_visible(
     style: Style, sent: Any, remote_value: Any, resolved: bool
 ) -> None:
     pair = make_pair(side(remote_value), write("put", sent))
-    pairing.resolve_unconfirmed_write(pair, kind(style=style), E, flying=True, ended=False)
+    pairing.resolve_unconfirmed_write(pair, kind(style=style), E, in_flight=True, deadline_passed=False)
     assert (pair.emias.sent is None) is resolved
-    assert ((pair.emias.settled or {}).get("f") == remote_value) is resolved
+    assert ((pair.emias.baseline or {}).get("f") == remote_value) is resolved
 
 
 def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
@@ -134,12 +155,12 @@ def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
         fields=(Field(name="f", owner=Owner.PERSON), Field(name="g", owner=Owner.PERSON)),
     )
     for in_flight in (True, False):
-        emias_state = side("b", now={"f": "b", "g": "x"}, settled={"f": "a", "g": "a"})
+        emias_state = side("b", current={"f": "b", "g": "x"}, baseline={"f": "a", "g": "a"})
         pair = make_pair(emias_state, write("put", fields={"f": "b", "g": "b"}, source={"f": "B", "g": "B"}))
-        pairing.resolve_unconfirmed_write(pair, two_field_kind, E, flying=in_flight, ended=False)
-        assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b", "g": "a"}, {"f": "B"})
+        pairing.resolve_unconfirmed_write(pair, two_field_kind, E, in_flight=in_flight, deadline_passed=False)
+        assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "b", "g": "a"}, {"f": "B"})
         assert (pair.emias.sent is not None) is in_flight
-        assert pair.unsure == ([] if in_flight else ["g"])
+        assert pair.review_fields == ([] if in_flight else ["g"])
         if pair.emias.sent is not None:
             assert pair.emias.sent.fields == {"g": "b"}
 
@@ -147,18 +168,18 @@ def test_partly_applied_update_leaves_other_fields_unconfirmed() -> None:
 def test_pair_without_pending_write_is_unchanged() -> None:
     pair = make_pair(side("x"), None)
     before = repr(pair)
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
     assert repr(pair) == before
 
 
 THIRD_VALUE_CASES: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
     # field options, overrides for the Gosuslugi state, whether review is required
     "a person's": ({}, {}, True),
-    "the target's own": ({"owner": Owner.EMIAS}, {"now": {"f": "c"}}, True),
-    "the source's, which has moved": ({"owner": Owner.GOSUSLUGI}, {"now": {"f": "c"}}, False),
+    "the target's own": ({"owner": Owner.EMIAS}, {"current": {"f": "c"}}, True),
+    "the source's, which has moved": ({"owner": Owner.GOSUSLUGI}, {"current": {"f": "c"}}, False),
     "the source's, which has not": ({"owner": Owner.GOSUSLUGI}, {}, True),
-    "the source's, which is gone": ({"owner": Owner.GOSUSLUGI}, {"presence": "gone", "now": None}, False),
-    "the source's, which cannot be read": ({"owner": Owner.GOSUSLUGI}, {"now": None}, True),
+    "the source's, which is gone": ({"owner": Owner.GOSUSLUGI}, {"presence": "gone", "current": None}, False),
+    "the source's, which cannot be read": ({"owner": Owner.GOSUSLUGI}, {"current": None}, True),
     "the latest's": ({"owner": Owner.LATEST}, {}, False),
     "a state's": ({"style": Style.FORWARD}, {}, False),
     "a follower's": ({"style": Style.FOLLOWS}, {}, False),
@@ -174,9 +195,9 @@ def test_third_value_requires_review_unless_a_rule_is_safe(
     for name, value in source.items():
         setattr(pair.gosuslugi, name, value)
     for _ in range(2):  # resolving the same field twice adds nothing
-        pairing.resolve_unconfirmed_write(pair, kind(**field), E, flying=False, ended=False)
-        assert pair.unsure == (["f"] if persons else [])
-        assert pair.emias.late == {}
+        pairing.resolve_unconfirmed_write(pair, kind(**field), E, in_flight=False, deadline_passed=False)
+        assert pair.review_fields == (["f"] if persons else [])
+        assert pair.emias.late_values == {}
         pair.emias.sent = write("put")
 
 
@@ -191,22 +212,22 @@ def test_one_way_kind_has_no_suspect_fields() -> None:
         fields=(Field(name="f", owner=Owner.PERSON),),
     )
     pair = make_pair(side("x"), write("put"))
-    pairing.resolve_unconfirmed_write(pair, one_way_kind, E, flying=False, ended=False)
-    assert (pair.unsure, pair.emias.late, pair.emias.sent) == ([], {}, None)
+    pairing.resolve_unconfirmed_write(pair, one_way_kind, E, in_flight=False, deadline_passed=False)
+    assert (pair.review_fields, pair.emias.late_values, pair.emias.sent) == ([], {}, None)
 
 
 def test_value_from_before_write_is_not_a_third_value() -> None:
     """The value at the time the write was built is known even without a baseline."""
-    pair = make_pair(side("x", settled=None), write("put", before={"f": "x"}))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
-    assert (pair.unsure, pair.emias.late, pair.emias.settled) == ([], {"f": ["b"]}, {})
+    pair = make_pair(side("x", baseline=None), write("put", before={"f": "x"}))
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    assert (pair.review_fields, pair.emias.late_values, pair.emias.baseline) == ([], {"f": ["b"]}, {})
 
 
 def test_created_record_sets_source_baseline_to_sent_value() -> None:
-    pair = make_pair(side("x", settled=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
-    assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "B"})
-    assert pair.unsure == []
+    pair = make_pair(side("x", baseline=None, origin="mark"), write("create", "b", source={"f": "B"}), g="c")
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
+    assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "b"}, {"f": "B"})
+    assert pair.review_fields == []
 
 
 @pytest.mark.parametrize("op", ["put", "create"])
@@ -214,18 +235,21 @@ def test_reformatted_value_confirms_write(op: Any) -> None:
     """No review is needed if the response is lost, the system uppercases names and the source has changed."""
     sent = write(op, "Ivanova  Anna", source={"f": "ivanova anna"})
     pair = make_pair(
-        side("IVANOVA ANNA ", origin="mark"), sent, g="petrova anna", wanted={"f": Wanted("x", [G, E])}
+        side("IVANOVA ANNA ", origin="mark"),
+        sent,
+        g="petrova anna",
+        pending_decisions={"f": PendingDecision("x", [G, E])},
     )
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
-    assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "IVANOVA ANNA "}, {"f": "ivanova anna"})
-    assert (pair.unsure, pair.wanted["f"].todo) == ([], [G])
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "IVANOVA ANNA "}, {"f": "ivanova anna"})
+    assert (pair.review_fields, pair.pending_decisions["f"].pending_sides) == ([], [G])
 
 
 @pytest.mark.parametrize(("sent", "remote_value"), [("anna", "anne"), (7, "7"), ("7", 7), ("anna", None)])
 def test_different_value_is_not_treated_as_reformatting(sent: Any, remote_value: Any) -> None:
     pair = make_pair(side(remote_value), write("put", sent, source={"f": sent}))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=False)
-    assert pair.unsure == ["f"]
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=False)
+    assert pair.review_fields == ["f"]
 
 
 # ---------------------------------------------------------------- write responses
@@ -237,10 +261,15 @@ def response(
 
 
 def test_response_clears_suspect_field_and_decision() -> None:
-    pair = make_pair(side("a"), write("put"), unsure=["f", "other"], wanted={"f": Wanted("b", [G, E])})
+    pair = make_pair(
+        side("a"),
+        write("put"),
+        review_fields=["f", "other"],
+        pending_decisions={"f": PendingDecision("b", [G, E])},
+    )
     pairing.apply_write_response(pair, kind(), E, *response(origin="mark"))
-    assert (pair.unsure, pair.wanted) == (["other"], {"f": Wanted("b", [G])})
-    assert (pair.emias.version, pair.emias.now, pair.emias.doc, pair.emias.origin) == (
+    assert (pair.review_fields, pair.pending_decisions) == (["other"], {"f": PendingDecision("b", [G])})
+    assert (pair.emias.version, pair.emias.current, pair.emias.doc, pair.emias.origin) == (
         3,
         {"f": "b"},
         {"f": "b"},
@@ -258,40 +287,40 @@ def test_response_without_origin_id_preserves_it() -> None:
 def test_response_with_known_version_does_not_replace_record() -> None:
     pair = make_pair(side("person", origin="theirs"), write("put"))
     pairing.apply_write_response(pair, kind(), E, *response(version=2))
-    assert (pair.emias.now, pair.emias.origin, pair.emias.sent) == ({"f": "person"}, "theirs", None)
-    assert (pair.emias.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"f": "b"})
+    assert (pair.emias.current, pair.emias.origin, pair.emias.sent) == ({"f": "person"}, "theirs", None)
+    assert (pair.emias.baseline, pair.gosuslugi.baseline) == ({"f": "b"}, {"f": "b"})
 
 
 def test_create_response_does_not_replace_newer_version() -> None:
     """The record was read before the response arrived, so the response is older than the stored version."""
     pair = make_pair(side("person", version=5), write("create"))
     pairing.apply_write_response(pair, kind(), E, *response(version=3))
-    assert (pair.emias.version, pair.emias.now, pair.emias.incarnation) == (5, {"f": "person"}, 1)
+    assert (pair.emias.version, pair.emias.current, pair.emias.incarnation) == (5, {"f": "person"}, 1)
 
 
 def test_returned_rows_are_not_suspect() -> None:
     rows = [{"id": "1", "status_id": 2, "at": "2026-11-23T10:00"}]
-    pair = make_pair(side([], settled={"f": []}), write("put", rows))
+    pair = make_pair(side([], baseline={"f": []}), write("put", rows))
     pairing.apply_write_response(pair, kind(style=Style.GROW), E, *response(value=rows))
-    assert pair.unsure == []
+    assert pair.review_fields == []
 
 
 def test_copy_deleted_by_user_counts_as_previously_in_sync() -> None:
     pair = make_pair(
-        SideState(now={"f": "b"}, packed_doc=packed({})), write("create", "b", source={"f": "B"}), g="B"
+        SideState(current={"f": "b"}, packed_doc=packed({})), write("create", "b", source={"f": "B"}), g="B"
     )
-    pair.gosuslugi.settled = {"other": 1}
+    pair.gosuslugi.baseline = {"other": 1}
     tombstone = Observation(side=E, kind="thing", ref="e7", version=4, doc=None)
     pairing.created_then_deleted(pair, E, tombstone)
     state = pair.emias
     assert (state.ref, state.version, state.presence, state.incarnation) == ("e7", 4, "gone", 1)
-    assert (state.now, state.doc, state.sent) == (None, None, None)
-    assert (state.settled, pair.gosuslugi.settled) == ({"f": "b"}, {"other": 1, "f": "B"})
+    assert (state.current, state.doc, state.sent) == (None, None, None)
+    assert (state.baseline, pair.gosuslugi.baseline) == ({"f": "b"}, {"other": 1, "f": "B"})
     assert merge(pair, kind()).writes[G].op == "delete"
     pair = make_pair(SideState(), write("create"))
-    pair.gosuslugi.settled = None
+    pair.gosuslugi.baseline = None
     pairing.created_then_deleted(pair, E, tombstone)
-    assert pair.gosuslugi.settled == {"f": "b"}
+    assert pair.gosuslugi.baseline == {"f": "b"}
 
 
 @pytest.mark.parametrize("target", [G, E])
@@ -299,7 +328,7 @@ def test_recreated_side_is_reset(target: Side) -> None:
     pair = Pair(id=1, kind="thing", gosuslugi=side("b", incarnation=4), emias=side("b", incarnation=4))
     pairing.recreate_side(pair, target)
     assert pair.side(target) == SideState(incarnation=5)
-    assert pair.side(target.other).settled is None
+    assert pair.side(target.other).baseline is None
     assert pair.side(target.other).incarnation == 4
     assert merge(pair, kind()).writes[target].op == "create"
 
@@ -316,67 +345,86 @@ def test_created_record_replaces_adopted_record(op: str | None) -> None:
         "problems": problems,
         "packed_doc": packed({"f": "a"}),
     }
-    pair = make_pair(side("a", **own_record, incarnation=2, late={"f": ["z"]}), write(op) if op else None)
-    pair.unsure, pair.refused = ["f"], "no"
-    pair.wanted = {"f": Wanted("x", [G])}
+    pair = make_pair(
+        side("a", **own_record, incarnation=2, late_values={"f": ["z"]}), write(op) if op else None
+    )
+    pair.review_fields, pair.rejection = ["f"], "no"
+    pair.pending_decisions = {"f": PendingDecision("x", [G])}
     sent = pair.emias.sent
     assert pairing.replace_adopted(pair, E, "ours") == SideState(
-        presence="here", now={"f": "a"}, **own_record
+        presence="here", current={"f": "a"}, **own_record
     )
     pending = sent if op == "create" else None
-    assert pair.emias == SideState(ref="ours", sent=pending, incarnation=2, late={"f": ["z"]})
-    assert (pair.gosuslugi.settled, pair.unsure, pair.wanted, pair.refused) == (None, [], {}, None)
+    assert pair.emias == SideState(ref="ours", sent=pending, incarnation=2, late_values={"f": ["z"]})
+    assert (pair.gosuslugi.baseline, pair.review_fields, pair.pending_decisions, pair.rejection) == (
+        None,
+        [],
+        {},
+        None,
+    )
 
 
 @pytest.mark.parametrize("owner", [Owner.PERSON, Owner.LATEST, Owner.EMIAS, Owner.GOSUSLUGI])
 def test_field_that_reappears_empty_is_matched_again(owner: Owner) -> None:
     """It is unknown who cleared the field, so its owner decides, unless the owner lost the value."""
-    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side(None, unshown=("f",)))
+    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side(None, omitted_fields=("f",)))
     for _ in range(2):
         pairing.field_visible_again(pair, kind(owner=owner), E)
-    assert (pair.gosuslugi.settled, pair.emias.settled, pair.emias.unshown) == ({}, {}, ())
-    assert pair.unsure == ([] if owner is Owner.GOSUSLUGI else ["f"])
+    assert (pair.gosuslugi.baseline, pair.emias.baseline, pair.emias.omitted_fields) == ({}, {}, ())
+    assert pair.review_fields == ([] if owner is Owner.GOSUSLUGI else ["f"])
     pair = Pair(
-        id=1, kind="thing", gosuslugi=side("a", settled=None), emias=side(None, unshown=("f",)), unsure=["f"]
+        id=1,
+        kind="thing",
+        gosuslugi=side("a", baseline=None),
+        emias=side(None, omitted_fields=("f",)),
+        review_fields=["f"],
     )
     pairing.field_visible_again(pair, kind(owner=owner), E)
-    assert pair.unsure == ["f"]
+    assert pair.review_fields == ["f"]
 
 
-@pytest.mark.parametrize("settled", [{"f": "a"}, None])
-@pytest.mark.parametrize(("ruler", "unsure"), [(None, []), (G, []), (E, ["f"])])
+@pytest.mark.parametrize("baseline", [{"f": "a"}, None])
+@pytest.mark.parametrize(("ruler", "review_fields"), [(None, []), (G, []), (E, ["f"])])
 def test_field_dropped_on_authoritative_side_requires_review(
-    ruler: Side | None, unsure: list[str], settled: dict[str, Any] | None
+    ruler: Side | None, review_fields: list[str], baseline: dict[str, Any] | None
 ) -> None:
     """On the other side the value is sent again. Here the empty value would win and clear the copy."""
     pair = Pair(
         id=1,
         kind="thing",
-        gosuslugi=side("a", settled=settled),
-        emias=side(None, unshown=("f",), unkept=("f",)),
+        gosuslugi=side("a", baseline=baseline),
+        emias=side(None, omitted_fields=("f",), dropped_fields=("f",)),
     )
     pairing.field_visible_again(pair, kind(source=ruler), E)
-    assert (pair.unsure, pair.emias.unkept) == (unsure, ())
-    assert not pair.gosuslugi.settled
+    assert (pair.review_fields, pair.emias.dropped_fields) == (review_fields, ())
+    assert not pair.gosuslugi.baseline
 
 
-@pytest.mark.parametrize(("now", "remaining"), [({"f": "x"}, ()), ({}, ()), (None, ("f",))])
+@pytest.mark.parametrize(("current", "remaining"), [({"f": "x"}, ()), ({}, ()), (None, ("f",))])
 def test_field_that_reappears_with_value_retains_baseline(
-    now: dict[str, Any] | None, remaining: tuple[str, ...]
+    current: dict[str, Any] | None, remaining: tuple[str, ...]
 ) -> None:
     """A user may have changed the field in the meantime. The field stays held while the record is unread."""
-    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("?", now=now, unshown=("f",)))
+    pair = Pair(
+        id=1, kind="thing", gosuslugi=side("a"), emias=side("?", current=current, omitted_fields=("f",))
+    )
     pairing.field_visible_again(pair, kind(), E)
-    assert (pair.emias.unshown, pair.emias.settled, pair.unsure) == (remaining, {"f": "a"}, [])
+    assert (pair.emias.omitted_fields, pair.emias.baseline, pair.review_fields) == (remaining, {"f": "a"}, [])
 
 
 def test_own_delete_clears_side() -> None:
-    pair = make_pair(side("a", now={"f": "a"}), write("delete", fields={}, source={}))
-    pair.gosuslugi = SideState(ref="g", version=3, presence="gone", settled={"f": "a"})
+    pair = make_pair(side("a", current={"f": "a"}), write("delete", fields={}, source={}))
+    pair.gosuslugi = SideState(ref="g", version=3, presence="gone", baseline={"f": "a"})
     pairing.confirm_delete(pair, E, 7)
     state = pair.emias
-    assert (state.presence, state.now, state.doc, state.sent, state.version) == ("gone", None, None, None, 7)
-    assert merge(pair, kind()).over
+    assert (state.presence, state.current, state.doc, state.sent, state.version) == (
+        "gone",
+        None,
+        None,
+        None,
+        7,
+    )
+    assert merge(pair, kind()).finished
 
 
 # ---------------------------------------------------------------- pending writes and decisions
@@ -391,7 +439,7 @@ def test_pending_write_stores_data_needed_to_resolve_it() -> None:
         {"f": "b"},
         *defaults.values(),
     )
-    pair.gosuslugi.now = pair.emias.now = None
+    pair.gosuslugi.current = pair.emias.current = None
     assert pairing.record_pending_write(pair, E, op="put", fields={"f": "z"}, **defaults).before == {
         "f": None
     }
@@ -400,44 +448,46 @@ def test_pending_write_stores_data_needed_to_resolve_it() -> None:
 
 
 def test_decision_targets_only_existing_sides_that_differ() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=side("x", settled=None), emias=SideState(), unsure=["other"])
+    pair = Pair(
+        id=1, kind="thing", gosuslugi=side("x", baseline=None), emias=SideState(), review_fields=["other"]
+    )
     decisions.decide(pair, "f", "z")
-    assert pair.wanted == {"f": Wanted("z", [G])}
-    assert (pair.gosuslugi.settled, pair.emias.settled, pair.unsure) == ({"f": "x"}, None, ["other"])
-    pair.wanted = {}
+    assert pair.pending_decisions == {"f": PendingDecision("z", [G])}
+    assert (pair.gosuslugi.baseline, pair.emias.baseline, pair.review_fields) == ({"f": "x"}, None, ["other"])
+    pair.pending_decisions = {}
     decisions.decide(pair, "f", "x")
-    assert pair.wanted == {}
+    assert pair.pending_decisions == {}
 
 
 def test_decision_ends_after_last_delivery() -> None:
-    pair = Pair(id=1, kind="thing", wanted={"f": Wanted("z", [G, E])})
+    pair = Pair(id=1, kind="thing", pending_decisions={"f": PendingDecision("z", [G, E])})
     pairing.mark_decision_delivered(pair, "g", G)
     pairing.mark_decision_delivered(pair, "f", G)
     pairing.mark_decision_delivered(pair, "f", G)
-    assert pair.wanted == {"f": Wanted("z", [E])}
+    assert pair.pending_decisions == {"f": PendingDecision("z", [E])}
     pairing.mark_decision_delivered(pair, "f", E)
-    assert pair.wanted == {}
+    assert pair.pending_decisions == {}
 
 
 def test_written_back_rejection_is_not_a_change() -> None:
-    pair = Pair(id=1, kind="thing", gosuslugi=side("booked", settled=None))
+    pair = Pair(id=1, kind="thing", gosuslugi=side("booked", baseline=None))
     decisions.write_back(pair, G, {"f": "rejected"})
-    assert pair.gosuslugi.settled == {"f": "booked"}
-    assert pair.wanted == {"f": Wanted("rejected", [G])}
+    assert pair.gosuslugi.baseline == {"f": "booked"}
+    assert pair.pending_decisions == {"f": PendingDecision("rejected", [G])}
 
 
 # ---------------------------------------------------------------- versions
 def test_new_version_updates_all_attributes() -> None:
-    pair = Pair(id=1, kind="thing", emias=side("a", origin="mark", problems=()), refused="no")
+    pair = Pair(id=1, kind="thing", emias=side("a", origin="mark", problems=()), rejection="no")
     observation, reading = response(version=3, value="n", stamp=7.0)
     assert pairing.apply_version(pair, kind(), observation, reading)
     state = pair.emias
-    assert (state.version, state.presence, state.now, state.doc) == (3, "here", {"f": "n"}, {"f": "n"})
+    assert (state.version, state.presence, state.current, state.doc) == (3, "here", {"f": "n"}, {"f": "n"})
     assert state.stamp == 7.0
-    assert (state.origin, pair.refused) == ("mark", None)
+    assert (state.origin, pair.rejection) == ("mark", None)
     # a body that must not be stored
     assert pairing.apply_version(pair, kind(), response(version=4, origin="new")[0], None)
-    assert (state.origin, state.doc, state.now, state.presence) == ("new", None, None, "here")
+    assert (state.origin, state.doc, state.current, state.presence) == ("new", None, None, "here")
     assert pairing.apply_version(pair, kind(), *response(version=3)) is False
 
 
@@ -449,17 +499,17 @@ def test_only_existing_record_can_become_valid() -> None:
 
 
 def test_decision_ends_when_its_value_is_observed() -> None:
-    pair = make_pair(side("b"), write("put"), wanted={"f": Wanted("b", [E])})
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=True, ended=False)
-    assert pair.wanted == {}
+    pair = make_pair(side("b"), write("put"), pending_decisions={"f": PendingDecision("b", [E])})
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=True, deadline_passed=False)
+    assert pair.pending_decisions == {}
 
 
 def test_equal_version_only_resolves_pending_write() -> None:
     pair = make_pair(side("b"), write("put"))
-    pair.refused = "no"
+    pair.rejection = "no"
     observation, reading = response(version=2, value="other")
     assert pairing.apply_version(pair, kind(), observation, reading) is False
-    assert (pair.emias.now, pair.emias.sent, pair.refused) == ({"f": "b"}, None, "no")
+    assert (pair.emias.current, pair.emias.sent, pair.rejection) == ({"f": "b"}, None, "no")
     pair = make_pair(SideState(ref="r", version=2, presence="gone"), None)
     assert not pairing.apply_version(pair, kind(), observation, reading)
     assert pair.emias.presence == "gone"
@@ -473,16 +523,22 @@ def test_read_back_resolves_write_only_after_request_ends() -> None:
         (True, True, True),
     ):
         pair = make_pair(side("a", version=1), write("put"))
-        pairing.apply_version(pair, kind(), *response(version=1, value="a"), flying=in_flight, ended=ended)
+        pairing.apply_version(
+            pair, kind(), *response(version=1, value="a"), in_flight=in_flight, deadline_passed=ended
+        )
         assert (pair.emias.sent is None) is resolved
         newer = make_pair(side("a", version=0), write("put"))
-        pairing.apply_version(newer, kind(), *response(version=1, value="a"), flying=in_flight, ended=ended)
+        pairing.apply_version(
+            newer, kind(), *response(version=1, value="a"), in_flight=in_flight, deadline_passed=ended
+        )
         assert (newer.emias.sent is None) is resolved
 
 
 def test_record_from_earlier_create_attempt_is_updated() -> None:
     """An abandoned attempt was applied after all, and the source has changed since it was sent."""
-    pair = make_pair(side("old", settled=None, origin="mark", late={"f": ["old"]}), write("create", "b"))
-    pairing.resolve_unconfirmed_write(pair, kind(), E, flying=False, ended=True)
-    assert ((pair.emias.settled or {})["f"], (pair.gosuslugi.settled or {})["f"]) == ("old", "old")
+    pair = make_pair(
+        side("old", baseline=None, origin="mark", late_values={"f": ["old"]}), write("create", "b")
+    )
+    pairing.resolve_unconfirmed_write(pair, kind(), E, in_flight=False, deadline_passed=True)
+    assert ((pair.emias.baseline or {})["f"], (pair.gosuslugi.baseline or {})["f"]) == ("old", "old")
     assert merge(pair, kind()).writes[E].fields == {"f": "b"}

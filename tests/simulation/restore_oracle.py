@@ -30,6 +30,7 @@ class RestoreLog(EffectLog):
     deleted_copies: set[str] = field(default_factory=set)
     revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
     lookalikes: set[str] = field(default_factory=set)  # visits of one patient that cannot be told apart
+    renumbered: set[str] = field(default_factory=set)  # the same for results, which must still converge
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
     _labels_by_id: dict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
     _labels_by_key: dict[Any, set[str]] = field(default_factory=lambda: defaultdict(set))
@@ -43,8 +44,8 @@ class RestoreLog(EffectLog):
         label, patient = doc[LABEL[collection][side]], patient_of(side, collection, doc)
         where = f"{effect.op} of {collection} {effect.ref} at {side}"
         self.owners.setdefault(label, patient)
+        self._track_reused_id(effect, label)
         if collection == "visits":
-            self._track_reused_id(effect, label)
             self._labels_by_key[slot_of(side, doc)].add(label)
             self._exempt_shared_keys()
         if effect.by != "medmost":
@@ -55,7 +56,7 @@ class RestoreLog(EffectLog):
         previous = effect.before or doc
         labels = {label, previous[LABEL[collection][side]]}
         patients = {patient, self.owners[label], patient_of(side, collection, previous)}
-        if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes):
+        if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes | self.renumbered):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
         if not self._consented(patient, effect.requested_at):
             self.problems.append(f"no-consent: {where} without an active link")
@@ -70,15 +71,15 @@ class RestoreLog(EffectLog):
                 self.problems.append(f"idempotency: {where} reuses the pair ID of another record")
 
     def _track_reused_id(self, effect: Effect, label: str) -> None:
-        """Exempt a visit that a user edited under the ID of the same patient's lost visit.
+        """Exempt a record that a user edited under the ID of the same patient's lost record.
 
-        Once it has left its first version, nothing distinguishes it from the lost visit after a move.
+        Once it has left its first version, nothing distinguishes it from a moved visit or a reissued result.
         """
         labels = self._labels_by_id[effect.side, effect.ref]
         labels.add(label)
         same_patient = {other for other in labels if self.owners[other] == self.owners[label]}
         if effect.by != "medmost" and effect.op == "put" and len(same_patient) > 1:
-            self.lookalikes |= same_patient
+            (self.lookalikes if effect.collection == "visits" else self.renumbered).update(same_patient)
 
     def _exempt_shared_keys(self) -> None:
         """Exempt a patient's visits that have had the same time if a rollback destroyed the pair of one.

@@ -17,11 +17,12 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.store.history import journal
 from medmost.store.history.journal import JournalPosition
 from medmost.store.records import deliveries, wakeups
+from medmost.sync.engine.housekeeping import ClockMonitor
 from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import record_finding
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 PART = 10
 PHONE = SchemaChange(what="lost", risk="breaking", field="phone", at="phone")
@@ -33,7 +34,7 @@ def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(journal, "ENTRIES", 3)
 
 
-async def held_while_all_change(env: MemoryEnv) -> list[str]:
+async def held_while_all_change(env: MemoryEnv, before_changes=None) -> list[str]:
     """Change each policy in turn while the EMIAS phone field is held, and return the refs."""
     refs = await create_policies(env)
 
@@ -43,6 +44,8 @@ async def held_while_all_change(env: MemoryEnv) -> list[str]:
         work.commit()
 
     await env.database.write(hold)
+    if before_changes is not None:
+        await before_changes()
     with altered_responses(env.emias, lambda doc: doc.pop("phone", None)):
         for ref in refs:
             env.emias.edit("policy", ref, phone="+79990000001", validFrom="2016-04-01")
@@ -77,6 +80,33 @@ async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch:
         await env.synchronize()
         assert {partner(env, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
         assert await env.states("policy") == {"level": COUNT}
+
+
+@pytest.mark.parametrize("changed_first", [True, False])
+async def test_release_includes_every_change_if_the_clock_is_set_back(tmp_path: Path, changed_first) -> None:
+    clock = ManualClock()
+    async with memory_env(tmp_path, clock=clock) as env:
+        monitor = ClockMonitor(
+            env.context, env.database, env.engine.leaders.leader_for("clock"), lambda _: None
+        )
+
+        async def set_clock_back() -> None:
+            await monitor.check()
+            clock.at -= 3 * 3600
+            await monitor.check()
+
+        refs = await held_while_all_change(env, None if changed_first else set_clock_back)
+        if changed_first:
+            await set_clock_back()
+        clock.at += 1
+        await end_holds(env)
+        for _ in range(COUNT):  # each batch writes a later entry, which must not prolong the release
+            clock.at += 1
+            await env.database.write(lambda tx: held_releases.process_next_batch(tx, env.context))
+        assert await pending_tasks(env) == 0
+        await env.synchronize()
+        await env.synchronize()
+        assert {partner(env, ref)["Телефон"] for ref in refs} == {"+7(999)0000001"}
 
 
 async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:

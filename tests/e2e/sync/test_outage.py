@@ -54,7 +54,7 @@ class Outage:
 
     def __str__(self) -> str:
         return (
-            f"{self.failed_system} down for {OUTAGE_SECONDS:g} s, {self.user_actions} user actions in the other system: "
+            f"{self.failed_system} down for {OUTAGE_SECONDS:g} s with {self.user_actions} user actions: "
             f"in sync after {self.sync_seconds:.1f} s"
         )
 

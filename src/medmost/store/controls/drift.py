@@ -94,6 +94,12 @@ def end(tx: Transaction, ids: Iterable[int], by: str, at: float) -> None:
     tx.executemany("UPDATE drift SET ended_at = ?, ended_by = ? WHERE id = ?", [(at, by, id_) for id_ in ids])
 
 
+def clock_set_back(tx: Transaction, now: float) -> None:
+    """Move the start of each active hold back to `now`, so that its period includes the coming entries."""
+    query = "UPDATE drift SET found_at = ? WHERE ended_at IS NULL AND risk = 'breaking' AND found_at > ?"
+    tx.execute(query, (now, now))
+
+
 def ended_by_mapping(tx: Transaction, kind: str, since: float) -> set[tuple[str, str]]:
     """Return the (system, field) of each hold that a new mapping version ended after `since`."""
     query = (

@@ -56,6 +56,11 @@ def last_at(tx: Transaction, writer: str) -> float | None:
     return None if row is None else float(row[0])
 
 
+def latest_time(tx: Transaction) -> float:
+    """Return the highest Unix time in any entry. It is in the future if the clock has been set back."""
+    return float(tx.execute("SELECT MAX(at) FROM journal").fetchone()[0] or 0.0)
+
+
 CLI_UID: ContextVar[int | None] = ContextVar("cli_uid", default=None)
 """The operating system user ID behind the current command. It is None outside the command line."""
 
@@ -109,9 +114,11 @@ class JournalPosition(NamedTuple):
 
 
 def pairs_after(
-    tx: Transaction, position: JournalPosition, until: float, limit: int
+    tx: Transaction, position: JournalPosition, until: float, limit: int, skipped_action: str | None = None
 ) -> tuple[set[int], JournalPosition | None]:
     """Return the pairs that were changed by the entries after `position`, up to the time `until`.
+
+    Entries of `skipped_action` are ignored.
 
     Returns:
         At most `limit` pair IDs, and the position to resume from, or None if there are no more entries.
@@ -125,7 +132,9 @@ def pairs_after(
         params = (position.at, until, position.at, position.writer, position.writer, position.seq, ENTRIES)
         entries = tx.execute(query, params).fetchall()
         for at, writer, seq, entry in entries:
-            entry_pairs = sorted(map(int, orjson.loads(entry).get("pairs", ())))[position.done :]
+            decoded = orjson.loads(entry)
+            changed = () if decoded.get("act") == skipped_action else decoded.get("pairs", ())
+            entry_pairs = sorted(map(int, changed))[position.done :]
             remaining = limit - len(pair_ids)
             pair_ids.update(entry_pairs[:remaining])
             if len(entry_pairs) > remaining:

@@ -73,6 +73,8 @@ def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[DetectedConflict
             continue
         if conflict.state == "open":
             void(tx, [(conflict.pair, conflict.field)], at)
+        elif _is_recorded(tx, cipher, conflict):  # the write that replaces the value is being retried
+            continue
         plaintext = orjson.dumps([conflict.gosuslugi, conflict.emias])
         body = cipher.encrypt("conflict", f"{conflict.pair}.{conflict.field}", conflict.patient, plaintext)
         decided_at = at if conflict.state != "open" else None
@@ -91,6 +93,16 @@ def record(tx: Transaction, cipher: Cipher, conflicts: Iterable[DetectedConflict
             decided_by=conflict.decided_by,
             patient_index=conflict.patient,
         )
+
+
+def _is_recorded(tx: Transaction, cipher: Cipher, conflict: DetectedConflict) -> bool:
+    """Return whether the same decision about the same versions and values is already stored."""
+    query = "SELECT id FROM conflict WHERE pair = ? AND field = ? AND g_version = ? AND e_version = ?"
+    rows = tx.execute(query, (conflict.pair, conflict.field, conflict.g_version, conflict.e_version))
+    return any(
+        (stored.state, stored.gosuslugi, stored.emias) == (conflict.state, conflict.gosuslugi, conflict.emias)
+        for stored in by_ids(tx, cipher, [row[0] for row in rows])
+    )
 
 
 def _refresh_if_unchanged(tx: Transaction, cipher: Cipher, conflict: DetectedConflict) -> bool:

@@ -10,6 +10,7 @@ import structlog
 
 from medmost.store import retention
 from medmost.store.channels import bookings, policy_checks
+from medmost.store.controls import drift
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.leader import Leader, Leadership
@@ -132,6 +133,7 @@ class ClockMonitor:
         deliveries.clock_set_back(tx, self._offset_seconds, now, self._context.lease)
         bookings.clock_set_back(tx, self._offset_seconds, now)
         policy_checks.clock_set_back(tx, self._offset_seconds, now)
+        drift.clock_set_back(tx, now)
         if detected:
             entry = {"act": "clock.back", "seconds": round(self._offset_seconds)}
             journal.append(tx, self._context.writer, now, entry, [])

@@ -23,6 +23,7 @@ from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 TASKS_SETTING = "drift.let_go"
+ACTION = "drift.end"
 BATCH_SIZE = 500
 """Number of pairs per transaction. A batch blocks other writers for under a second on a busy machine."""
 
@@ -51,7 +52,9 @@ def start_release(work: UnitOfWork, side: Side, kind: str, field: str, since: fl
 
     `since` is the earliest time at which records may have arrived without the field.
     """
-    if remaining := _process_batch(work, Task(side, kind, field, JournalPosition(since), work.now)):
+    # If the clock was set back during the hold, earlier entries have later times.
+    until = work.now if since == work.now else max(work.now, journal.latest_time(work.tx))
+    if remaining := _process_batch(work, Task(side, kind, field, JournalPosition(since), until)):
         _save_tasks(work.tx, [*tasks(work.tx), remaining])
     _finish(work, side, kind)
 
@@ -62,7 +65,7 @@ def process_next_batch(tx: Transaction, context: Context) -> bool:
     if not pending:
         return False
     task, *others = pending
-    work = UnitOfWork(tx, context, "drift.end")
+    work = UnitOfWork(tx, context, ACTION)
     remaining = _process_batch(work, task)
     _save_tasks(tx, [remaining, *others] if remaining else others)
     _finish(work, task.side, task.kind)
@@ -90,7 +93,8 @@ def _process_batch(work: UnitOfWork, task: Task) -> Task | None:
     """
     if task.kind not in work.context.mappings:
         return None
-    pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, BATCH_SIZE)
+    # Skip the entries of earlier batches, which are in the range if `until` is in the future.
+    pair_ids, position = journal.pairs_after(work.tx, task.after, task.until, BATCH_SIZE, ACTION)
     query = "SELECT id FROM pair WHERE kind = ? AND state != 'closed' AND id IN (?…)"
     ids = [row[0] for row in query_in(work.tx, query, (task.kind,), sorted(pair_ids))]
     work.load(ids)

@@ -485,11 +485,13 @@ def _patient_check(context: Context, row: PairRow, side: Side) -> Callable[[Doc]
 
 
 def _record_decisions(work: UnitOfWork, row: PairRow, merged: MergeResult, side: Side) -> None:
-    """Record each conflict resolved by field ownership, with the losing value, when the winner is sent."""
-    pair = row.pair
-    sent_fields = merged.writes[side].fields
+    """Record each conflict resolved by field ownership, with the losing value, when that value is replaced.
+
+    A copy that is deleted in order to create it again loses its values in the same way.
+    """
+    pair, planned = row.pair, merged.writes[side]
     for decision in merged.decided:
-        if decision.field in sent_fields:
+        if planned.op == "delete" or decision.field in planned.fields:
             winning_value = (pair.side(decision.winner).current or {}).get(decision.field)
             gosuslugi_value, emias_value = (
                 (winning_value, decision.losing_value)

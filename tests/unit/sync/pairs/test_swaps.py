@@ -160,6 +160,33 @@ async def test_cancellation_reversed_by_clinic_is_a_conflict(env: MemoryEnv, tak
     assert await env.states("visit") == {"level": 1}
 
 
+@pytest.mark.parametrize("update_rejected", ["after the conflict", "before the conflict"])
+async def test_value_that_a_recreated_copy_loses_is_recorded_once(env: MemoryEnv, update_rejected) -> None:
+    ref = env.emias.put("visit", visit(E, ANNA, 9, "cancelled"))
+    await run(env, 2)
+    env.emias.put("visit", visit(E, ANNA, 9), ref)
+    await run(env, 2)
+    await resolve(env, take="emias")
+    (copy,) = env.gosuslugi.refs("visit")
+    env.gosuslugi.edit("visit", copy, Кабинет="1")
+    env.emias.edit("visit", ref, roomNumber="2")
+    await env.engine.poll_once()
+
+    def mark_rejected(tx) -> None:
+        work = UnitOfWork(tx, env.context, "test")
+        row = work.rows[work.alias("visit", E, ref)[0]]
+        row.pair.gosuslugi.must_recreate = True
+        work.dirty.add(row.pair.id)
+        work.commit()
+
+    if update_rejected == "before the conflict":
+        await env.database.write(mark_rejected)
+    await run(env, 4)
+    assert [write.op for write in env.gosuslugi.written("visit")] == ["create", "delete", "create"]
+    decided = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher, "decided"))
+    assert [(found.field, found.gosuslugi, found.emias) for found in decided] == [("room", "1", "2")]
+
+
 @pytest.mark.parametrize("status", ["cancelled", "fulfilled", "booked"])
 async def test_visit_after_rejected_visit_is_separate(env: MemoryEnv, status: str) -> None:
     env.emias.reject_writes("visit", "SIM_SLOT_TAKEN", times=1)

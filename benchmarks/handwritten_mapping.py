@@ -1,9 +1,9 @@
 """Alternative implementations of the built-in policy mapping: optimized plain Python, and glom.
 
 Both plain Python readers return the same fields and problems as the compiled mapping (see
-tests/unit/mapping/test_mapping_by_hand.py). They are meant to be as fast as plain Python allows, and use the
-same optimizations as the compiled mapping: dictionary lookups for fields with few values, inline checks for
-all others, one `try` block for the entire record, and a slow path only for unusual records.
+tests/unit/mapping/test_mapping_handwritten.py). They are meant to be as fast as plain Python allows, and use
+the same optimizations as the compiled mapping: dictionary lookups for fields with few values, inline checks
+for all others, one `try` block for the entire record, and a slow path only for unusual records.
 """
 
 from __future__ import annotations

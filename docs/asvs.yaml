@@ -114,7 +114,7 @@ V1.5.2:
   en: Input is deserialized only to known data types, never to arbitrary objects.
   tests:
     - unit/project/test_safe_code.py::test_no_unsafe_deserializer_is_used
-    - e2e/security/test_too_deep.py::test_deeply_nested_json_is_rejected
+    - e2e/security/test_deep_nesting.py::test_deeply_nested_json_is_rejected
 
 # ---------------------------------------------------------------- V2 validation and business logic
 V2.1.1:
@@ -145,7 +145,7 @@ V2.3.1:
   en: Steps cannot be skipped, and users cannot approve their own proposals.
   tests:
     - e2e/links/test_citizen.py::test_forged_forms_and_anonymous_requests_are_rejected
-    - e2e/security/test_who_may.py::test_user_cannot_approve_own_proposal
+    - e2e/security/test_route_authorization.py::test_user_cannot_approve_own_proposal
     - e2e/rollout/test_gate.py::test_stages_progress_from_double_entry_to_full
 V2.3.2:
   ru: Лимиты действуют во всех процессах. Недопустимые значения лимитов отклоняются.
@@ -174,7 +174,7 @@ V2.4.1:
   tests:
     - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
     - e2e/links/test_citizen.py::test_policy_of_another_person_is_rejected_without_details
-    - e2e/security/test_unusual_reading.py::test_exceeding_view_limit_requires_reason
+    - e2e/security/test_view_limits.py::test_exceeding_view_limit_requires_reason
 
 # ---------------------------------------------------------------- V3 web frontend
 V3.2.1 V3.4.3 V3.4.4 V3.4.5 V3.4.6:
@@ -202,7 +202,7 @@ V3.5.1 V3.5.2:
   en: Every action requires a CSRF token or an API token in a header.
   tests:
     - e2e/security/test_console_sign_in.py::test_cross_site_request_is_rejected
-    - e2e/security/test_who_may.py::test_role_access_matches_matrix
+    - e2e/security/test_route_authorization.py::test_role_access_matches_matrix
 V3.5.3:
   ru: Запросы GET не изменяют данные.
   en: GET requests do not change data.
@@ -334,7 +334,7 @@ V6.3.1:
   en: Sign-in attempts are limited by user name and IP address.
   tests:
     - e2e/security/test_console_sign_in.py::test_repeated_failures_lock_sign_in_temporarily
-    - unit/auth/test_guessing.py::test_unknown_addresses_are_throttled_during_distributed_guessing
+    - unit/auth/test_password_guessing.py::test_unknown_addresses_are_throttled_during_distributed_guessing
 V6.3.2:
   ru: В новой базе данных нет учётных записей.
   en: A new database has no accounts.
@@ -353,7 +353,7 @@ V6.3.4:
   en: OpenID users cannot bypass the provider with a password. The access matrix covers every route.
   tests:
     - e2e/security/test_openid.py::test_openid_user_password_and_role_cannot_be_set_locally
-    - e2e/security/test_who_may.py::test_access_matrix_covers_every_route_and_role
+    - e2e/security/test_route_authorization.py::test_access_matrix_covers_every_route_and_role
 V6.4.1 V6.4.2:
   ru: medmost не выдаёт пароли. Подсказок и секретных вопросов нет.
   en: medmost does not generate passwords and has no password hints or security questions.
@@ -425,8 +425,8 @@ V7.2.1 V8.2.1 V8.3.1:
   ru: При каждом запросе сервер проверяет право, заданное для маршрута.
   en: The server checks the route's required permission on every request.
   tests:
-    - e2e/security/test_who_may.py::test_role_access_matches_matrix
-    - e2e/security/test_who_may.py::test_access_matrix_covers_every_route_and_role
+    - e2e/security/test_route_authorization.py::test_role_access_matches_matrix
+    - e2e/security/test_route_authorization.py::test_access_matrix_covers_every_route_and_role
 V7.2.2 V7.2.3 V11.5.1:
   ru: Токены сеансов содержат не менее 128 бит от системного генератора случайных чисел.
   en: Session tokens have at least 128 bits from the operating system's random generator.
@@ -492,9 +492,9 @@ V8.2.2:
     Clerks can access only their organization's records, citizens only their policies, and a session only
     itself.
   tests:
-    - e2e/security/test_who_may.py::test_clerk_accesses_only_own_organization
+    - e2e/security/test_route_authorization.py::test_clerk_accesses_only_own_organization
     - e2e/links/test_citizen.py::test_citizen_cannot_access_another_citizens_policy
-    - e2e/security/test_who_may.py::test_session_routes_affect_only_own_session
+    - e2e/security/test_route_authorization.py::test_session_routes_affect_only_own_session
 V8.2.3 V15.3.1:
   ru: Значения полей получают только роли, которым они нужны.
   en: Field values are returned only to roles that need them.
@@ -620,7 +620,7 @@ V12.3.2 V12.3.4:
   en: Server certificates are always validated. You can configure your own certificate authority.
   tests:
     - unit/project/test_safe_code.py::test_certificate_verification_is_never_disabled
-    - contract/test_ways_to_systems.py::test_unknown_issuer_is_reported_and_can_be_trusted
+    - contract/test_connections.py::test_unknown_issuer_is_reported_and_can_be_trusted
     - contract/test_secure.py::test_broker_with_untrusted_certificate_is_rejected
 V12.3.3:
   ru: Рабочие процессы отдают `/metrics` по HTTP. Ограничьте доступ закрытой сетью.
@@ -680,7 +680,7 @@ V13.4.5:
   ru: Без входа доступны только маршруты, отмеченные в матрице доступа как открытые.
   en: Only routes that the access matrix defines as public are available without signing in.
   tests:
-    - e2e/security/test_who_may.py::test_role_access_matches_matrix
+    - e2e/security/test_route_authorization.py::test_role_access_matches_matrix
 
 # ---------------------------------------------------------------- V14 data protection
 V14.1.1 V14.1.2:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from contract.test_list_habits import RECORDS, Lister, connected
+from contract.test_pagination_styles import RECORDS, Lister, connected
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.record_headers import headers_only_for

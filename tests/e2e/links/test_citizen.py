@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import pytest
 import pytest_asyncio
 
-from e2e.security.test_who_may import lines
+from e2e.security.test_route_authorization import lines
 from support.e2e.acting import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
 from support.e2e.page import Browser, browser
 from support.e2e.processes import Body, Running, Systems, medmost, run_operation, simulator_process, until

@@ -16,7 +16,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from e2e.security.test_console_sign_in import BusyBackend, SignInEnv, opened
-from e2e.security.test_who_may import TABLE, address
+from e2e.security.test_route_authorization import TABLE, address
 from medmost.auth.roles import Role
 from medmost.store.schema import upgrade
 from medmost.web.rendering import STATIC

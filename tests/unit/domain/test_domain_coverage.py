@@ -13,10 +13,10 @@ import pytest
 from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
-words merge pairing unconfirmed_writes identity guard history values pacing traffic schedule evidence rollout
-double_entry places reassigned_pairs kinds typed paths mapping_picked stages policy_checks
-waiting plain_slips taking_back contact_addresses restore_rules consent_rules xml_text record_bounds
-error_messages
+domain_texts merge pairing unconfirmed_writes identity guard history values rate_limits traffic schedule
+evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths stages
+policy_checks waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
+record_bounds error_messages
 """.split()
 NEEDS_APP = "planned_work or one_of_many or registry_does_not_affect or work_on_postgresql"
 """Tests in these files that start the whole application, which the domain does not need."""

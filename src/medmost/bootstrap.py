@@ -427,9 +427,8 @@ def _verify_keys(
     is_new = settings.check_key(tx, cipher)
     if is_new:
         pairs.start_epoch(tx, now)
-        rollback.start_generation(
-            tx, now, newest_generation(files)
-        )  # the files belong to an earlier database
+        # The files belong to an earlier database.
+        rollback.start_generation(tx, now, newest_generation(files))
     erasure.verify_patient_keys(tx, cipher, patient_key_path, make=create_patient_keys, fresh=is_new)
     key_ring.finish_rotation(tx, cipher)
 

@@ -77,10 +77,8 @@ class FhirData:
         print_localized(_("Loaded {count} FHIR resources").format(count=count))
 
     async def _put(self, session: aiohttp.ClientSession, url: str, resource: Doc) -> None:
-        key, headers = (
-            f"{resource['resourceType']}/{resource['id']}",
-            {"Content-Type": "application/fhir+json"},
-        )
+        key = f"{resource['resourceType']}/{resource['id']}"
+        headers = {"Content-Type": "application/fhir+json"}
         try:
             async with session.put(f"{url}/{key}", json=resource, headers=headers) as response:
                 if not response.ok:

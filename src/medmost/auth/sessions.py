@@ -123,10 +123,8 @@ class Auth:
                     "contact an administrator"
                 ),
             )
-        name, now = (
-            await self._database.write(lambda tx: self._sync_provider_account(tx, provider_user)),
-            self._now(),
-        )
+        name = await self._database.write(lambda tx: self._sync_provider_account(tx, provider_user))
+        now = self._now()
         if name is None:
             raise Refused(
                 "MM-OPENID-ROLE",

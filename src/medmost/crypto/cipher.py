@@ -197,11 +197,9 @@ class Cipher:
     def with_keys(self, keys: DataKeys) -> Cipher:
         """Return a copy of this cipher that uses `keys`."""
         other = Cipher(keys.root, self.nonce)
-        other.master_key, other.patient_key_file, other.erased = (
-            self.master_key,
-            self.patient_key_file,
-            self.erased,
-        )
+        other.master_key = self.master_key
+        other.patient_key_file = self.patient_key_file
+        other.erased = self.erased
         other.use_keys(keys, self.version)
         return other
 

@@ -282,10 +282,8 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
         return
     g_changed, e_changed = changed(gosuslugi, name), changed(emias, name)
     if g_changed and e_changed:
-        g_late, e_late = (
-            g_value in gosuslugi.late_values.get(name, ()),
-            e_value in emias.late_values.get(name, ()),
-        )
+        g_late = g_value in gosuslugi.late_values.get(name, ())
+        e_late = e_value in emias.late_values.get(name, ())
         # A delayed write by medmost does not count as a change. If both sides have such a value, both count
         # as changed, because they would otherwise never converge.
         if g_late != e_late:

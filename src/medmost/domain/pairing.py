@@ -306,12 +306,10 @@ def apply_write_response(
         return
     if response.version > state.version:
         state.version, state.presence = response.version, Presence.HERE
-        state.doc, state.current, state.stamp, state.problems = (
-            response.doc,
-            reading.fields,
-            response.stamp,
-            (),
-        )
+        state.doc = response.doc
+        state.current = reading.fields
+        state.stamp = response.stamp
+        state.problems = ()
         state.origin, state.skew_ms = response.origin or state.origin, response.skew_ms
         state.must_recreate = False
     # Some systems accept an update but retain the values that it omits. An operator must know about those.
@@ -394,13 +392,11 @@ def confirm_delete(pair: Pair, target: Side, version: int) -> None:
     (rule: own-delete-is-nobodys).
     """
     state = pair.side(target)
-    state.presence, state.current, state.doc, state.sent, state.version = (
-        Presence.GONE,
-        None,
-        None,
-        None,
-        version,
-    )
+    state.presence = Presence.GONE
+    state.current = None
+    state.doc = None
+    state.sent = None
+    state.version = version
     if pair.side(target.other).presence == Presence.HERE:
         recreate_side(pair, target)
 

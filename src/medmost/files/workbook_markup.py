@@ -199,9 +199,8 @@ class _SheetScanner(_Scanner):
         self.markup = SheetMarkup()
         self._row = self._column = 0
         self._type = ""
-        self._value: str | None = (
-            None  # the text of an error or the index of a shared string, while it is read
-        )
+        # The text of an error or the index of a shared string, while it is read.
+        self._value: str | None = None
 
     def start(self, tag: str, attributes: Attributes) -> None:
         name = _local(tag)

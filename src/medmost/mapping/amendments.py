@@ -93,10 +93,8 @@ def _apply_to_field(field: Rule, amendment: Amendment) -> Rule:
 def _with_code(field: Rule, amendment: Amendment) -> Rule:
     if not field.codes:
         raise _amendment_error(_("the field {field} has no dictionary").format(field=amendment.field))
-    current_code, target_code = (
-        code_of(field, amendment.side, amendment.value),
-        code_of(field, amendment.side.other, amendment.means),
-    )
+    current_code = code_of(field, amendment.side, amendment.value)
+    target_code = code_of(field, amendment.side.other, amendment.means)
     if current_code is not None and current_code != target_code:
         raise _amendment_error(
             _('"{amendment}" already has a different meaning').format(amendment=amendment.value)

@@ -225,12 +225,10 @@ class KafkaBatch:
         first_offsets: dict[TopicPartition, int],
         next_offsets: dict[TopicPartition, int],
     ) -> None:
-        self.refs, self._consumer, self._first_offsets, self._next_offsets = (
-            refs,
-            consumer,
-            first_offsets,
-            next_offsets,
-        )
+        self.refs = refs
+        self._consumer = consumer
+        self._first_offsets = first_offsets
+        self._next_offsets = next_offsets
 
     async def ack(self) -> None:
         """Commit the offsets of the partitions that are still assigned to this consumer.

@@ -114,10 +114,8 @@ def _portal_routes(state: SystemState, credentials: Credentials) -> list[Route]:
         3600,
         state.clock,
     )
-    sessions, booking = (
-        PortalSessions(tokens, lambda: state.population, state.clock, state.play),
-        BookingService(state.system, state.played),
-    )
+    sessions = PortalSessions(tokens, lambda: state.population, state.clock, state.play)
+    booking = BookingService(state.system, state.played)
     cards = Cards(state.system, sessions)
     return [
         *sessions.routes(),
@@ -130,10 +128,8 @@ def _portal_routes(state: SystemState, credentials: Credentials) -> list[Route]:
 
 def _preregistered_points(credentials: Credentials) -> list[Point]:
     """Return the client that the generated configuration uses, and a client without exchange access."""
-    organization, foreign_plain = (
-        Organization("Стенд медмост", OGRN, "7707083893", ""),
-        secrets.token_urlsafe(24),
-    )
+    organization = Organization("Стенд медмост", OGRN, "7707083893", "")
+    foreign_plain = secrets.token_urlsafe(24)
     secret = Secret.of("ready", credentials.emias_client_secret)
     key = Secret.of("ready", credentials.emias_api_key)
     foreign_secret = Secret.of("other", foreign_plain)

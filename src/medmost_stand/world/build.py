@@ -268,10 +268,8 @@ def _seeds(
 ) -> tuple[list[Seed], dict[str, Any]]:
     planted: dict[str, Any] = {mark: [] for mark in LISTED_MARKS}
     planted |= {"one_sided": 0, "differing": 0, "writes": 0, "unlinked": 0}
-    id_for, extra_fields_for = (
-        opaque_ids(system, *id_salt, collection),
-        _system_only_fields(system, collection, part),
-    )
+    id_for = opaque_ids(system, *id_salt, collection)
+    extra_fields_for = _system_only_fields(system, collection, part)
     empty = dict.fromkeys(EMPTY_STRING_FIELDS.get(collection, ()), "") if system == "gosuslugi" else {}
     is_order = system == "gosuslugi" and collection == "requests"
     seeds = []

@@ -147,9 +147,8 @@ class TrialStatistics(msgspec.Struct):
 
     whole: Count = msgspec.field(default_factory=Count)
     fields: dict[str, Count] = msgspec.field(default_factory=dict)
-    cover: dict[str, int] = msgspec.field(
-        default_factory=dict
-    )  # comparisons by operation, e.g. "create g->e"
+    # Comparisons by operation, e.g. "create g->e".
+    cover: dict[str, int] = msgspec.field(default_factory=dict)
     patients: int = 0
     never: int = 0  # never events: patient mix-ups, lost or duplicate records, writes without consent
     days: float = 0.0

@@ -35,10 +35,8 @@ class Bulkheads:
     def snapshot(self) -> Bulkheads:
         """Return a copy of the current state for use in another thread."""
         copy = Bulkheads(self.slot_count)
-        copy._in_flight, copy._limits = (
-            {key: list(starts) for key, starts in self._in_flight.items()},
-            dict(self._limits),
-        )
+        copy._in_flight = {key: list(starts) for key, starts in self._in_flight.items()}
+        copy._limits = dict(self._limits)
         copy._idle_since = dict(self._idle_since)
         return copy
 

@@ -172,10 +172,8 @@ async def _same_key(workbench: Workbench) -> list[Message]:
     """Check that repeating a create with the same idempotency key produces a single record."""
     failures = []
     for side in BOTH:
-        fields, key = (
-            workbench.objects.policy(workbench.objects.unlinked) | {"snils": None},
-            f"acpt-{workbench.objects.tag}-{side}",
-        )
+        fields = workbench.objects.policy(workbench.objects.unlinked) | {"snils": None}
+        key = f"acpt-{workbench.objects.tag}-{side}"
         refs = {await workbench.enter(side, "policy", fields, key) for __ in range(2)}
         if len(refs) != 1:
             failures.append(_("{system}: a repeated request made a second record").format(system=side))

@@ -81,18 +81,15 @@ class Workbench:
         If `kind` is given, poll only that kind and the kinds it affects, because real systems can be slow.
         """
         kinds = None if kind is None else [kind, *AFFECTED_KINDS.get(kind, ())]
-        before, deadline = (
-            self.writes,
-            time.monotonic() + (self.timeout_seconds if timeout_seconds is None else timeout_seconds),
-        )
+        before = self.writes
+        deadline = time.monotonic() + (self.timeout_seconds if timeout_seconds is None else timeout_seconds)
         for _ in range(ROUNDS):
             polls = await self.engine.poll_once(kinds)
             errors = {feed: poll.error for feed, poll in polls.items() if poll.error is not None}
             await self._deliver(deadline)
             if timeout_seconds is None and deadline - time.monotonic() < self.timeout_seconds / 2:
-                self.timeout_seconds = min(
-                    self.timeout_seconds, SHORT_TIMEOUT_SECONDS
-                )  # wait for a slow system only once
+                # Wait for a slow system only once.
+                self.timeout_seconds = min(self.timeout_seconds, SHORT_TIMEOUT_SECONDS)
             if not any(system.cut for system in self.systems.values()):
                 # Report each error once, so that it does not fail later requirements too.
                 for feed in errors.keys() - self.broken:

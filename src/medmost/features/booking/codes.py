@@ -48,14 +48,11 @@ def load_codes(own: Path | None = None) -> Codes:
     """
     error_code = "MM-FER-TABLE"
     statuses = read_codes("fer-status.csv", ("status", "code"), own, error_code, STATUSES)
-    columns, required = (
-        ("reason", "code", "text"),
-        [name for name in get_args(Reason) if name != "time_passed"],
-    )
+    columns = ("reason", "code", "text")
+    required = [name for name in get_args(Reason) if name != "time_passed"]
     rejections = read_codes("fer-codes.csv", columns, own, error_code, required)
-    rejections.setdefault(
-        "time_passed", rejections["slot_taken"]
-    )  # the error code that earlier releases returned
+    # The error code that earlier releases returned.
+    rejections.setdefault("time_passed", rejections["slot_taken"])
     booking_statuses = rejections | read_codes("fer-booking-status.csv", columns, own, error_code)
     return Codes(
         {status: code for status, (code,) in statuses.items()},

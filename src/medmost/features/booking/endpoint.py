@@ -103,18 +103,14 @@ class FerEndpoint:
         guesses: LookupThrottle,
         forward: SoapClient | None = None,
     ) -> None:
-        self._context, self._database, self._directory, self._bookings = (
-            context,
-            database,
-            directory,
-            bookings,
-        )
+        self._context = context
+        self._database = database
+        self._directory = directory
+        self._bookings = bookings
         self._dialect, self._throttle, self._forward = dialect, guesses, forward
         self._observer = ProxiedCallObserver(context, database, directory)
-        self._allowed_networks, self._timeout_seconds = (
-            NetworkAllowlist(settings.allow),
-            settings.answer_within * (1 - NETWORK_TIME_FRACTION),
-        )
+        self._allowed_networks = NetworkAllowlist(settings.allow)
+        self._timeout_seconds = settings.answer_within * (1 - NETWORK_TIME_FRACTION)
         self._tasks: set[asyncio.Task[tuple[Stage, bytes | None]]] = set()
         self._methods: dict[str, Callable[[HubRequest, IncomingCall, Stage], Awaitable[bytes]]] = {
             "GetPatientInfo": self._patient,
@@ -292,11 +288,9 @@ class FerEndpoint:
             request.text("Start_Time_Range") or request.text("StartTimeRange"),
             request.text("End_Time_Range") or request.text("EndTimeRange"),
         )
-        schedules, clinic, posts = (
-            request.all("Resource_Id"),
-            request.text("MO_OID"),
-            request.all("Post_Id"),
-        )
+        schedules = request.all("Resource_Id")
+        clinic = request.text("MO_OID")
+        posts = request.all("Post_Id")
         doctor = request.text("Specialist_SNILS")
         slots = await self._database.read(
             lambda tx: (

@@ -62,10 +62,8 @@ class ProxiedCallObserver:
         elif "SUCCESS" not in message.all("Status_Code"):
             return
         elif question.method == "CreateAppointment" and session is not None:
-            booking, slot = (
-                "".join(message.all("Book_Id_Mis")[:1]),
-                session.times.get(question.text("Slot_Id")),
-            )
+            booking = "".join(message.all("Book_Id_Mis")[:1])
+            slot = session.times.get(question.text("Slot_Id"))
             if booking and slot is not None:
                 await self._database.write(lambda tx: self._record_booking(tx, session.policy, slot, booking))
         elif question.method == "CancelAppointment":

@@ -109,10 +109,8 @@ async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> 
     """Show the consent document."""
     linking, visit = _visit(request, ports)
     lang = _lang(request, visit)
-    choice, comes = (
-        await _choice(linking, visit, at, lang),
-        presenters.describe_sent_kinds(linking.terms, lang),
-    )
+    choice = await _choice(linking, visit, at, lang)
+    comes = presenters.describe_sent_kinds(linking.terms, lang)
     return _page(
         request, ports, visit, "consent.html", choice=choice, document=linking.document(lang), comes=comes
     )

@@ -154,10 +154,8 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
             result.former = [] if open_conflict else restorable_sides(app, row.pair, conflict)
         if request.values:
             annotate_similar(tx, app, [result])
-            result.reason, result.settled = (
-                conflict.verdict.get("reason"),
-                _baseline_value(row, conflict.field),
-            )
+            result.reason = conflict.verdict.get("reason")
+            result.settled = _baseline_value(row, conflict.field)
         result.undo_until = undo_until(app, conflict)
         if result.undo_until:
             result.former = []  # nothing to restore: the previous value has not been replaced yet

@@ -98,10 +98,8 @@ async def _render_conflict(
     lang = page_language(request)
     if is_htmx_request(request):
         row = conflict_context(to_builtins(details), lang) | {"moved": details.state != "open"}
-        row["waits"], row["moving"] = (
-            seconds_left(details.undo_until),
-            details.record == "behind" and _is_recently_decided(details),
-        )
+        row["waits"] = seconds_left(details.undo_until)
+        row["moving"] = details.record == "behind" and _is_recently_decided(details)
         return render_screen(
             request,
             "conflict_row.html",

@@ -18,10 +18,8 @@ from medmost.web.rendering import render_screen
 
 @get("/dead", include_in_schema=False, opt=RECORDS)
 async def dead(request: WebRequest, ports: Ports) -> Response[str]:
-    query, change_marker = (
-        parse_filters(request, "clinic", "older", "whose"),
-        await fingerprint_of(ports, "dead"),
-    )
+    query = parse_filters(request, "clinic", "older", "whose")
+    change_marker = await fingerprint_of(ports, "dead")
     query.pop("state", None)
     filters = to_operation_fields(request, query)
     rows = await ports.run(ListDead(**filters, limit=LIST_PAGE_SIZE))

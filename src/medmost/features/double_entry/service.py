@@ -37,10 +37,8 @@ GROUPING_KEYS = ("kind", "day", "operation", "organization", "field")
 
 async def list_entries(app: App, request: ListEntries) -> EntryPage:
     """Return the comparisons after `after`, oldest first. By default, only those without a verdict."""
-    kinds, verdicts = (
-        resolve_kinds(app, request.kind or None),
-        (request.verdict,) if request.verdict else review.OPEN_VERDICTS,
-    )
+    kinds = resolve_kinds(app, request.kind or None)
+    verdicts = (request.verdict,) if request.verdict else review.OPEN_VERDICTS
     limit, organization = request.limit, request.organization or ""
 
     def read(tx: Transaction) -> EntryPage:
@@ -61,10 +59,8 @@ async def show_entry(app: App, request: ShowEntry) -> Entry:
         comparison = comparisons.by_id(tx, request.id)
         if comparison is None or (request.organization or "") not in ("", comparison.organization):
             raise Fatal("MM-ENTRY-NONE", _("comparison {id} does not exist").format(id=request.id))
-        kind, entry = (
-            comparison.kind,
-            review.entry_details(tx, app.context, comparison, values=request.values),
-        )
+        kind = comparison.kind
+        entry = review.entry_details(tx, app.context, comparison, values=request.values)
         entry.codes = coded_value_labels(app, kind)
         entry.titles = {name: field_title(app, kind, name) for name in entry.would_write or ()} | entry.titles
         return entry
@@ -128,10 +124,8 @@ async def count_entries(app: App, request: CountEntries) -> list[EntryCounts]:
     Raises:
         Fatal: MM-ENTRY-BY if `by` contains no valid grouping key.
     """
-    kinds, by = (
-        resolve_kinds(app, request.kind or None),
-        [name for name in GROUPING_KEYS if name in request.by],
-    )
+    kinds = resolve_kinds(app, request.kind or None)
+    by = [name for name in GROUPING_KEYS if name in request.by]
     if not by:
         allowed = ", ".join(GROUPING_KEYS)
         raise Fatal("MM-ENTRY-BY", _("statistics can be grouped by: {allowed}").format(allowed=allowed))

@@ -77,10 +77,8 @@ def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
     """Return rows of (field, medmost's value, the user's value), with differing characters marked."""
     planned, entered, codes = entry.would_write or {}, entry.entered or {}, entry.codes
     if entry.fields == [RECORD]:
-        present, missing = (
-            [(Label("the same record").text(lang), False)],
-            [(Label("no record").text(lang), False)],
-        )
+        present = [(Label("the same record").text(lang), False)]
+        missing = [(Label("no record").text(lang), False)]
         is_delete = entry.operation == "delete"
         return [
             (entry.titles[RECORD][lang], missing if is_delete else present, present if is_delete else missing)

@@ -112,10 +112,8 @@ def _build_certificate(tx: Transaction, app: App, number: str, actor: str) -> Er
     """Collect the data for the certificate before the erasure makes it unreadable."""
     cipher, now = app.context.cipher, app.context.clock.now()
     patients = numbers_of_patient(tx, app.context, number)
-    known, consents = (
-        erasure.pairs_of(tx, patients),
-        links.all_for_patients(tx, cipher, patients),
-    )
+    known = erasure.pairs_of(tx, patients)
+    consents = links.all_for_patients(tx, cipher, patients)
     if not known and not consents:
         raise Fatal("MM-ERASE-NOBODY", _("no patient with this policy number was found"))
     history = sorted(

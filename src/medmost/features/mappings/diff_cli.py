@@ -24,10 +24,8 @@ def show_difference(found: list[dict[str, Any]]) -> None:
     if not found:
         print_localized(_("The mappings are equivalent"))
     for difference in found:
-        was, now = (
-            difference["was"][:12] or localized(_("none")),
-            difference["now"][:12] or localized(_("none")),
-        )
+        was = difference["was"][:12] or localized(_("none"))
+        now = difference["now"][:12] or localized(_("none"))
         out.print(Text.assemble((display_name(difference["kind"]), "bold"), f" {was} → {now}"))
         for line in difference["words"][lang()]["rules"]:
             out.print(f"  {line}")

@@ -93,10 +93,8 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
                     f"{format_value(value, card['codes'].get(name, {}), lang()) or '–'}"
                 )
         for row in card["history"]:
-            when, channel = (
-                format_value(row["at"], {}, lang()),
-                SENT_BY_LABELS[lang()][row["channel"] or "nobody"],
-            )
+            when = format_value(row["at"], {}, lang())
+            channel = SENT_BY_LABELS[lang()][row["channel"] or "nobody"]
             out.print(f"  {row['status']}, {when}: {channel}")
         for delivery in card["deliveries"]:
             reason = f": {delivery['why'][lang()]}" if delivery["reason"] else ""

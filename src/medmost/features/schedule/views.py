@@ -137,11 +137,9 @@ def _parse_limits(section: str, form: FormMultiDict) -> dict[str, Any]:
         return {name: _minutes_to_seconds(text) for name, text in values.items()}
     if section == "brakes":
         return values
-    windows, start, end = (
-        [str(window) for window in form.getall("window", [])],
-        form.get("begin"),
-        form.get("end"),
-    )
+    windows = [str(window) for window in form.getall("window", [])]
+    start = form.get("begin")
+    end = form.get("end")
     if start or end:
         windows.append(f"{form.get('date') or form.get('day')} {start}-{end}")
     return values | {"maintenance": windows}

@@ -206,11 +206,9 @@ def _overall_health(status: Mapping[str, Any], running: bool, has_concerns: bool
 
 
 def _system_view(side: str, status: Mapping[str, Any], now: datetime, lang: Lang) -> SystemView:
-    breaker, token, days = (
-        status.get("breaker", "closed"),
-        status.get("token_seconds"),
-        status.get("certificate_days"),
-    )
+    breaker = status.get("breaker", "closed")
+    token = status.get("token_seconds")
+    days = status.get("certificate_days")
     last_ok = parse(status.get("last_ok"))
     ago = Label("none yet").text(lang)
     if last_ok:

@@ -72,10 +72,8 @@ async def passkey_options(ports: Ports) -> dict[str, Any]:
 async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Sign the user in. An unknown name and a wrong password produce the same 401 response."""
     form = await request.form()
-    name, next_url = (
-        str(form.get("name", "")).strip().lower(),
-        safe_redirect_target(str(form.get("next", "/"))),
-    )
+    name = str(form.get("name", "")).strip().lower()
+    next_url = safe_redirect_target(str(form.get("next", "/")))
     error_message, status = _WRONG_CREDENTIALS.text(page_language(request)), 401
     try:
         password, second_factor_code = str(form.get("password", "")), str(form.get("code", ""))

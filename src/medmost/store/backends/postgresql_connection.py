@@ -87,9 +87,8 @@ class ServerConnection:
     def _dial(self) -> psycopg.Connection:
         credentials = {} if self.password is None else {"password": self.password}
         if "target_session_attrs" not in conninfo_to_dict(self._url):
-            credentials["target_session_attrs"] = (
-                "read-write"  # after a failover, any listed host can be a standby
-            )
+            # After a failover, any listed host can be a standby.
+            credentials["target_session_attrs"] = "read-write"
         return psycopg.connect(
             self._url,
             autocommit=True,

@@ -107,11 +107,9 @@ _COLUMNS = (
     "id, kind, key_index, key_live, patient_index, bucket, state, behind, expires_at, row_version, "
     "g_body, e_body, decisions, g_seen_at, e_seen_at"
 )
-_pack, _decode_side, _decode_decisions = (
-    msgspec.msgpack.Encoder().encode,
-    msgspec.msgpack.Decoder(SideState).decode,
-    msgspec.msgpack.Decoder(Decisions).decode,
-)
+_pack = msgspec.msgpack.Encoder().encode
+_decode_side = msgspec.msgpack.Decoder(SideState).decode
+_decode_decisions = msgspec.msgpack.Decoder(Decisions).decode
 _GOSUSLUGI, _EMIAS = (side.value for side in BOTH)
 _ENUM_VALUES: dict[str, str] = {member: member.value for member in (*PairState, *Presence)}
 """Plain strings for enum members, which the SQLite driver would accept only after trying adapters."""

@@ -230,10 +230,8 @@ def reported_snils(pair: Pair) -> frozenset[str]:
     """Return the SNILS values that the two systems currently report for a policy. Other kinds have none."""
     if pair.kind != "policy":
         return _NO_SNILS
-    g, e = (
-        (pair.gosuslugi.current or _NO_FIELDS).get("snils"),
-        (pair.emias.current or _NO_FIELDS).get("snils"),
-    )
+    g = (pair.gosuslugi.current or _NO_FIELDS).get("snils")
+    e = (pair.emias.current or _NO_FIELDS).get("snils")
     if g == e:
         return frozenset((str(g),)) if g else _NO_SNILS
     return frozenset(str(snils) for snils in (g, e) if snils)

@@ -114,15 +114,12 @@ def _open_comparison(
     work: UnitOfWork, row: PairRow, observation: Observation, names: list[str], trial: Trial, operation: str
 ) -> None:
     """Open a comparison that waits for the second entry, if one is expected."""
-    current, other_side, source = (
-        row.pair.side(observation.side).current,
-        row.pair.side(observation.side.other),
-        observation.side,
-    )
+    current = row.pair.side(observation.side).current
+    other_side = row.pair.side(observation.side.other)
+    source = observation.side
     if operation == "create" and other_side.presence == Presence.HERE:
-        source = (
-            observation.side.other
-        )  # the record already exists on the other side, so this is the second entry
+        # The record already exists on the other side, so this is the second entry.
+        source = observation.side.other
     elif operation != "create" and other_side.presence != Presence.HERE:
         return  # the record has not been created on the other side, or belongs on this side only
     elif operation == "update" and current is not None and other_side.current is not None:

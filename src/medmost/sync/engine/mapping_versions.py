@@ -43,11 +43,9 @@ async def check_mapping_versions(context: Context, database: Database, *, reads:
 
 
 def _record_versions(tx: Transaction, context: Context) -> list[str]:
-    approved, waiting, now = (
-        mapping_versions.in_state(tx, "approved"),
-        mapping_versions.in_state(tx, "waiting"),
-        context.clock.now(),
-    )
+    approved = mapping_versions.in_state(tx, "approved")
+    waiting = mapping_versions.in_state(tx, "waiting")
+    now = context.clock.now()
     initial_hashes: dict[str, str] = {}
     held = []
     for kind in context.mappings:

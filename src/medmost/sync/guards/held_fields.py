@@ -88,10 +88,8 @@ def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
         if state.problems and (doc := state.doc) is not None:
             reading = work.context.mappings[kind].read(side, doc)
             adjusted = with_held_values(work.context, side_kind, reading, work.rows[id_])
-            state.problems, state.current = (
-                adjusted.problems,
-                (None if adjusted.problems else adjusted.fields),
-            )
+            state.problems = adjusted.problems
+            state.current = None if adjusted.problems else adjusted.fields
             replan(work, work.rows[id_])
 
 

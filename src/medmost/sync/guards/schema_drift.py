@@ -116,10 +116,8 @@ def _profile(work: UnitOfWork, side_kind: SideKind) -> SchemaLearner:
 
 def _save_profile(work: UnitOfWork, side_kind: SideKind, profile: SchemaLearner) -> None:
     unsaved_count, watch = profile.fresh.total(), work.context.schema_watch
-    is_new, unconfirmed = (
-        profile.schema.records < SAVE_AFTER_RECORDS,
-        missing_fields.missing_refs(watch, side_kind),
-    )
+    is_new = profile.schema.records < SAVE_AFTER_RECORDS
+    unconfirmed = missing_fields.missing_refs(watch, side_kind)
     due = (
         is_new
         or unsaved_count >= SAVE_AFTER_RECORDS

@@ -324,19 +324,15 @@ def _store_version(
 
     Return whether the version contained new data.
     """
-    observation, kind, state = (
-        record.observation,
-        work.context.kind(record.observation.kind),
-        row.pair.side(record.observation.side),
-    )
+    observation = record.observation
+    kind = work.context.kind(record.observation.kind)
+    state = row.pair.side(record.observation.side)
     if row.patient_index is None:
         work.index_patient(row, record.patient_index)
-    old_fields, old_presence, pending_write, was_known = (
-        state.current,
-        state.presence,
-        state.sent,
-        state.version >= 0,
-    )
+    old_fields = state.current
+    old_presence = state.presence
+    pending_write = state.sent
+    was_known = state.version >= 0
     changed = apply_version(
         row.pair,
         kind,

@@ -121,11 +121,9 @@ class Poller:
             result = await self.poll_once(
                 kind, on_progress=partial(_report_cumulative, on_progress, previously_read)
             )
-            total.read, total.live, total.new = (
-                previously_read + result.read,
-                total.live + result.live,
-                total.new + result.new,
-            )
+            total.read = previously_read + result.read
+            total.live = total.live + result.live
+            total.new = total.new + result.new
             total.error, total.lease_lost = result.error, result.lease_lost
             failures = 1 if result.read else failures + 1
             delay_seconds = _retry_delay(result.error, failures)

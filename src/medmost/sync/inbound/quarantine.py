@@ -68,9 +68,8 @@ async def read_legacy_quarantined(context: Context, database: Database, poller: 
         return ids, [(kind, ref) for side, kind, ref in refs_of(tx, context, ids) if side is poller.side]
 
     ids, refs = await database.read(next_batch)
-    in_backoff = (
-        poller.read_backoff.active_refs()
-    )  # skip records in backoff so that they do not block the batch
+    # Skip records in backoff so that they do not block the batch.
+    in_backoff = poller.read_backoff.active_refs()
     await poller.read_records([ref for ref in refs if ref not in in_backoff])
 
     def save_progress(tx: Transaction) -> None:

@@ -33,11 +33,9 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     If an operator has reviewed and released the record (`record.identity_confirmed`), fields other than the
     patient may have been corrected too, and two records may have been swapped.
     """
-    observation, kind, state = (
-        record.observation,
-        work.context.kind(record.observation.kind),
-        row.pair.side(record.observation.side),
-    )
+    observation = record.observation
+    kind = work.context.kind(record.observation.kind)
+    state = row.pair.side(record.observation.side)
     if not kind.personal or record.reading is None:
         return False
     # An unmapped member holds the record, but its copy must still leave the wrong patient.
@@ -93,11 +91,9 @@ def reassign_record(work: UnitOfWork, row: PairRow, record: MappedObservation) -
     erased.
     """
     observation, pair = record.observation, row.pair
-    kind, old_fields, other = (
-        work.context.kind(observation.kind),
-        pair.side(observation.side).current,
-        pair.side(observation.side.other),
-    )
+    kind = work.context.kind(observation.kind)
+    old_fields = pair.side(observation.side).current
+    other = pair.side(observation.side.other)
     work.emit_event("reassigned", observation.side.value, observation.kind, CORRECTED)
     work.add_journal_note("incident", f"{CORRECTED} {observation.side.value}")
     if other.presence == Presence.HERE:

@@ -140,10 +140,8 @@ def claim(
     for row in taken:
         work.save_delivery(row)
     rows = [row for row in taken if not _is_still_in_flight(work, row, active_tokens)]
-    polled_kinds, unmerged_kinds = (
-        _PolledKinds(tx, side),
-        {task.kind for task in tasks(tx) if task.side is side},
-    )
+    polled_kinds = _PolledKinds(tx, side)
+    unmerged_kinds = {task.kind for task in tasks(tx) if task.side is side}
     rows = _postpone_kinds(work, rows, unmerged_kinds)
     if slots is not None:
         rows = _apply_patient_limits(work, rows, slots)

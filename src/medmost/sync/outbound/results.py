@@ -324,9 +324,8 @@ def _handle_read_back(
         observed.read_at = work.now  # the stored version was known before this read started
     ingest_record(work, observed)
     state = pair.side(side)  # ingestion may have replaced the state with that of the created record
-    expired = (
-        request.deadline_passed or not request.unconfirmed
-    )  # a write rejected with HTTP 412 was not applied
+    # A write rejected with HTTP 412 was not applied.
+    expired = request.deadline_passed or not request.unconfirmed
     pairing.resolve_unconfirmed_write(
         pair, kind, side, in_flight=False, deadline_passed=expired or request.op == "create"
     )

@@ -118,9 +118,8 @@ async def _send(
     purpose: Purpose | None,
 ) -> Outcome:
     if now() >= request.lease_until:
-        return Outcome(
-            request=request, result=SendResult.LATE
-        )  # a request must finish before its lease expires
+        # A request must finish before its lease expires.
+        return Outcome(request=request, result=SendResult.LATE)
     try:
         with request_purpose(purpose or ("retry" if request.is_retry else "sync")):
             if request.op == "create":

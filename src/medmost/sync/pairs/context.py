@@ -136,14 +136,12 @@ class Context:
     # Learned schemas, and the fields that are held because of schema drift.
     schema_watch: SchemaWatch = field(default_factory=SchemaWatch)
     entry_grace_seconds: float = 4 * 3600.0  # seconds that staff have to enter a record in the second system
-    ignored_entry_fields: frozenset[str] = (
-        frozenset()
-    )  # fields that double entry ignores, such as `visit.booked_by`
+    # Fields that double entry ignores, such as `visit.booked_by`.
+    ignored_entry_fields: frozenset[str] = frozenset()
     # Document members that the system itself manages. They can appear and disappear at any time.
     own_members: Mapped[Side, frozenset[str]] = field(default_factory=default_system_members)
-    booking_enabled: bool = (
-        False  # booking is enabled, so availability is indexed (`sync.pairs.availability`)
-    )
+    # Booking is enabled, so availability is indexed (`sync.pairs.availability`).
+    booking_enabled: bool = False
     # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
     # Kinds whose stored records are still being remapped after a mapping change.
@@ -255,10 +253,8 @@ class Context:
         for mapped in observations:
             if mapped.key_version != self.cipher.version and mapped.reading is not None:
                 kind, fields = self.mappings[mapped.observation.kind].kind, mapped.reading.fields
-                mapped.key_index, mapped.patient_index = (
-                    self.key_index(kind, fields),
-                    self.patient_index(kind, fields),
-                )
+                mapped.key_index = self.key_index(kind, fields)
+                mapped.patient_index = self.patient_index(kind, fields)
                 mapped.key_version = self.cipher.version
 
     def _map_observation(

@@ -26,9 +26,8 @@ class SchemaWatch:
         self.missing_refs: dict[tuple[Side, str, str], set[str]] = {}  # consecutive refs without the field
         # Refs that retain the last value of a field that was never missing before.
         self.suspect_refs: dict[tuple[Side, str, str], set[str]] = {}
-        self.invalid_refs: dict[
-            tuple[Side, str, str], set[str]
-        ] = {}  # consecutive refs with an invalid value
+        # Consecutive refs with an invalid value.
+        self.invalid_refs: dict[tuple[Side, str, str], set[str]] = {}
         # consecutive refs in which a held field is back
         self.returned_refs: dict[tuple[Side, str, str], set[str]] = {}
         # Refs to read in order to check a field (`sync.inbound.patient_links`).

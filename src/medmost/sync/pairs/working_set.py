@@ -92,10 +92,8 @@ class WorkingSet:
         uncached = [key for key in dict.fromkeys(keys) if (kind, key) not in self._previous_key_owners]
         if not uncached:
             return
-        current_query, previous_query = (
-            pairs.query_by_keys(self.tx, kind, uncached),
-            record_refs.query_previous_keys(self.tx, kind, uncached),
-        )
+        current_query = pairs.query_by_keys(self.tx, kind, uncached)
+        previous_query = record_refs.query_previous_keys(self.tx, kind, uncached)
         current_owners, previous_owners = current_query(), previous_query()
         for key in uncached:
             self._keys.setdefault((kind, key), set()).update(current_owners.get(key, ()))
@@ -110,10 +108,8 @@ class WorkingSet:
         pairs_query = pairs.query_by_ids(
             self.tx, self.context.cipher, uncached, self.context.pending_pairs.pop(uncached)
         )
-        deliveries_query, conflicts_query = (
-            deliveries.query_by_pairs(self.tx, uncached),
-            conflicts.query_open(self.tx, uncached),
-        )
+        deliveries_query = deliveries.query_by_pairs(self.tx, uncached)
+        conflicts_query = conflicts.query_open(self.tx, uncached)
         links_query = self._patients.query_linked(uncached)
         self.rows.update(pairs_query())
         self.deliveries.update(deliveries_query())

@@ -74,10 +74,8 @@ def obtain_by_call(login: Login, http: HttpClient, settings: EmiasSettings) -> O
     body: bytes | None
     if login.by == "client credentials":
         credentials = {"client_id": settings.client_id, "client_secret": settings.client_secret}
-        body, content_type = (
-            urlencode({"grant_type": "client_credentials", **credentials, **form}).encode(),
-            FORM_CONTENT_TYPE,
-        )
+        body = urlencode({"grant_type": "client_credentials", **credentials, **form}).encode()
+        content_type = FORM_CONTENT_TYPE
     elif login.by == "smart":
         body, content_type = None, FORM_CONTENT_TYPE  # each request needs a new assertion
     elif login.by == "session" and form:

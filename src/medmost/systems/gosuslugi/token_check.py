@@ -58,10 +58,8 @@ class TokenValidator:
 
     async def subject(self, id_token: str, access_token: str) -> Subject:
         """Validate both tokens and return their subject. Raise `Refused` (MM-LINK-TOKEN) on failure."""
-        id_claims, access_claims = (
-            await self._validated_claims(id_token),
-            await self._validated_claims(access_token),
-        )
+        id_claims = await self._validated_claims(id_token)
+        access_claims = await self._validated_claims(access_token)
         person = id_claims.get("urn:esia:sbj")
         person = person if isinstance(person, dict) else {}
         oid = person.get("urn:esia:sbj:oid")

@@ -74,11 +74,9 @@ class CallLimits:
         self._side = side
         self._clock = clock
         self._breakers = {operation: Breaker(rules) for operation in OPERATIONS}
-        self._calls, self._per_minute, self._process_count = (
-            SharedWindow(per_minute),
-            per_minute,
-            process_count,
-        )
+        self._calls = SharedWindow(per_minute)
+        self._per_minute = per_minute
+        self._process_count = process_count
         self._backoff_seconds: dict[Operation, float] = {}
         self.traffic = RequestStats()
         self._per_operation = dict(per_operation or {})
@@ -109,9 +107,8 @@ class CallLimits:
             await self._acquire_slot(until)
             try:
                 await self._wait_for_rate_limit(operation, until)
-                self._check_backoff(
-                    operation
-                )  # the system may have returned 429 while this request was waiting
+                # The system may have returned 429 while this request was waiting.
+                self._check_backoff(operation)
             except BaseException:
                 self.release()
                 raise

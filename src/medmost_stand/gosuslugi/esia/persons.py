@@ -184,11 +184,9 @@ def _phone(phone: str | None) -> str | None:
 
 
 def _address(citizen: Citizen, kind: str, rng: Random) -> Body:
-    street, house, flat = (
-        rng.choice(_STREETS),
-        str(rng.randrange(1, 120)),
-        str(rng.randrange(1, 300)),
-    )
+    street = rng.choice(_STREETS)
+    house = str(rng.randrange(1, 120))
+    flat = str(rng.randrange(1, 300))
     return _element(
         document_id(citizen, kind),
         type=kind,

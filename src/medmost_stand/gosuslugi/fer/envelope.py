@@ -10,11 +10,9 @@ from lxml import etree
 
 SOAP = "http://schemas.xmlsoap.org/soap/envelope/"
 ADDRESSING = "http://www.w3.org/2005/08/addressing"
-V2, V1, HOUSE_CALLS = (
-    "http://www.rt-eu.ru/med/er/v2_0",
-    "http://www.rt-eu.ru/med/er/",
-    "http://www.rt-eu.ru/med/hc/",
-)
+V2 = "http://www.rt-eu.ru/med/er/v2_0"
+V1 = "http://www.rt-eu.ru/med/er/"
+HOUSE_CALLS = "http://www.rt-eu.ru/med/hc/"
 NAMESPACES = (V2, V1, HOUSE_CALLS)
 
 Values = str | Mapping[str, Any] | Sequence[Mapping[str, Any]] | None

@@ -85,11 +85,9 @@ class Methods:
 
     def _policies(self, identity: Mapping[str, str]) -> list[Body]:
         """Return the candidate policies, valid ones first."""
-        shelf, snils, phone = (
-            self._system.shelves["policies"],
-            _digits(identity["SNILS"]),
-            _digits(identity["Phone"])[-10:],
-        )
+        shelf = self._system.shelves["policies"]
+        snils = _digits(identity["SNILS"])
+        phone = _digits(identity["Phone"])[-10:]
         if identity["OMS_Number"]:
             records = [
                 shelf.records[item] for item in shelf.keyed((identity["OMS_Number"].replace(" ", ""),))
@@ -110,11 +108,9 @@ class Methods:
         for oid in sorted(oids, key=lambda item: (item != attached, item)):
             for record in self._system.shelves["organizations"].equal({"OID": oid}):
                 body = record.fields()
-                name, address, phone = (
-                    body.get("Краткое наименование"),
-                    body.get("Адрес"),
-                    body.get("Телефон"),
-                )
+                name = body.get("Краткое наименование")
+                address = body.get("Адрес")
+                phone = body.get("Телефон")
                 if request.namespace == V1:
                     entries.append(
                         {"MO_Id": oid, "Organization_Name": name, "Address_MO": address, "Reg_Phone": phone}

@@ -105,10 +105,8 @@ def order_routes(orders: OrderApi) -> list[Route]:
     )
     history = (Parameter("embed", "query", "STATUS_HISTORY: история есть в ответе и без этого"),)
     page = {200: _PAGE}
-    order_path, cancel_responses = (
-        _BASE + "/{id}",
-        {200: "Отменено", **_ERRORS_OR_MISSING, 405: "Отмена невозможна"},
-    )
+    order_path = _BASE + "/{id}"
+    cancel_responses = {200: "Отменено", **_ERRORS_OR_MISSING, 405: "Отмена невозможна"}
     routes = [
         _route(orders, "GET", _BASE + "/getOrdersStatus", calls.statuses, "Статусы", ids, schemas=page),
         _route(

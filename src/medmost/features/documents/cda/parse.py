@@ -45,10 +45,8 @@ def read_header(file: bytes) -> DocumentHeader:
         version = int(_attribute(root, "versionNumber", "value"))
     except etree.XMLSyntaxError as error:
         raise ValueError(str(error)) from None
-    patient, doctor = (
-        _find(root, "recordTarget/patientRole"),
-        _find(root, "legalAuthenticator/assignedEntity"),
-    )
+    patient = _find(root, "recordTarget/patientRole")
+    doctor = _find(root, "legalAuthenticator/assignedEntity")
     return DocumentHeader(
         template_id=_attribute(root, "templateId", "root"),
         version=version,
@@ -86,10 +84,8 @@ def card_values(card: DocumentCard) -> dict[str, Any]:
     Names, dates and numbers are read from the file because РЭМД validates the request against it.
     """
     root = _parse(card.file)
-    patient, doctor = (
-        _find(root, "recordTarget/patientRole"),
-        _find(root, "legalAuthenticator/assignedEntity"),
-    )
+    patient = _find(root, "recordTarget/patientRole")
+    doctor = _find(root, "legalAuthenticator/assignedEntity")
     return {
         "uid": card.uid,
         "kind": card.edition,

@@ -68,9 +68,8 @@ class Digester:
             (field.name, _normalizer(field), self._secret + position.to_bytes(2))
             for position, field in enumerate(synced_fields)
         ]
-        self._salted = (
-            not kind.releases_key
-        )  # if keys can be released, paired records may have different keys
+        # If keys can be released, paired records may have different keys.
+        self._salted = not kind.releases_key
         self.nothing = "0" * (2 * DIGEST_BYTES * len(synced_fields))
 
     def note(

@@ -47,12 +47,10 @@ class RecordLoader:
         systems: Mapping[Side, System],
         on_progress: ProgressCallback,
     ) -> None:
-        self._context, self._database, self._systems, self._on_progress = (
-            context,
-            database,
-            systems,
-            on_progress,
-        )
+        self._context = context
+        self._database = database
+        self._systems = systems
+        self._on_progress = on_progress
         self._db_lock = asyncio.Lock()
         self._read_counts: dict[Side, int] = {}
         self.totals: dict[Side, int | None] = {}

@@ -158,9 +158,8 @@ class AuditReport(msgspec.Struct, kw_only=True):
     mapping: str = ""  # the hash of the mappings that the audit used
     kinds: dict[str, KindCounts] = {}
     findings: list[AuditFinding] = []
-    foreign: list[
-        AuditFinding
-    ] = []  # for information only: objects that exist only where they do not originate
+    # For information only: objects that exist only where they do not originate.
+    foreign: list[AuditFinding] = []
     scope: Scope = "full"
     partial: list[str] = []  # the kinds of which only some slices were audited
     slices: list[VerifiedSlice] = []  # empty if the scope is `full`

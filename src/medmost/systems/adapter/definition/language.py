@@ -349,9 +349,8 @@ class FhirOptions(FileSection, frozen=True):
     profile: Literal["r4", "rucore", "n3"] = "r4"  # how new patients are written; all three are always read
     base_urls: tuple[NonEmptyString, ...] = ()  # other URLs by which references and links name this server
     reserve_slots: bool = True  # False if the server itself reserves the Slot of a new Appointment
-    ignored_modifiers: tuple[
-        NonEmptyString, ...
-    ] = ()  # URLs of modifier extensions that do not hold a record
+    # URLs of modifier extensions that do not hold a record.
+    ignored_modifiers: tuple[NonEmptyString, ...] = ()
 
 
 class SystemFile(FileSection, frozen=True):
@@ -375,9 +374,8 @@ class SystemFile(FileSection, frozen=True):
     headers: dict[str, NonEmptyString] = {}
     accepts: NonEmptyString = "application/json"
     answer: ResponseEnvelope = ResponseEnvelope()
-    collections: dict[str, NonEmptyString] | None = (
-        None  # the supported kinds; defaults to all, with default names
-    )
+    # The supported kinds; defaults to all, with default names.
+    collections: dict[str, NonEmptyString] | None = None
     references: dict[str, NonEmptyString | Reference] = {}  # resource -> the identifier that the mappings use
     fhir: FhirOptions | None = None
     ids: dict[str, NamedRecord] = {}  # name under `medmost` -> a reference by ID

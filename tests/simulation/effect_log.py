@@ -83,6 +83,7 @@ class EffectLog:
     decision_counts: dict[int, int] = field(default_factory=dict)  # conflict ID -> accepted decisions
     exempt: Counter[tuple[str, str]] = field(default_factory=Counter)
     """(ref, field) -> the number of submitted decisions that medmost has not rejected."""
+    predecessors: dict[str, str] = field(default_factory=dict)  # a moved visit's ref -> its previous ref
     renamed: dict[str, str] = field(default_factory=dict)  # old policy number -> new number
     released_at: float = float("inf")  # when a release renamed a field
     old_schema_read_at: float = float("-inf")  # the last read of a policy that had the field's old name
@@ -183,7 +184,10 @@ class EffectLog:
         return number
 
     def is_resolved(self, ref: str, name: str) -> bool:
-        return bool(self.exempt[ref, name] or self.exempt[ref, "*"])
+        """Return whether an operator decided this field, possibly before the visit was moved to `ref`."""
+        if self.exempt[ref, name] or self.exempt[ref, "*"]:
+            return True
+        return ref in self.predecessors and self.is_resolved(self.predecessors[ref], name)
 
     # ------------------------------------------------------------ effects
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:

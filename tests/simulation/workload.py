@@ -570,6 +570,7 @@ class Users:
             self.log.moved[counterpart[1]] = ref
         updated = {**old, **slot_fields(False, self._key("visits")), "movedFrom": ref}
         created_ref = system.user_create(collection, updated)
+        self.log.predecessors[created_ref] = ref
         system.user_update(collection, ref, {**old, "status": "CANCELLED", "movedTo": created_ref})
         self.log.keys["emias", collection, created_ref] |= self.log.keys["emias", collection, ref]
         self._record_fault("move", *target)

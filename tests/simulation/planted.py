@@ -94,7 +94,7 @@ def result_applied_after_lease_lost(patch: Patch) -> None:
 
 def cursor_saved_before_page(patch: Patch) -> None:
     async def faulty(
-        self: poll.Poller, kind: str, pages: Any, result: Any, act: str, correlation: str, **_: Any
+        self: poll.Poller, kind: str, pages: Any, result: Any, action: str, correlation: str, **_: Any
     ) -> None:
         async for page in pages:
             await self.database.write(
@@ -102,7 +102,9 @@ def cursor_saved_before_page(patch: Patch) -> None:
             )
             await PausePoint("page", before=False)
             await self.database.write(
-                lambda tx, page=page: ingest.ingest_list_page(tx, self.context, page.observations, action=act)
+                lambda tx, page=page: ingest.ingest_list_page(
+                    tx, self.context, page.observations, action=action
+                )
             )
 
     patch(poll.Poller, "_ingest_pages", faulty)
@@ -139,7 +141,7 @@ def missing_record_treated_as_deleted(patch: Patch) -> None:
                 for ref, version in known
                 if ref not in listed_refs
             ]
-            original(tx, context, deleted, act="absence")
+            original(tx, context, deleted, action="absence")
         return ingested
 
     patch(poll, "ingest_list_page", faulty)

@@ -186,6 +186,14 @@ def test_response_confirms_sent_value_not_current_value() -> None:
     assert merge(pair, kind()).writes[E].fields == {"f": "newer"}
 
 
+def test_valid_response_replaces_the_time_and_the_validation_errors() -> None:
+    pair, stamp = pending_pair(), datetime(2026, 11, 23, tzinfo=UTC)
+    pair.emias.problems = (Problem("f", "format", "text"),)
+    response, reading = make_observation(2, "b")
+    pairing.apply_write_response(pair, kind(), E, msgspec.structs.replace(response, stamp=stamp), reading)
+    assert (pair.emias.stamp, pair.emias.problems) == (stamp, ())
+
+
 def test_older_response_updates_baseline_but_not_version() -> None:
     pair = pending_pair()
     pairing.apply_version(pair, kind(), *make_observation(3, "person"), in_flight=True)

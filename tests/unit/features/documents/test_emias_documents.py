@@ -92,7 +92,9 @@ async def test_signed_file_is_requested_as_the_system_file_specifies() -> None:
     class FakeTransport:
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             body: dict[str, Any] = {"access_token": "t", "expires_in": 3600}
-            if "/oauth/" not in request.url:
+            if "updatedSince" in request.url:  # the health check that verifies a 404 without an error code
+                body = {"items": [], "serverTime": "2026-11-23T10:00:00+03:00"}
+            elif "/oauth/" not in request.url:
                 urls.append(request.url)
                 signatures = {"doctor": b64encode(b"d").decode()}
                 body = {"file": b64encode(b"<x/>").decode(), "signatures": signatures}

@@ -11,7 +11,7 @@ from typing import Any, Literal
 from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Edit, Fields, Observation, Pair, Reading, Sent, Side, SideState
-from medmost.domain.states import Presence
+from medmost.domain.states import Hold, Presence
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
 
@@ -122,7 +122,8 @@ def resolve_unconfirmed_write(
             record_late_values(state, sent.fields)
             state.sent = None
         return
-    if sent.op == "delete":
+    # The previous patient's copy is not stored if their link is suspended. That must not delay its deletion.
+    if sent.op == "delete" or (state.current is None and pair.hold == Hold.REASSIGNED):
         if not in_flight:
             state.sent = None
         return

@@ -194,6 +194,27 @@ def test_valid_response_replaces_the_time_and_the_validation_errors() -> None:
     assert (pair.emias.stamp, pair.emias.problems) == (stamp, ())
 
 
+@pytest.mark.parametrize(
+    ("hold", "in_flight", "resolved"),
+    [("reassigned", False, True), ("reassigned", True, False), (None, False, False)],
+)
+def test_unreadable_copy_of_a_reassigned_record_ends_its_unconfirmed_update(
+    hold, in_flight, resolved
+) -> None:
+    """An unconfirmed update would prevent the deletion of the previous patient's copy."""
+    pair = pending_pair()
+    pair.hold = hold
+    pairing.apply_version(pair, kind(), make_observation(2, "b")[0], None, in_flight=in_flight)
+    assert (pair.emias.sent is None) is resolved
+
+
+def test_readable_copy_of_a_reassigned_record_confirms_its_update() -> None:
+    pair = pending_pair()
+    pair.hold = "reassigned"
+    pairing.apply_version(pair, kind(), *make_observation(2, "b"))
+    assert (pair.emias.sent, pair.emias.baseline) == (None, {"f": "b"})
+
+
 def test_older_response_updates_baseline_but_not_version() -> None:
     pair = pending_pair()
     pairing.apply_version(pair, kind(), *make_observation(3, "person"), in_flight=True)

@@ -20,6 +20,7 @@ from medmost.sync.inbound import ingest
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_pending_records
 from medmost.sync.inbound.webhooks import Receiver
+from medmost.sync.pairs.link_review import report_death
 from support.console.conflicts import listed_conflicts
 from support.memory.app import MemoryEnv, memory_env
 
@@ -574,3 +575,19 @@ async def test_visit_moved_and_corrected_before_read_reaches_its_patient(tmp_pat
         await env.synchronize()
         assert patients(env, G, "visit") == [BORIS]
         assert "quarantined" not in await env.states("visit")
+
+
+async def test_previous_copy_is_deleted_although_its_unconfirmed_update_is_unreadable(tmp_path: Path) -> None:
+    async with memory_env(tmp_path) as env:
+        await register(env, ANNA, BORIS)
+        ref = env.emias.put("result", record("result", E, policy_number=ANNA))
+        await env.synchronize()
+        env.emias.edit("result", ref, conclusion="Уточнено")
+        env.gosuslugi.drop_responses()
+        await env.engine.pollers[E].poll_once("result")
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        await env.database.write(partial(report_death, context=env.context, link_id=1))
+        await env.engine.pollers[G].poll_once("result")
+        env.emias.edit("result", ref, policyNumber=BORIS)
+        await env.synchronize()
+        assert patients(env, G, "result") == [BORIS]

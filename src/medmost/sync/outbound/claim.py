@@ -464,12 +464,18 @@ def _build_request(
         correlation=claimed.correlation,
         first_at=claimed.first_at,
         patient=row.patient_index,
-        # A sequential ID can be given to another patient's policy after a restore.
-        read_first=remote
-        and (kind.personal or (work.context.is_person(kind) and (state.ref or "").isdigit())),
+        read_first=remote and _must_read_first(work.context, kind, side, state.ref),
         modified_ms=state.modified_ms if remote else None,
         names_other_patient=_patient_check(work.context, row, side) if remote else None,
     )
+
+
+def _must_read_first(context: Context, kind: Kind, side: Side, ref: str | None) -> bool:
+    """Return whether the record must be read before a write, even if its schema was verified recently."""
+    if (side, kind.name) in context.schema_watch.held:  # the schema is known to have changed
+        return True
+    # A sequential ID can be given to another patient's policy after a restore.
+    return kind.personal or (context.is_person(kind) and (ref or "").isdigit())
 
 
 def _patient_check(context: Context, row: PairRow, side: Side) -> Callable[[Doc], bool] | None:

@@ -558,6 +558,13 @@ def test_record_is_read_first_if_its_id_may_belong_to_another_patient(
     assert (claimed.read_first, claimed.modified_ms) == (read_first, MODIFIED_AT.timestamp() * 1000)
 
 
+@pytest.mark.parametrize(("held_at", "read_first"), [(G, True), (E, False)])
+def test_record_is_read_first_while_a_field_of_its_system_is_held(bench: Bench, held_at, read_first) -> None:
+    """The stored document may predate the change of the schema (rule: current-form)."""
+    bench.context.schema_watch.hold((held_at, "policy"), "valid_to")
+    assert portal_update(bench, "policy", "a", "insurer_name").read_first is read_first
+
+
 def test_record_emulated_by_channel_is_not_read_first(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(bench.context.mappings, "visit", load_mappings()["visit"].with_kind(channel="fer"))
     claimed = portal_update(bench, "visit", "a", "room")

@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl
 
 import orjson
 
+from medmost.bootstrap import LEASE_IN_DEADLINES
 from medmost.systems.http.transport import HttpRequest, HttpResponse, NoResponse
 from simulation.documents import RARE_FIELD
 from simulation.faults import RENAMED_DURING_WRITE, ROWS_SHIFTED, TOKEN_EXPIRED
@@ -57,9 +58,9 @@ class SimTransport:
         # The order API has separate rate limits.
         api = request.url.partition("/api/")[2].partition("/")[0]
         local_time = loop.now + simulation.clock_skew
-        grace_seconds = simulation.plan.deadline + simulation.log.suspended_seconds(
-            since=paused_at or loop.now
-        )
+        # A write that was claimed before a pause may start until one timeout before its lease expires.
+        grace_seconds = simulation.plan.deadline * (LEASE_IN_DEADLINES - 1)
+        grace_seconds += simulation.log.suspended_seconds(since=paused_at or loop.now)
         for kind, record_key, version in parts:
             self.checker.check_request(
                 loop.now,

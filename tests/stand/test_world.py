@@ -81,6 +81,15 @@ def test_thousand_citizens_take_under_two_seconds() -> None:
     assert time.process_time() - started < 2
 
 
+@pytest.mark.parametrize("seed", range(12))
+def test_smallest_world_has_two_verified_citizens_without_a_test_case(seed: int) -> None:
+    citizens = build_world(10, seed, TODAY).citizens
+    assert sum(citizen.trusted and not citizen.planted for citizen in citizens) >= 2
+    assert {"visit-conflict", "visit-rejected"} <= {
+        label for citizen in citizens for label in citizen.planted
+    }
+
+
 def test_too_few_citizens_are_rejected() -> None:
     with pytest.raises(ValueError, match="at least 10"):
         build_world(9, 1, TODAY)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import islice
+
 from datetime import date, timedelta
 
 from medmost_stand.world import orders
@@ -10,6 +12,8 @@ from medmost_stand.world.differences.roles import Roles
 from medmost_stand.world.model import Body, Citizen, Entity, Record, System, WorldPart
 from medmost_stand.world.visits import CANCEL_REASONS, COMMENTS, RECENT_DAYS, VisitScheduler
 
+MIN_ORDINARY_PATIENTS = 2
+"""The number of verified patients without a test case that even the smallest world contains."""
 MIN_PLANTED_AGE_DAYS = 3 * RECENT_DAYS
 """The minimum age of planted open visits. Simulated users change only visits newer than `RECENT_DAYS`."""
 INVALID_VALUES: dict[System, tuple[Body, ...]] = {
@@ -50,6 +54,16 @@ class VisitGenerator:
     def _patient(self) -> Citizen:
         return self.rng.choice(self.cast.patients)
 
+    def _plant(self, label: str) -> Citizen:
+        """Choose a patient for a test case and label them, but leave `MIN_ORDINARY_PATIENTS` without one."""
+        citizen = self._patient()
+        if not citizen.planted:
+            ordinary = (patient for patient in self.cast.patients if not patient.planted)
+            if len(list(islice(ordinary, MIN_ORDINARY_PATIENTS + 1))) <= MIN_ORDINARY_PATIENTS:
+                citizen = next(patient for patient in self.cast.patients if patient.planted)
+        citizen.planted.append(label)
+        return citizen
+
     def _only_emias(self, citizens: list[Citizen]) -> Entity:
         return self.maker.only("emias", self.registry.any(self.rng.choice(citizens)), "one_sided")
 
@@ -88,8 +102,7 @@ class VisitGenerator:
         """Generate conflicts for manual review: attended in EMIAS, but canceled on Gosuslugi."""
         entities = []
         for index in range(case_count(self.people, 6)):
-            citizen = self._patient()
-            citizen.planted.append("visit-conflict")
+            citizen = self._plant("visit-conflict")
             record = self.registry.past(
                 citizen, ("fulfilled", "arrived")[index % 2], MIN_PLANTED_AGE_DAYS, 200
             )
@@ -113,8 +126,7 @@ class VisitGenerator:
             emias_visit.update(booked_by="doctor", comment=None)
             self.double_booked.append(emias_visit)
             entities.append(self.maker.only("emias", emias_visit, "unlinked"))
-            citizen = self._patient()
-            citizen.planted.append("visit-rejected")
+            citizen = self._plant("visit-rejected")
             portal_visit = {**emias_visit, "policy_number": citizen.policy_number, "booked_by": "registry"}
             entities.append(self.maker.only("gosuslugi", portal_visit, "rejected"))
         return entities

@@ -167,7 +167,7 @@ async def demo(options: argparse.Namespace) -> int:
         return await run_once(app, people, started_at)
 
 
-class Visit(msgspec.Struct, frozen=True):
+class DemoSetup(msgspec.Struct, frozen=True):
     """The simulator's URLs and the roles that are reserved for the visitor of a live demo."""
 
     portal_url: str
@@ -180,11 +180,11 @@ class Visit(msgspec.Struct, frozen=True):
 
 async def prepare_visit(
     folder: Path, options: argparse.Namespace, people: list[dict[str, Any]], portal_url: str, emias_url: str
-) -> Visit:
+) -> DemoSetup:
     showcase = await welcome.choose_showcase(people, portal_url, emias_url)
     others = [person for person in people if person is not showcase]
     signer = await channels.reserve_doctor(folder, emias_url, others) if options.channels else None
-    return Visit(portal_url, emias_url, showcase, others, signer)
+    return DemoSetup(portal_url, emias_url, showcase, others, signer)
 
 
 @contextmanager
@@ -396,7 +396,7 @@ def _total(status: Status, state: str) -> int:
     return sum(getattr(kind, state) for kind in status.kinds.values())
 
 
-async def run_live(app: App, visit: Visit, stop: asyncio.Event, options: argparse.Namespace) -> int:
+async def run_live(app: App, visit: DemoSetup, stop: asyncio.Event, options: argparse.Namespace) -> int:
     """Serve the console and simulate activity in both systems until the demo is interrupted."""
     server = asyncio.create_task(serve_app(app, stop))
     with show_progress() as progress:
@@ -418,7 +418,7 @@ async def run_live(app: App, visit: Visit, stop: asyncio.Event, options: argpars
     return 0
 
 
-async def _print_welcome(app: App, visit: Visit, options: argparse.Namespace) -> None:
+async def _print_welcome(app: App, visit: DemoSetup, options: argparse.Namespace) -> None:
     suggestions = [welcome.link_suggestion(visit.portal_url, visit.showcase)] if visit.showcase else []
     if options.channels:
         suggestions += await channels.invite_visitor(app, visit.signer, welcome.PASSWORD)

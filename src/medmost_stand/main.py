@@ -157,7 +157,7 @@ async def serve(settings: SimulatorSettings) -> None:
         loop.add_signal_handler(number, stopped.set)
     await simulator.start()
     try:
-        for name in simulator.ends:
+        for name in simulator.servers:
             sys.stdout.write(f"{TITLES[name]} {simulator.addresses[name]}\n")
         sys.stdout.flush()
         await stopped.wait()

@@ -81,10 +81,10 @@ class Simulator:
         self._settings = settings
         self._names = NAMES if settings.only is None else (settings.only,)
         self._resources = contextlib.ExitStack()
-        self.ends: dict[SystemName, SystemServer] = {}
+        self.servers: dict[SystemName, SystemServer] = {}
         self.addresses: dict[SystemName, str] = {}
         self.credentials: Credentials
-        self._played = ReservedPatients()
+        self._reserved_patients = ReservedPatients()
 
     async def start(self) -> None:
         """Open the state, generate any missing data, write the configuration and start listening."""
@@ -125,17 +125,17 @@ class Simulator:
                     ferzl=self._settings.ferzl,
                 )
         for name in self._names:
-            end = self._build_server(name, cores[name], populations[name])
-            end.state.added = self._settings.added
-            self.ends[name] = end
-            site = web.SockSite(await end.prepare(), sockets[name], backlog=1024)
-            await end.start(site, self.addresses[name])
-            await end.state.living.set(self._settings.life)
+            server = self._build_server(name, cores[name], populations[name])
+            server.state.added = self._settings.added
+            self.servers[name] = server
+            site = web.SockSite(await server.prepare(), sockets[name], backlog=1024)
+            await server.start(site, self.addresses[name])
+            await server.state.activity.set(self._settings.life)
 
     async def stop(self) -> None:
         """Stop the systems and delete the state if it is temporary."""
-        for end in self.ends.values():
-            await end.stop()
+        for server in self.servers.values():
+            await server.stop()
         self._resources.close()
 
     def _paths(self) -> dict[SystemName, Path]:
@@ -184,7 +184,7 @@ class Simulator:
         return build_core(
             self._dialect(name),
             path,
-            self._played,
+            self._reserved_patients,
             durable=self._settings.state is not None,
             secret=f"{name}:{self.credentials.token_secret}".encode(),
             token_life=self._settings.token_life,

@@ -184,7 +184,7 @@ class SystemHarness:
 
     async def some_policy(self) -> Observation:
         """Return a policy that was not seeded as conflicting, invalid or foreign."""
-        planted = self.simulator.ends[self.side.value].state.population.planted["policies"]
+        planted = self.simulator.servers[self.side.value].state.population.planted["policies"]
         planted_refs = {ref for name in ("conflict", "invalid", "foreign") for ref in planted.get(name, [])}
         refs = [ref for ref in await self.export() if ref not in planted_refs]
         observation = await self.adapter().read("policy", refs[0])

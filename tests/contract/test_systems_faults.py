@@ -183,7 +183,7 @@ async def test_failing_system_is_an_outage(remote: SystemHarness) -> None:
 
 async def test_refused_connection_did_not_arrive(remote: SystemHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
-    await remote.simulator.ends[remote.side.value]._runner.cleanup()
+    await remote.simulator.servers[remote.side.value]._runner.cleanup()
     with pytest.raises(Transient) as caught:
         await remote.adapter().write(change(remote, policy, 1))
     assert not caught.value.arrived

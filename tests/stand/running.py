@@ -178,7 +178,7 @@ async def running_simulator(
     await simulator.start()
     try:
         async with aiohttp.ClientSession() as session:
-            clients = {name: Client(name, simulator, session) for name in simulator.ends}
+            clients = {name: Client(name, simulator, session) for name in simulator.servers}
             for client in clients.values():
                 await client.log_in()
             yield Running(simulator, clients)

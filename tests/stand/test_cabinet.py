@@ -92,7 +92,7 @@ async def test_certificate_can_be_verified_without_signing_in(client: Client, vi
         "Доза": "1",
         "Серия": "А-1",
     }
-    day = f"{client.simulator.ends['gosuslugi'].state.clock.now():%d.%m.%Y}"
+    day = f"{client.simulator.servers['gosuslugi'].state.clock.now():%d.%m.%Y}"
     created = await client.create("vaccinations", vaccination | {"Дата вакцинации": day})
     assert created.status == 201, created.raw.decode()
     await visitor.enter("anna")

@@ -124,7 +124,7 @@ async def test_user_pages_redirect_to_login(client: Client) -> None:
 async def test_openapi_lists_every_registered_route(client: Client) -> None:
     paths = (await client.call("GET", "/openapi.json")).json["paths"]
     described = {(method.upper(), path) for path, calls in paths.items() for method in calls}
-    app = client.simulator.ends[client.name].app
+    app = client.simulator.servers[client.name].app
     registered = {
         (route.method, route.resource.canonical)
         for route in app.router.routes()

@@ -75,7 +75,7 @@ def test_inn_has_valid_check_digits(citizens: list[dict[str, Any]]) -> None:
 
 
 async def test_parent_reads_the_policy_of_a_child(system: System) -> None:
-    state = system.client.simulator.ends["gosuslugi"].state
+    state = system.client.simulator.servers["gosuslugi"].state
     families = persons.families(state.population.citizens, state.clock.now().date())
     oid, family = next(iter(families.items()))
     parent = state.population.by_oid(oid)
@@ -98,7 +98,7 @@ async def test_parent_reads_the_policy_of_a_child(system: System) -> None:
 
 
 async def test_users_log_in_by_phone_email_or_snils(system: System) -> None:
-    citizens = system.client.simulator.ends["gosuslugi"].state.population.citizens
+    citizens = system.client.simulator.servers["gosuslugi"].state.population.citizens
     citizen = next(
         citizen for citizen in citizens if citizen["phone"] and citizen["email"] and citizen["snils"]
     )
@@ -120,7 +120,7 @@ async def test_users_log_in_by_phone_email_or_snils(system: System) -> None:
 
 
 async def test_digital_profile_lists_documents_by_type(system: System) -> None:
-    state = system.client.simulator.ends["gosuslugi"].state
+    state = system.client.simulator.servers["gosuslugi"].state
     adult = next(citizen for citizen in state.population.citizens if persons.age(citizen, TODAY) > 20)
     await system.client.call("PUT", "/stand/esia", {"auto_login": adult["login"]})
     token = (await system.tokens("openid id_doc"))["access_token"]
@@ -133,8 +133,8 @@ async def test_digital_profile_lists_documents_by_type(system: System) -> None:
 
 async def test_employee_can_read_the_employer(system: System) -> None:
     """Return roles inline and organizations as URLs, which is what a publicly available client expects."""
-    state = system.client.simulator.ends["gosuslugi"].state
-    organizations = [record.fields() for record in state.system.shelves["organizations"]]
+    state = system.client.simulator.servers["gosuslugi"].state
+    organizations = [record.fields() for record in state.system.collections["organizations"]]
     today = state.clock.now().date()
     employed = next(
         citizen for citizen in state.population.citizens if employers.employers(citizen, organizations, today)
@@ -159,8 +159,8 @@ async def test_employee_can_read_the_employer(system: System) -> None:
 
 async def test_every_employer_section_exists(system: System) -> None:
     """Accept paths with or without a trailing slash, because clients use both."""
-    state = system.client.simulator.ends["gosuslugi"].state
-    organizations = [record.fields() for record in state.system.shelves["organizations"]]
+    state = system.client.simulator.servers["gosuslugi"].state
+    organizations = [record.fields() for record in state.system.collections["organizations"]]
     today = state.clock.now().date()
     employed = next(
         citizen for citizen in state.population.citizens if employers.employers(citizen, organizations, today)
@@ -180,8 +180,8 @@ async def test_every_employer_section_exists(system: System) -> None:
 
 async def test_organization_scopes_grant_access_to_it(system: System) -> None:
     """Cover both an employee's login and the system's own client credentials."""
-    state = system.client.simulator.ends["gosuslugi"].state
-    organizations = [record.fields() for record in state.system.shelves["organizations"]]
+    state = system.client.simulator.servers["gosuslugi"].state
+    organizations = [record.fields() for record in state.system.collections["organizations"]]
     today = state.clock.now().date()
     employed = next(
         citizen for citizen in state.population.citizens if employers.employers(citizen, organizations, today)

@@ -276,6 +276,6 @@ async def test_effects_are_numbered_from_one(client: Client) -> None:
     await client.as_user("POST", "policies", policy(client, "7700000000000079"))
     effects = await client.effects()
     assert [effect["n"] for effect in effects] == [1, 2, 3]
-    client_id = client.simulator.ends[client.name].state.client
+    client_id = client.simulator.servers[client.name].state.client
     assert [effect["client"] for effect in effects] == [client_id, client_id, "person"]
     assert (await client.call("GET", "/stand/effects", after=2)).lines == effects[2:]

@@ -67,7 +67,7 @@ async def fer() -> AsyncIterator[Fer]:
         client = simulator["gosuslugi"]
         lines = (await client.call("GET", "/stand/export/policies")).lines
         policies = {policy["Номер полиса"]: policy for policy in lines if policy.get("Номер полиса")}
-        citizens: Any = client.simulator.ends["gosuslugi"].state.population.citizens
+        citizens: Any = client.simulator.servers["gosuslugi"].state.population.citizens
         birth_dates = {
             number: ".".join(reversed(str(citizen["birth_date"]).split("-")))
             for citizen in citizens

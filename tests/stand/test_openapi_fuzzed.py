@@ -31,7 +31,7 @@ def api_server() -> Iterator[ApiServer]:
     with background_loop() as run:
         run(simulator.start())
         headers: dict[SystemName, dict[str, str]] = {}
-        for name, system in simulator.ends.items():
+        for name, system in simulator.servers.items():
             token, _ = system.state.tokens.issue(system.state.client)
             headers[name] = {"Authorization": f"Bearer {token}"}
         headers["emias"]["X-API-Key"] = simulator.credentials.emias_api_key

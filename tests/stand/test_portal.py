@@ -93,7 +93,7 @@ async def portal() -> AsyncIterator[Portal]:
             for visit in (await client.call("GET", "/stand/export/visits")).lines
             if visit.get("status") == "BOOKED"
         }
-        citizens = client.simulator.ends["emias"].state.population.citizens
+        citizens = client.simulator.servers["emias"].state.population.citizens
         person = next(
             citizen
             for citizen in citizens
@@ -290,7 +290,7 @@ async def test_reset_invalidates_old_passwords_and_tokens(portal: Portal) -> Non
     params = {"client_id": "emias.info.web", "redirect_uri": REDIRECT_URI}
     async with client.session.post(client.address + "/sps/oauth/ae", params=params, data=data) as response:
         assert response.status == 401
-    citizen = client.simulator.ends["emias"].state.population.by_login(previous["login"])
+    citizen = client.simulator.servers["emias"].state.population.by_login(previous["login"])
     assert citizen is not None
     new_portal = Portal(client, citizen)
     await new_portal.log_in()
@@ -300,7 +300,7 @@ async def test_reset_invalidates_old_passwords_and_tokens(portal: Portal) -> Non
 async def test_parent_has_access_to_a_child() -> None:
     async with running_simulator(world=None, people=100, seed=5, only="emias") as simulator:
         client = simulator["emias"]
-        citizens = client.simulator.ends["emias"].state.population.citizens
+        citizens = client.simulator.servers["emias"].state.population.citizens
         child = next(citizen for citizen in citizens if citizen["parent_oid"])
         parent = next(citizen for citizen in citizens if citizen["oid"] == child["parent_oid"])
         portal = Portal(client, parent)
@@ -448,7 +448,7 @@ async def test_health_record_errors_match_the_observed_ones(portal: Portal) -> N
 async def test_health_record_lists_children_and_their_visits() -> None:
     async with running_simulator(world=None, people=100, seed=5, only="emias") as simulator:
         client = simulator["emias"]
-        citizens = client.simulator.ends["emias"].state.population.citizens
+        citizens = client.simulator.servers["emias"].state.population.citizens
         visited = {
             visit["policyNumber"]
             for visit in (await client.call("GET", "/stand/export/visits")).lines

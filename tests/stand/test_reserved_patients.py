@@ -46,7 +46,7 @@ async def test_simulated_activity_skips_a_signed_in_citizen(simulator: Running) 
     portal, emias = simulator["gosuslugi"], simulator["emias"]
     citizens = [
         citizen
-        for citizen in portal.simulator.ends["gosuslugi"].state.population.citizens
+        for citizen in portal.simulator.servers["gosuslugi"].state.population.citizens
         if citizen["trusted"]
     ]
     signed_in, other = citizens[:2]
@@ -79,7 +79,7 @@ async def test_simulated_activity_skips_a_user_of_the_emias_portal(simulator: Ru
 async def test_simulated_activity_skips_children_of_a_signed_in_citizen(system: SystemName) -> None:
     async with running_simulator(world=None, people=100, seed=5) as simulator:
         client = simulator[system]
-        state = client.simulator.ends[system].state
+        state = client.simulator.servers[system].state
         citizens = state.population.citizens
         trusted = {citizen["oid"]: citizen for citizen in citizens if citizen["trusted"]}
         parent, child = next(
@@ -96,5 +96,5 @@ async def test_simulated_activity_skips_children_of_a_signed_in_citizen(system: 
             path = f"{client.address}/sps/oauth/ae"
             async with client.session.post(path, params=params, data=form, allow_redirects=False) as response:
                 assert response.status == 302
-        assert parent["policy_number"] in state.played
-        assert child["policy_number"] in state.played
+        assert parent["policy_number"] in state.reserved_patients
+        assert child["policy_number"] in state.reserved_patients

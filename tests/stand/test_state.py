@@ -79,7 +79,7 @@ async def test_configuration_is_complete_and_private(tmp_path: Path) -> None:
         settings = tomllib.loads((directory / "medmost.toml").read_text())
         assert systems["gosuslugi"]["base_url"] == simulator["gosuslugi"].address
         assert systems["emias"]["base_url"] == simulator["emias"].address
-        assert systems["gosuslugi"]["client"] == simulator.simulator.ends["gosuslugi"].state.client
+        assert systems["gosuslugi"]["client"] == simulator.simulator.servers["gosuslugi"].state.client
         assert (settings["console"]["host"], settings["console"]["port"]) == ("127.0.0.1", 9912)
         assert set(settings["stages"].values()) == {"full"}
         assert len(settings["stages"]) == 8

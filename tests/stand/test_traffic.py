@@ -192,7 +192,7 @@ async def test_recording_contains_no_personal_data(client: Client, tmp_path: Pat
     text = file.read_text(encoding="utf-8")
     assert file.stat().st_mode & 0o077 == 0
     assert len(tape.read(file)) == 3
-    for person in client.simulator.ends[client.name].state.population.citizens:
+    for person in client.simulator.servers[client.name].state.population.citizens:
         values = {
             person["policy_number"],
             person["last_name"],

@@ -102,7 +102,7 @@ async def change_policy(client: Client, number: str = ANNA) -> dict[str, Any]:
 
 async def outbox_size(client: Client) -> int:
     return int(
-        client.simulator.ends[client.name].state.system.storage.read("SELECT count(*) FROM outbox")[0][0]
+        client.simulator.servers[client.name].state.system.storage.read("SELECT count(*) FROM outbox")[0][0]
     )
 
 
@@ -187,7 +187,7 @@ async def test_webhooks_stay_queued_until_an_unreachable_subscription_is_deleted
     for _ in range(3):
         await change_policy(client)
     assert await outbox_size(client) == 3
-    (subscription,) = client.simulator.ends[client.name].state.subscriptions.interested("policies")
+    (subscription,) = client.simulator.servers[client.name].state.subscriptions.interested("policies")
     await client.call("DELETE", f"{client.names.base}/subscriptions/{subscription.id}")
     assert await outbox_size(client) == 0
 

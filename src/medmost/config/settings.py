@@ -106,7 +106,7 @@ class ConsoleSettings(_Section, frozen=True, kw_only=True):
         cards_an_hour: The number of distinct records that a user may view per hour before having to give a
             reason. 0 disables the limit.
         undo_seconds: How long a decision is delayed before anything is sent, so that the user can undo it.
-        trusted_proxies: The addresses or networks whose `X-Forwarded-For` header is believed.
+        trusted_proxies: The addresses or networks whose `X-Forwarded-For` header is trusted.
         api_approval: Whether a second user must approve held deletions that an API token releases. By
             default, approval is required unless the database was upgraded directly from release 0.1.0.
     """

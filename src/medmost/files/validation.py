@@ -144,7 +144,7 @@ def validate_file(located: YamlSource, root: type[T]) -> T:
     try:
         return msgspec.convert(located.plain, root)
     except msgspec.ValidationError as error:
-        errors = [_to_error(located, misfit) for misfit in find_violations(located.plain, root)]
+        errors = [_to_error(located, violation) for violation in find_violations(located.plain, root)]
         message = _library_error(error)
         raise combine_errors(errors or [located.error(located.codes.rule, 1, "", message)]) from None
 
@@ -158,11 +158,11 @@ def combine_errors(errors: Sequence[Fatal]) -> Fatal:
     return Fatal(errors[0].code, join("\n", {error.ru: error for error in errors}.values()))
 
 
-def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
-    *parent_path, key = misfit.path or ("",)
-    field = _field_at(located.plain, misfit.path)
-    if misfit.what == "unknown":
-        allowed = sorted(fields_of(misfit.kind))
+def _to_error(located: YamlSource, violation: SchemaViolation) -> Fatal:
+    *parent_path, key = violation.path or ("",)
+    field = _field_at(located.plain, violation.path)
+    if violation.what == "unknown":
+        allowed = sorted(fields_of(violation.kind))
         message = suggest_spelling(str(key), allowed)
         return located.error(
             located.codes.word,
@@ -172,17 +172,17 @@ def _to_error(located: YamlSource, misfit: SchemaViolation) -> Fatal:
                 key=key, reason=message, allowed=", ".join(allowed)
             ),
         )
-    if misfit.what == "missing":
+    if violation.what == "missing":
         message = _('the keyword "{key}" is missing').format(key=key)
         return located.error(located.codes.rule, located.line(_format_path(parent_path)), field, message)
-    message = _explain_value(misfit)
-    return located.error(located.codes.rule, located.line(_format_path(misfit.path)), field, message)
+    message = _explain_value(violation)
+    return located.error(located.codes.rule, located.line(_format_path(violation.path)), field, message)
 
 
-def _explain_value(misfit: SchemaViolation) -> Message:
+def _explain_value(violation: SchemaViolation) -> Message:
     """Explain why a value is invalid, in Russian and English."""
-    kind, value = unwrap_type(misfit.kind), misfit.value
-    if isinstance(value, list) and misfit.path[-3:-2] == ("codes",):
+    kind, value = unwrap_type(violation.kind), violation.value
+    if isinstance(value, list) and violation.path[-3:-2] == ("codes",):
         return _("several values of one code: declare the one that is written, e.g. {writes: A, reads: [B]}")
     if isinstance(value, str) and (allowed := values_of(kind)):
         message = suggest_spelling(value, allowed)
@@ -190,7 +190,7 @@ def _explain_value(misfit: SchemaViolation) -> Message:
         return _('unknown value "{value}"{reason}; allowed: {choices}').format(
             value=value, reason=message, choices=choices
         )
-    expected = [_TYPE_NAMES[plain_type] for plain_type in _plain_types(misfit.kind)]
+    expected = [_TYPE_NAMES[plain_type] for plain_type in _plain_types(violation.kind)]
     actual = _TYPE_NAMES[type(value)]
     if actual not in expected:
         message = join(_(" or "), expected)
@@ -198,7 +198,7 @@ def _explain_value(misfit: SchemaViolation) -> Message:
     if value == "":
         return _("the text must not be empty")
     try:
-        msgspec.convert(value, misfit.kind)
+        msgspec.convert(value, violation.kind)
     except msgspec.ValidationError as error:
         return _library_error(error)
     raise AssertionError("a value reported as invalid passed validation")

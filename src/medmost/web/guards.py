@@ -50,7 +50,8 @@ def optional_user(request: WebRequest) -> SignedInUser | None:
 def client_address(request: WebRequest) -> str:
     """Return the client's IP address.
 
-    A reverse proxy appends the address to `X-Forwarded-For`. Only trusted proxies are believed.
+    A reverse proxy appends the address to `X-Forwarded-For`. The header is ignored unless the peer is a
+    trusted proxy.
     """
     state = request.app.state
     forwarded = ",".join(request.headers.getall("x-forwarded-for", []))

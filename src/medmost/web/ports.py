@@ -53,7 +53,7 @@ class ConsolePorts:
         linking: The service behind the citizen's page. If None, the page explains other ways to link.
         provider: The organization's OpenID provider, if one is configured.
         soap: Handlers for incoming SOAP calls, by path.
-        trusted_proxies: The peers whose `X-Forwarded-For` header is believed.
+        trusted_proxies: The peers whose `X-Forwarded-For` header is trusted.
         titles: Titles of the kinds that a deployment adds, from their definition files.
         kinds: Kind definitions, which provide the titles of fields.
     """

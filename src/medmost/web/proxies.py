@@ -15,7 +15,7 @@ _MAX_REPORTED_PEERS: Final = 100
 
 
 class TrustedProxies:
-    """The peers whose `X-Forwarded-For` header is believed. Any client can send that header."""
+    """The peers whose `X-Forwarded-For` header is trusted. Any client can send that header."""
 
     def __init__(self, networks: Sequence[str] = LOOPBACK) -> None:
         self._networks = NetworkAllowlist(networks) if networks else ()

@@ -22,8 +22,8 @@ class ActivityScheduler:
     If an action fails, the exception type is logged and the activity continues.
     """
 
-    def __init__(self, life: ActionSource) -> None:
-        self._life = life
+    def __init__(self, source: ActionSource) -> None:
+        self._source = source
         self._task: asyncio.Task[None] | None = None
         self.rate = 0.0
         self.action_count = 0
@@ -50,7 +50,7 @@ class ActivityScheduler:
         due = loop.time()
         while True:
             try:
-                await self._life.act()
+                await self._source.act()
                 self.action_count += 1
             # A failed action must not stop the loop. Log only the exception type, not any data.
             except Exception as error:

@@ -27,9 +27,11 @@ class UserWriter:
     `orders` is set only for Gosuslugi, which represents a request as a portal order.
     """
 
-    def __init__(self, system: System, orders: Orders | None, seed: int, played: ReservedPatients) -> None:
+    def __init__(
+        self, system: System, orders: Orders | None, seed: int, reserved_patients: ReservedPatients
+    ) -> None:
         self._system = system
-        self._played = played
+        self._reserved_patients = reserved_patients
         self._orders = orders
         self._rng = random.Random(seed)
         self._actor = Actor(PERSON)
@@ -42,17 +44,17 @@ class UserWriter:
         """
         path = self._patient_paths.get(collection)
         for _ in range(MAX_SAMPLE_ATTEMPTS):
-            record = self._system.shelves[collection].sample(self._rng)
+            record = self._system.collections[collection].sample(self._rng)
             if record is None:
                 return None
             body = record.fields()
-            if path is None or at(body, path) not in self._played:
+            if path is None or at(body, path) not in self._reserved_patients:
                 return record.id, body
         return None
 
     def find(self, collection: str, **equal: object) -> list[tuple[str, Body]]:
         """Return the ID and body of each live record that has exactly these values at these paths."""
-        records = self._system.shelves[collection].equal(equal)
+        records = self._system.collections[collection].equal(equal)
         return [(record.id, record.fields()) for record in records]
 
     async def act(

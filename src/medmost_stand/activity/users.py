@@ -32,10 +32,10 @@ class UserActivity:
     """
 
     def __init__(
-        self, system: str, seed: int, desk: UserInterface, now: Callable[[], datetime] = _moscow_now
+        self, system: str, seed: int, interface: UserInterface, now: Callable[[], datetime] = _moscow_now
     ) -> None:
         self._actions = gosuslugi.ACTIONS if system == "gosuslugi" else emias.ACTIONS
-        self._desk = desk
+        self._interface = interface
         self._now = now
         self._rng = Random(f"{seed}/life/{system}")
         self._count = 0
@@ -46,8 +46,8 @@ class UserActivity:
         weights = [weight for _, weight in self._actions]
         for _ in range(MAX_ATTEMPTS):
             self._count += 1
-            scene = ActionContext(self._desk, self._rng, self._now().astimezone(MOSCOW), self._count)
-            action = self._rng.choices(planners, weights)[0](scene)
+            context = ActionContext(self._interface, self._rng, self._now().astimezone(MOSCOW), self._count)
+            action = self._rng.choices(planners, weights)[0](context)
             if action is not None:
-                await self._desk.act(action.method, action.collection, action.id, action.body)
+                await self._interface.act(action.method, action.collection, action.id, action.body)
                 return

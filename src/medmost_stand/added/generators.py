@@ -18,7 +18,7 @@ class Inputs:
 
     rng: Random
     citizen: Citizen
-    desk: DoctorSchedule
+    schedule: DoctorSchedule
     number: int
     today: date
 
@@ -26,9 +26,9 @@ class Inputs:
 Generator = Callable[[Inputs], Any]
 _PLAIN: Mapping[str, Generator] = {
     "patient": lambda inputs: inputs.citizen.policy_number,
-    "clinic": lambda inputs: inputs.desk.schedule["organization_oid"],
-    "doctor": lambda inputs: inputs.desk.schedule["doctor_snils"],
-    "doctor_name": lambda inputs: inputs.desk.doctor_fio,
+    "clinic": lambda inputs: inputs.schedule.schedule["organization_oid"],
+    "doctor": lambda inputs: inputs.schedule.schedule["doctor_snils"],
+    "doctor_name": lambda inputs: inputs.schedule.doctor_fio,
 }
 _WITH_VALUE = ("serial", "one_of", "number", "days_ago", "days_ahead", "constant")
 NAMES = (*_PLAIN, *_WITH_VALUE)

@@ -68,17 +68,22 @@ class AddedCollection:
                 _put(result, column.at[system], column.type.render[system](value))
         return result
 
-    def speaker(self, system: System) -> Callable[[Record], Body]:
+    def serializer(self, system: System) -> Callable[[Record], Body]:
         """Return `body` bound to one system."""
         return lambda record: self.body(system, record)
 
     def entities(
-        self, make: EntityBuilder, parts: Roles, desks: list[DoctorSchedule], people: int, today: date
+        self,
+        builder: EntityBuilder,
+        parts: Roles,
+        doctor_schedules: list[DoctorSchedule],
+        people: int,
+        today: date,
     ) -> list[Entity]:
         """Generate the records: in sync, one-sided, differing, unlinked, invalid and foreign."""
         if self.seeding is None:
             return []
-        generator = _RecordGenerator(self, self.seeding, make, desks, today)
+        generator = _RecordGenerator(self, self.seeding, builder, doctor_schedules, today)
         count = max(4, round(people * self.seeding.per_person))
         entities = generator.patients(parts, count)
         if self.personal and self.seeding.flow != "gosuslugi":
@@ -88,7 +93,7 @@ class AddedCollection:
         if self.seeding.flow is not None:
             other = OTHER[self.seeding.flow]
             entities += [
-                make.only(other, generator.record(parts.patients), "foreign")
+                builder.only(other, generator.record(parts.patients), "foreign")
                 for _ in range(case_count(people, 4))
             ]
         return entities
@@ -101,15 +106,15 @@ class _RecordGenerator:
         self,
         added: AddedCollection,
         seeding: Seeding,
-        make: EntityBuilder,
-        desks: list[DoctorSchedule],
+        builder: EntityBuilder,
+        doctor_schedules: list[DoctorSchedule],
         today: date,
     ) -> None:
         self.added = added
         self.seeding = seeding
-        self.make = make
-        self.rng: Random = make.rng
-        self._desks = desks
+        self.builder = builder
+        self.rng: Random = builder.rng
+        self._doctor_schedules = doctor_schedules
         self._today = today
         self._number = 0
         self._taken: set[tuple[Any, ...]] = set()
@@ -117,7 +122,11 @@ class _RecordGenerator:
     def inputs(self, citizens: list[Citizen]) -> Inputs:
         self._number += 1
         return Inputs(
-            self.rng, self.rng.choice(citizens), self.rng.choice(self._desks), self._number, self._today
+            self.rng,
+            self.rng.choice(citizens),
+            self.rng.choice(self._doctor_schedules),
+            self._number,
+            self._today,
         )
 
     def record(self, citizens: list[Citizen]) -> Record:
@@ -139,11 +148,11 @@ class _RecordGenerator:
             record = self.record(parts.patients)
             if index in fresh:
                 side: System = self.seeding.flow or ("emias" if index % 2 else "gosuslugi")
-                entities.append(self.make.only(side, record, "one_sided"))
+                entities.append(self.builder.only(side, record, "one_sided"))
             elif index in changed:
                 entities.append(self.differing(record, parts.patients, len(entities)))
             else:
-                entities.append(self.make.in_sync(record))
+                entities.append(self.builder.in_sync(record))
         return entities
 
     def differing(self, record: Record, citizens: list[Citizen], turn: int) -> Entity:
@@ -156,11 +165,11 @@ class _RecordGenerator:
             if record[name] is None:  # the winning side must have a value
                 record = {**record, name: value}
             elif value != record[name]:
-                return self.make.differing(self.seeding.differ[name], record, {**record, name: value})
-        return self.make.in_sync(record)
+                return self.builder.differing(self.seeding.differ[name], record, {**record, name: value})
+        return self.builder.in_sync(record)
 
     def at_emias(self, citizens: list[Citizen], count: int, mark: Any) -> list[Entity]:
-        return [self.make.only("emias", self.record(citizens), mark) for _ in range(count)]
+        return [self.builder.only("emias", self.record(citizens), mark) for _ in range(count)]
 
     def invalid(self, parts: Roles, count: int) -> list[Entity]:
         """Generate records with an invalid value, in the system in which the collection is entered."""
@@ -178,7 +187,7 @@ class _RecordGenerator:
             record = self.record(parts.patients)
             overlay: Body = self.added.body(side, record)
             _put(overlay, column.at[side], column.type.broken)
-            entities.append(self.make.only(side, record, "invalid", overlay))
+            entities.append(self.builder.only(side, record, "invalid", overlay))
         return entities
 
 

@@ -76,10 +76,10 @@ class Claims:
 
 
 class Tokens:
-    """A token issuer and validator. `life` is the token lifetime in seconds and may change at run time."""
+    """A token issuer and validator. `lifetime_seconds` may change at run time."""
 
-    def __init__(self, issuer: str, signer: TokenSigner, life: int, clock: OffsetClock) -> None:
-        self.life = life
+    def __init__(self, issuer: str, signer: TokenSigner, lifetime_seconds: int, clock: OffsetClock) -> None:
+        self.lifetime_seconds = lifetime_seconds
         self.issuer = issuer
         self.signer = signer
         self.issued: list[dict[str, object]] = []
@@ -87,11 +87,11 @@ class Tokens:
         self._revoked_until = 0.0
         self._claims_cache: dict[str, Claims] = {}
 
-    def issue(self, client: str, life: int | None = None, **claims: object) -> tuple[str, int]:
-        """Return a new token and its lifetime in seconds. A negative `life` creates an expired token."""
+    def issue(self, client: str, lifetime_seconds: int | None = None, **claims: object) -> tuple[str, int]:
+        """Return a new token and its lifetime in seconds. A negative lifetime creates an expired token."""
         issued_at = self._clock.seconds()
         now = int(issued_at)
-        seconds = self.life if life is None else life
+        seconds = self.lifetime_seconds if lifetime_seconds is None else lifetime_seconds
         body = {
             "iss": self.issuer,
             "client_id": client,

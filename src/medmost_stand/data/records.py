@@ -162,13 +162,13 @@ class RecordCollection:
         return self._indexes[name]
 
 
-def found_by_key(shelf: RecordCollection, body: Body) -> list[Record]:
+def found_by_key(store: RecordCollection, body: Body) -> list[Record]:
     """Return the live records that have the same natural key as `body`.
 
     Raises:
         RequestRejected: INVALID_FIELD, naming the key field that is missing or invalid.
     """
-    form = shelf.form
+    form = store.form
     key = key_of(form, body, form.key)
     if key is None:
         invalid_path = next(path for path in form.key if key_of(form, body, (path,)) is None)
@@ -180,4 +180,4 @@ def found_by_key(shelf: RecordCollection, body: Body) -> list[Record]:
         raise RequestRejected(
             RejectionReason.INVALID_FIELD, f"Поиск по ключу, поле «{invalid_path}»: {problem}", invalid_path
         )
-    return [shelf.records[record_id] for record_id in sorted(shelf.keyed(key))]
+    return [store.records[record_id] for record_id in sorted(store.keyed(key))]

@@ -20,9 +20,9 @@ PERSON = "person"
 class WriteValidator:
     """A validator that checks writes against a system's existing records. Every error names a field."""
 
-    def __init__(self, dialect: Dialect, shelves: Mapping[str, RecordCollection]) -> None:
+    def __init__(self, dialect: Dialect, collections: Mapping[str, RecordCollection]) -> None:
         self._dialect = dialect
-        self._shelves = shelves
+        self._collections = collections
 
     def check(
         self, collection: str, body: Body, before: Body | None, own_id: str | None, client: str
@@ -31,7 +31,7 @@ class WriteValidator:
 
         `before` is the current body, or None if the record is being created.
         """
-        form = self._shelves[collection].form
+        form = self._collections[collection].form
         _check_fields(form, body)
         self._check_references(form, body)
         self._check_unique(form, body, own_id)
@@ -39,7 +39,7 @@ class WriteValidator:
             _check_transition(form.status, "Статус", body, before)
         if collection == "visits":
             _check_transition(
-                StatusField(self._dialect.visit.status, self._dialect.visit.onward),
+                StatusField(self._dialect.visit.status, self._dialect.visit.transitions),
                 "Статус записи на приём",
                 body,
                 before,
@@ -51,7 +51,7 @@ class WriteValidator:
             value = at(body, field.path)
             if field.refers is None or value is None:
                 continue
-            if not self._shelves[field.refers].named(field.format.normalize(value)):
+            if not self._collections[field.refers].named(field.format.normalize(value)):
                 raise RequestRejected(
                     RejectionReason.UNKNOWN_REFERENCE,
                     f"Поле «{field.path}» ссылается на запись, которой в системе нет",
@@ -59,7 +59,7 @@ class WriteValidator:
                 )
 
     def _check_unique(self, form: Form, body: Body, own_id: str | None) -> None:
-        if form.unique and self._shelves[form.collection].by_key(body) - {own_id}:
+        if form.unique and self._collections[form.collection].by_key(body) - {own_id}:
             names = ", ".join(f"«{path}»" for path in form.key)
             raise RequestRejected(
                 RejectionReason.DUPLICATE, f"Запись с таким же значением {names} уже есть", form.key[0]
@@ -67,13 +67,13 @@ class WriteValidator:
 
     def _check_visit_time(self, body: Body, before: Body | None, own_id: str | None, client: str) -> None:
         vocabulary = self._dialect.visit
-        form = self._shelves["visits"].form
+        form = self._collections["visits"].form
         slot_key = key_of(form, body, (vocabulary.schedule, vocabulary.start))
         if slot_key is None or at(body, vocabulary.status) != vocabulary.booked:
             return
         if before is not None and slot_key == key_of(form, before, (vocabulary.schedule, vocabulary.start)):
             return
-        visits = self._shelves["visits"]
+        visits = self._collections["visits"]
         if any(self._occupies_slot(other) for other in visits.at_time(body) - {own_id}):
             raise RequestRejected(
                 RejectionReason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
@@ -85,18 +85,20 @@ class WriteValidator:
 
     def _occupies_slot(self, visit_id: str) -> bool:
         vocabulary = self._dialect.visit
-        return at(self._shelves["visits"].records[visit_id].fields(), vocabulary.status) in vocabulary.live
+        return (
+            at(self._collections["visits"].records[visit_id].fields(), vocabulary.status) in vocabulary.live
+        )
 
     def _check_slot(self, slot_key: tuple[Any, Any]) -> None:
         vocabulary = self._dialect.visit
-        slots = self._shelves["slots"]
+        slots = self._collections["slots"]
         for slot_id in slots.keyed(slot_key):
             if at(slots.records[slot_id].fields(), vocabulary.slot_status) != vocabulary.free:
                 raise RequestRejected(
                     RejectionReason.SLOT_TAKEN, "Это время уже занято другим пациентом", vocabulary.start
                 )
             return
-        schedules = self._shelves["schedules"]
+        schedules = self._collections["schedules"]
         for schedule_id in schedules.keyed((slot_key[0],)):
             day = moment(slot_key[1] * 1_000_000).date()
             first, last = _period(schedules.form, schedules.records[schedule_id].fields(), self._dialect)
@@ -111,7 +113,7 @@ class WriteValidator:
 def _check_transition(status: StatusField, title: str, body: Body, before: Body | None) -> None:
     old = None if before is None else at(before, status.path)
     new = at(body, status.path)
-    if old is None or old == new or old not in status.onward or new in status.onward[old]:
+    if old is None or old == new or old not in status.transitions or new in status.transitions[old]:
         return
     raise RequestRejected(
         RejectionReason.STATUS_BACKWARD,

@@ -39,7 +39,7 @@ class StatusField:
     """A status field with forward-only transitions."""
 
     path: str
-    onward: Mapping[str, frozenset[str]]  # code -> allowed next codes; unlisted codes are unrestricted
+    transitions: Mapping[str, frozenset[str]]  # code -> allowed next codes; unlisted codes are unrestricted
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ class VisitFields:
     status: str
     booked: str
     live: frozenset[str]  # statuses in which a visit occupies its slot
-    onward: Mapping[str, frozenset[str]]  # status -> allowed next statuses
+    transitions: Mapping[str, frozenset[str]]  # status -> allowed next statuses
     schedule: str
     start: str
     slot_schedule: str

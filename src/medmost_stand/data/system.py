@@ -39,17 +39,17 @@ class System:
         self._load_records(Record(c, i, v, s, o, bool(d), bytes(b)) for c, i, v, s, o, d, b in rows)
 
     def _load_records(self, records: Iterable[Record]) -> None:
-        self.shelves = {
+        self.collections = {
             name: RecordCollection(self.dialect.forms[name], self.dialect)
             for name in self.dialect.collections
         }
-        self.rules = WriteValidator(self.dialect, self.shelves)
+        self.rules = WriteValidator(self.dialect, self.collections)
         for record in sorted(records, key=lambda record: (record.stamp, record.id)):
-            if record.collection not in self.shelves:
+            if record.collection not in self.collections:
                 # Skip a collection whose definition file was not loaded in this run. Its records stay in the
                 # database.
                 continue
-            self.shelves[record.collection].put(record, record.fields())
+            self.collections[record.collection].put(record, record.fields())
 
     def seed(self, records: Iterable[Record]) -> None:
         """Replace all data with the records of a generated world.
@@ -67,7 +67,7 @@ class System:
 
     def get(self, collection: str, record_id: str) -> Record:
         """Return a record or its tombstone, or raise `RequestRejected` (NOT_FOUND)."""
-        record = self.shelves[collection].records.get(record_id)
+        record = self.collections[collection].records.get(record_id)
         if record is None:
             raise RequestRejected(RejectionReason.NOT_FOUND, "Такой записи нет")
         return record
@@ -190,7 +190,7 @@ class System:
     ) -> Record:
         raw = orjson.dumps(body or {})
         record = Record(collection, record_id, version, self.clock.stamp(), origin, body is None, raw)
-        self.shelves[collection].put(record, body or {})
+        self.collections[collection].put(record, body or {})
         self.storage.write(_SAVE, (collection, record_id, version, record.stamp, origin, record.deleted, raw))
         for listener in self.listeners:
             listener(record)
@@ -224,7 +224,7 @@ class System:
 
     def _set_slot_status(self, slot_key: tuple[str, object], old: str, new: str) -> list[Record]:
         vocabulary = self.dialect.visit
-        slots, changed = self.shelves["slots"], []
+        slots, changed = self.collections["slots"], []
         for slot_id in sorted(
             slots.by_key({vocabulary.slot_schedule: slot_key[0], vocabulary.slot_start: slot_key[1]})
         ):

@@ -80,9 +80,7 @@ class EmiasBatch:
     def _create(self, call: Call, body: dict[str, Any], actor: Actor) -> bytes:
         # Use the fingerprint of a single POST, so that a retry outside a batch counts as the same request.
         request_digest = fingerprint("POST", f"/api/v1/{call.collection}", body)
-        cached = (
-            self._system.idempotency.recall(call.client, actor.key, request_digest) if actor.key else None
-        )
+        cached = self._system.idempotency.get(call.client, actor.key, request_digest) if actor.key else None
         if cached is not None:
             return cached.body
         record: Record = self._system.create(call.collection, body, actor)

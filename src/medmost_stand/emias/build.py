@@ -51,7 +51,7 @@ def build_emias(
 
     If `empty` is true, no clients are preregistered.
     """
-    desk = UserWriter(core.system, None, population.seed, core.played)
+    user_writer = UserWriter(core.system, None, population.seed, core.reserved_patients)
     state = SystemState(
         core.system,
         core.clock,
@@ -60,10 +60,10 @@ def build_emias(
         core.subscriptions,
         core.webhooks,
         population,
-        ActivityScheduler(UserActivity("emias", population.seed, desk)),
+        ActivityScheduler(UserActivity("emias", population.seed, user_writer)),
         MEDMOST,
         FOREIGN,
-        played=core.played,
+        reserved_patients=core.reserved_patients,
     )
     points = Points(core.storage, [] if empty else _preregistered_points(credentials))
     auth = EmiasAuth(points, core.tokens)
@@ -79,8 +79,8 @@ def build_emias(
         *subscription_routes(subscription_api),
         *_portal_routes(state, credentials),
         *integration_api.routes(),
-        *_staff_routes(state, desk, points, integration_api, staff_auth, screens),
-        *admin_routes(Admin(state, desk)),
+        *_staff_routes(state, user_writer, points, integration_api, staff_auth, screens),
+        *admin_routes(Admin(state, user_writer)),
     ]
     account = partial(basic, find=find_staff_account, role="integrator")
     return SystemServer(state, routes, ServerHooks(error_response, auth.gate, staff_auth.session, account))
@@ -88,7 +88,7 @@ def build_emias(
 
 def _staff_routes(
     state: SystemState,
-    desk: UserWriter,
+    user_writer: UserWriter,
     points: Points,
     api: IntegrationApi,
     staff_auth: StaffAuth,
@@ -96,7 +96,7 @@ def _staff_routes(
 ) -> list[Route]:
     """Return the routes of all staff pages."""
     registry = Registry(state, screens, staff_auth)
-    actions = RegistryActions(state, desk, screens, registry)
+    actions = RegistryActions(state, user_writer, screens, registry)
     storage = state.system.storage
     page = IntegrationPage(api, points, state.subscriptions, storage, state.clock, screens, staff_auth)
     return [
@@ -114,8 +114,8 @@ def _portal_routes(state: SystemState, credentials: Credentials) -> list[Route]:
         3600,
         state.clock,
     )
-    sessions = PortalSessions(tokens, lambda: state.population, state.clock, state.play)
-    booking = BookingService(state.system, state.played)
+    sessions = PortalSessions(tokens, lambda: state.population, state.clock, state.reserve_patient)
+    booking = BookingService(state.system, state.reserved_patients)
     cards = Cards(state.system, sessions)
     return [
         *sessions.routes(),

@@ -67,7 +67,7 @@ def patient_records(
     system: System, collection: str, policy_number: str, date_field: str
 ) -> list[defaultdict[str, Any]]:
     """Return a patient's records in a collection, sorted by `date_field` with the newest first."""
-    records = system.shelves[collection].equal({"policyNumber": policy_number})
+    records = system.collections[collection].equal({"policyNumber": policy_number})
     return sorted(
         (fields_with_id(record) for record in records), key=lambda body: str(body[date_field]), reverse=True
     )
@@ -76,7 +76,7 @@ def patient_records(
 def clinic_names(system: System) -> dict[str, str]:
     """Return the names of all clinics by OID."""
     names = {}
-    for record in system.shelves["organizations"]:
+    for record in system.collections["organizations"]:
         if not record.deleted:
             body = record.fields()
             names[str(body["oid"])] = str(body.get("lpuShortName") or body["nameFull"])
@@ -91,7 +91,7 @@ def upcoming_slots(system: System, schedule_id: str, *, free: bool = False) -> l
     by_day: defaultdict[str, list[Body]] = defaultdict(list)
     timed = [
         (parse_time(record.fields()["startTime"]), record)
-        for record in system.shelves["slots"].equal(filters)
+        for record in system.collections["slots"].equal(filters)
     ]
     now = system.clock.now()
     for start, record in sorted(

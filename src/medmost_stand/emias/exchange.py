@@ -56,19 +56,19 @@ class EmiasExchange:
         `?updatedSince=` is inclusive. `?origin=` returns the records with that origin ID instead of a page.
         """
         query = call.request.query
-        shelf = self._system.shelves[call.collection]
+        store = self._system.collections[call.collection]
         if "origin" in query:
-            return self._page(shelf.by_origin(query["origin"]), None)
+            return self._page(store.by_origin(query["origin"]), None)
         size = page_size(query.get("pageSize"))
         if query.get("pageToken"):
-            start = max(0, self._pages.position(shelf, query["pageToken"]) + call.shift)
+            start = max(0, self._pages.position(store, query["pageToken"]) + call.shift)
         else:
             since = query.get("updatedSince")
-            start = shelf.since(parse_since(since) if since else None)
-        records = shelf.page(start, size)
-        has_more = start + size < len(shelf)
+            start = store.since(parse_since(since) if since else None)
+        records = store.page(start, size)
+        has_more = start + size < len(store)
         if call.miscount:
-            has_more = bool(records) if call.miscount > 0 else start + 2 * size < len(shelf)
+            has_more = bool(records) if call.miscount > 0 else start + 2 * size < len(store)
         return self._page(records, self._pages.write(records[-1]) if has_more else None)
 
     def _page(self, records: list[Record], token: str | None) -> web.Response:
@@ -101,9 +101,7 @@ class EmiasExchange:
     async def _create_idempotently(self, call: Call, body: Body, write: CreateCall) -> web.Response:
         actor = actor_of(call)
         request_digest = fingerprint(call.request.method, call.request.path, body)
-        response = (
-            self._system.idempotency.recall(call.client, actor.key, request_digest) if actor.key else None
-        )
+        response = self._system.idempotency.get(call.client, actor.key, request_digest) if actor.key else None
         if response is None:
             record = write(actor)
             location = f"/api/v1/{record.collection}/{record.id}"
@@ -135,8 +133,8 @@ class EmiasExchange:
 
     async def search(self, call: Call) -> web.Response:
         """Return the live records that have the natural key in the request body."""
-        shelf = self._system.shelves[call.collection]
-        return self._page(found_by_key(shelf, await call.json()), None)
+        store = self._system.collections[call.collection]
+        return self._page(found_by_key(store, await call.json()), None)
 
     def _record_response(self, record: Record) -> web.Response:
         return json_response(self._system.dialect.listed(record), 200, {"ETag": f'"{record.version}"'})

@@ -164,7 +164,7 @@ VISIT = VisitFields(
     status="status",
     booked="BOOKED",
     live=frozenset({"BOOKED", "ARRIVED"}),
-    onward={
+    transitions={
         "BOOKED": frozenset({"ARRIVED", "FULFILLED", "NOSHOW", "CANCELLED", "REJECTED"}),
         "ARRIVED": frozenset({"FULFILLED", "NOSHOW"}),
         "FULFILLED": frozenset(),

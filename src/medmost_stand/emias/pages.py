@@ -31,7 +31,7 @@ class PageTokens:
         payload = orjson.dumps([record.collection, record.stamp, record.id])
         return base64.urlsafe_b64encode(self._sign(payload) + payload).rstrip(b"=").decode()
 
-    def position(self, shelf: RecordCollection, token: str) -> int:
+    def position(self, store: RecordCollection, token: str) -> int:
         """Return the position at which the list continues.
 
         Raises:
@@ -45,11 +45,11 @@ class PageTokens:
         if not payload or not hmac.compare_digest(signature, self._sign(payload)):
             raise RequestRejected(RejectionReason.BAD_PAGE, "pageToken не выдан этой системой", "pageToken")
         collection, stamp, record_id = orjson.loads(payload)
-        if collection != shelf.form.collection:
+        if collection != store.form.collection:
             raise RequestRejected(
                 RejectionReason.BAD_PAGE, f"pageToken выдан для списка {collection}", "pageToken"
             )
-        return shelf.after(stamp, record_id)
+        return store.after(stamp, record_id)
 
     def _sign(self, payload: bytes) -> bytes:
         return hmac.new(self._secret, payload, hashlib.sha256).digest()[:16]

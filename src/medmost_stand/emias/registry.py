@@ -40,10 +40,12 @@ class Registry:
         self._screens.sessions.check_form(call.request, fields.get("mark", ""))
         query = fields.get("wanted", "")
         if query.replace(" ", "").isdigit():
-            records = self._system.shelves["policies"].equal({"policyNumber": query.replace(" ", "")})
+            records = self._system.collections["policies"].equal({"policyNumber": query.replace(" ", "")})
         else:
             records = [
-                record for record in self._system.shelves["policies"] if _last_name_starts_with(record, query)
+                record
+                for record in self._system.collections["policies"]
+                if _last_name_starts_with(record, query)
             ][: _MAX_SEARCH_RESULTS + 1]
         patients = [(record.id, record.fields()) for record in records[:_MAX_SEARCH_RESULTS]]
         rows = [
@@ -69,7 +71,7 @@ class Registry:
             clinics=cards.clinic_names(self._system),
             onward={
                 status: sorted(next_statuses - {"REJECTED", "CANCELLED"})
-                for status, next_statuses in VISIT.onward.items()
+                for status, next_statuses in VISIT.transitions.items()
             },
             reasons=CANCEL_REASONS,
         )
@@ -101,7 +103,7 @@ class Registry:
     async def move(self, call: Call) -> web.Response:
         """Render the same doctor's free slots, to reschedule a booked visit."""
         visit = self.record("visits", call.id)
-        schedules = self._system.shelves["schedules"].equal({"scheduleId": visit["scheduleId"]})
+        schedules = self._system.collections["schedules"].equal({"scheduleId": visit["scheduleId"]})
         if not schedules:
             raise RequestRejected(
                 RejectionReason.NOT_FOUND, "У этой записи нет расписания: переносить некуда", status=404
@@ -135,14 +137,14 @@ class Registry:
 
         Missing fields default to an empty string.
         """
-        record = self._system.shelves[collection].records.get(record_id)
+        record = self._system.collections[collection].records.get(record_id)
         if record is None or record.deleted:
             raise RequestRejected(RejectionReason.NOT_FOUND, "Такой записи нет", status=404)
         return cards.fields_with_id(record)
 
     def policy_of(self, body: Body) -> dict[str, Any]:
         """Return the policy that a patient's record references, or raise `RequestRejected` (NOT_FOUND)."""
-        policies = self._system.shelves["policies"].equal({"policyNumber": body["policyNumber"]})
+        policies = self._system.collections["policies"].equal({"policyNumber": body["policyNumber"]})
         if not policies:
             raise RequestRejected(RejectionReason.NOT_FOUND, "Полиса этой записи в системе нет", status=404)
         return cards.fields_with_id(policies[0])
@@ -160,12 +162,12 @@ class Registry:
     def _doctors(self, *, free: bool = False) -> list[dict[str, Any]]:
         names = cards.clinic_names(self._system)
         doctors = []
-        for record in self._system.shelves["schedules"]:
+        for record in self._system.collections["schedules"]:
             if record.deleted:
                 continue
             body = cards.fields_with_id(record)
             filters = {"scheduleId": body["scheduleId"], "status": "FREE"}
-            free_count = len(self._system.shelves["slots"].equal(filters))
+            free_count = len(self._system.collections["slots"].equal(filters))
             if free_count or not free:
                 doctors.append(
                     body

@@ -31,11 +31,11 @@ class RegistryActions:
     """The registry form handlers. Each one redirects to a page that displays the result."""
 
     def __init__(
-        self, state: SystemState, desk: UserWriter, screens: PageRenderer, registry: Registry
+        self, state: SystemState, user_writer: UserWriter, screens: PageRenderer, registry: Registry
     ) -> None:
         self._system = state.system
-        self._played = state.played
-        self._desk = desk
+        self._reserved_patients = state.reserved_patients
+        self._user_writer = user_writer
         self._screens = screens
         self._registry = registry
 
@@ -123,7 +123,7 @@ class RegistryActions:
     def schedule_url_for_slot(self, call: Call) -> str:
         """Return the URL of the schedule page for the slot in the request path."""
         slot = self._registry.record("slots", call.id)
-        schedules = self._system.shelves["schedules"].equal({"scheduleId": slot["scheduleId"]})
+        schedules = self._system.collections["schedules"].equal({"scheduleId": slot["scheduleId"]})
         return f"{REGISTRY}/schedules/{schedules[0].id}" if schedules else f"{REGISTRY}/schedules"
 
     async def result(self, call: Call) -> web.Response:
@@ -191,7 +191,7 @@ class RegistryActions:
         return {name: value for name, value in document.items() if value not in (None, "")}
 
     def _free_slot(self, schedule: Body, slot_id: str) -> Body:
-        record = self._system.shelves["slots"].records.get(slot_id)
+        record = self._system.collections["slots"].records.get(slot_id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("scheduleId") != schedule["scheduleId"] or body.get("status") != "FREE":
             raise RequestRejected(RejectionReason.SLOT_TAKEN, "Это время уже занято: выберите другое")
@@ -199,7 +199,7 @@ class RegistryActions:
 
     def _fields(self, collection: str, record_id: str) -> Body:
         self._registry.record(collection, record_id)
-        return self._system.shelves[collection].records[record_id].fields()
+        return self._system.collections[collection].records[record_id].fields()
 
     async def _write_and_redirect(
         self,
@@ -211,8 +211,8 @@ class RegistryActions:
         url: str,
         message: str,
     ) -> web.Response:
-        self._desk.do(method, collection, record_id, body, None)
-        self._played.add(body.get("policyNumber"))
+        self._user_writer.do(method, collection, record_id, body, None)
+        self._reserved_patients.add(body.get("policyNumber"))
         await self._system.storage.committed()
         return self._screens.done(call, url, message)
 

@@ -47,7 +47,9 @@ class FieldDistortion(Distortion):
 
     def stored(self, record_id: str | None) -> Body | None:
         """Return the stored fields of a record, or None if it does not exist."""
-        record = None if record_id is None else self.system.shelves[self.collection].records.get(record_id)
+        record = (
+            None if record_id is None else self.system.collections[self.collection].records.get(record_id)
+        )
         return None if record is None or record.deleted else record.fields()
 
     def with_stored_value(self, body: Body, record_id: str | None, field: str) -> Body:

@@ -38,7 +38,7 @@ class Faults:
             if not rule.matches(method, path, collection) or (named_only and rule.path is None):
                 continue
             if effect.distortion is not None:
-                if collection in self._system.shelves:
+                if collection in self._system.collections:
                     draw.distortions.append(effect.distortion(rule, self._system, collection))
             elif (
                 rule.effect not in HOOK_EFFECTS | DOCUMENT_EFFECTS

@@ -47,13 +47,13 @@ class OtherPerson(Distortion):
 
     def _other(self, record: Body) -> Body | None:
         """Return an existing record of the same collection that belongs to another patient, or None."""
-        shelf = self.system.shelves[self.collection]
-        own = shelf.records.get(str(record.get("id")))
-        if own is None or own.deleted or len(shelf) < 2:
+        store = self.system.collections[self.collection]
+        own = store.records.get(str(record.get("id")))
+        if own is None or own.deleted or len(store) < 2:
             return None
         patient = self._patient(own.fields())
         for _ in range(20):
-            candidate = shelf.sample(self.rule.rng)
+            candidate = store.sample(self.rule.rng)
             if (
                 candidate is not None
                 and candidate.id != own.id
@@ -64,7 +64,7 @@ class OtherPerson(Distortion):
         return None
 
     def _patient(self, body: Body) -> Any:
-        policy = self.system.shelves["policies"].form.key[0]
+        policy = self.system.collections["policies"].form.key[0]
         return at(body, policy)
 
 
@@ -87,7 +87,7 @@ class VersionsBack(Distortion):
 
     def call(self, call: Call) -> Call:
         request = call.request
-        record = self.system.shelves[self.collection].records.get(request.match_info.get("id", ""))
+        record = self.system.collections[self.collection].records.get(request.match_info.get("id", ""))
         if_match = request.headers.get("If-Match", "").strip('"')
         if self.rule.spent or record is None or if_match != str(self._before(record.version)):
             return call
@@ -102,7 +102,7 @@ class VersionsBack(Distortion):
     def _operation(self, row: Any) -> Any:
         version = self.system.dialect.version_field
         record = (
-            self.system.shelves[self.collection].records.get(str(row.get("id")))
+            self.system.collections[self.collection].records.get(str(row.get("id")))
             if isinstance(row, dict)
             else None
         )

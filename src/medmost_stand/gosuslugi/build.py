@@ -74,7 +74,7 @@ def build_gosuslugi(
     documents against `document_rules`, if they are provided.
     """
     orders = Orders(core.system, core.clock)
-    desk = UserWriter(core.system, orders, population.seed, core.played)
+    user_writer = UserWriter(core.system, orders, population.seed, core.reserved_patients)
     state = SystemState(
         core.system,
         core.clock,
@@ -83,10 +83,10 @@ def build_gosuslugi(
         core.subscriptions,
         core.webhooks,
         population,
-        ActivityScheduler(UserActivity("gosuslugi", population.seed, desk)),
+        ActivityScheduler(UserActivity("gosuslugi", population.seed, user_writer)),
         MNEMONIC,
         FOREIGN,
-        played=core.played,
+        reserved_patients=core.reserved_patients,
     )
     partners = Partners(core.storage, [] if empty else _preconfigured_clients(credentials, console_url))
     esia = build_esia(state, partners, EsiaSettings(legacy_rsa=legacy_rsa))
@@ -104,9 +104,9 @@ def build_gosuslugi(
     requests = RequestCalls(core.system, exchange, orders)
     hub_faults = HubFaultInjector()
     if hub:
-        cabinet: Cabinet = HubCabinet(state, desk, register, screens, console_url, hub_faults)
+        cabinet: Cabinet = HubCabinet(state, user_writer, register, screens, console_url, hub_faults)
     else:
-        cabinet = Cabinet(state, desk, register, screens, console_url)
+        cabinet = Cabinet(state, user_writer, register, screens, console_url)
     routes = [
         *esia_routes(esia),
         *exchange_routes(
@@ -115,7 +115,7 @@ def build_gosuslugi(
         *subscriptions.routes("/api/exchange/v1/subscriptions"),
         *order_routes(order_api),
         *cabinet_routes(cabinet, portal_auth, screens),
-        *FerService(HubMethods(core.system) if hub else Methods(core.system, desk)).routes(),
+        *FerService(HubMethods(core.system) if hub else Methods(core.system, user_writer)).routes(),
         *(hub_faults.routes() if hub else []),
         *register.routes(),
         *MessageExchange(orders, core.storage, core.clock, Actor(MNEMONIC)).routes(),
@@ -123,7 +123,7 @@ def build_gosuslugi(
         *VaccineCertificates(core.system, screens).routes(),
         *DeveloperApi(partners, authority, core.storage).routes(),
         *DeveloperPage(state, partners, authority, screens).routes(),
-        *admin_routes(Admin(state, desk)),
+        *admin_routes(Admin(state, user_writer)),
     ]
     rate_limit = CallLimit(limit, core.clock)
     policies = ServerHooks(

@@ -77,7 +77,7 @@ class Dictionaries:
         builders: dict[str, Callable[[], Iterable[Body]]] = {
             "MEDMOST_ORDER_STATUS": lambda: (_item(value, title) for value, title in _STATUSES.items()),
             "MEDMOST_VISIT_STATUS": lambda: (
-                _item(str(position), name) for position, name in enumerate(VISIT.onward, 1)
+                _item(str(position), name) for position, name in enumerate(VISIT.transitions, 1)
             ),
             "MEDMOST_SERVICE": lambda: (_item(service.code, service.name) for service in CATALOG.values()),
             "MEDMOST_OKATO": lambda: (_item(value, title, parent) for value, parent, title in _OKATO),
@@ -86,7 +86,7 @@ class Dictionaries:
         return list(builders[code]()) if code in builders else None
 
     def _organizations(self) -> Iterable[Body]:
-        for record in self._system.shelves["organizations"]:
+        for record in self._system.collections["organizations"]:
             if not record.deleted:
                 fields = record.fields()
                 name = str(fields.get("Полное наименование", ""))

@@ -79,7 +79,7 @@ class GosuslugiExchange:
         `?changedAfter=` is inclusive and has a resolution of one second.
         """
         query = call.request.query
-        collection = self._system.shelves[call.collection]
+        collection = self._system.collections[call.collection]
         if "origin" in query:
             records = collection.by_origin(query["origin"])
             return self.page(records, 0, MAX_PAGE_SIZE, len(records))
@@ -125,7 +125,7 @@ class GosuslugiExchange:
         path = f"/api/exchange/v1/{collection}"
         request_hash = fingerprint("POST", path, body)
         idempotency = self._system.idempotency
-        cached = idempotency.recall(actor.client, actor.key, request_hash) if actor.key else None
+        cached = idempotency.get(actor.client, actor.key, request_hash) if actor.key else None
         if cached is not None:
             return cached
         record = self._system.create(collection, body, actor)
@@ -156,7 +156,7 @@ class GosuslugiExchange:
 
     async def search(self, call: Call) -> web.Response:
         """Return the live records that match the natural key in the request body."""
-        records = found_by_key(self._system.shelves[call.collection], await call.json())
+        records = found_by_key(self._system.collections[call.collection], await call.json())
         return self.page(records, 0, MAX_PAGE_SIZE, len(records))
 
     def record_response(self, record: Record) -> web.Response:

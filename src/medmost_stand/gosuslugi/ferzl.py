@@ -133,7 +133,7 @@ class InsuranceRegister:
         )
 
     def _policy(self, number: str) -> Mapping[str, Any] | None:
-        records = self._system.shelves["policies"].equal({"Номер полиса": number})
+        records = self._system.collections["policies"].equal({"Номер полиса": number})
         return records[0].fields() if records else {} if number in self._overrides else None
 
 

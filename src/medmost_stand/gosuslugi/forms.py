@@ -143,7 +143,7 @@ VISIT = VisitFields(
     status="Статус записи",
     booked="Записан",
     live=frozenset({"Записан", "Прибыл"}),
-    onward={
+    transitions={
         "Записан": frozenset({"Прибыл", "Завершён", "Не явился", "Отменена", "Отклонена"}),
         "Прибыл": frozenset({"Завершён", "Не явился"}),
         "Завершён": frozenset(),

@@ -26,7 +26,7 @@ class RequestCalls:
         self._exchange = exchange
         self._orders = orders
         self._hidden_ids = {
-            record.id for record in system.shelves["requests"] if not is_department_order(record)
+            record.id for record in system.collections["requests"] if not is_department_order(record)
         }
         system.listeners.append(self._track_visibility)
 
@@ -64,7 +64,7 @@ class RequestCalls:
 
     async def search(self, call: Call) -> web.Response:
         """Find an order by `{"orderId": …}`."""
-        record = self._system.shelves["requests"].records.get(str((await call.json()).get("orderId")))
+        record = self._system.collections["requests"].records.get(str((await call.json()).get("orderId")))
         matches = (
             [record] if record is not None and not record.deleted and is_department_order(record) else []
         )

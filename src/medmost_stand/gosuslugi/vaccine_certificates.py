@@ -177,13 +177,13 @@ class VaccineCertificates:
 
     def _find(self, attribute: str, call: Call) -> Certificate:
         value, check = call.request.match_info[attribute], call.request.query.get("ck")
-        for record in self._system.shelves["vaccinations"].equal({"Инфекция": INFECTION}):
+        for record in self._system.collections["vaccinations"].equal({"Инфекция": INFECTION}):
             vaccination = record.fields()
             certificate = Certificate(vaccination, {})
             if getattr(certificate, attribute) == value and (
                 attribute == "name" or check in (None, certificate.check)
             ):
-                policies = self._system.shelves["policies"].equal(
+                policies = self._system.collections["policies"].equal(
                     {"Номер полиса": vaccination["Номер полиса"]}
                 )
                 return Certificate(vaccination, policies[0].fields() if policies else {})

@@ -30,15 +30,17 @@ def ndjson(lines: list[bytes]) -> web.Response:
 class Admin:
     """The admin API handlers of one system."""
 
-    def __init__(self, state: SystemState, desk: UserWriter) -> None:
+    def __init__(self, state: SystemState, user_writer: UserWriter) -> None:
         self._state = state
-        self._desk = desk
+        self._user_writer = user_writer
         self.collections = state.system.dialect.collections
 
     async def export(self, call: Call) -> web.Response:
         """Return all records of a collection, including tombstones, in order of modification."""
         dialect = self._state.system.dialect
-        return ndjson([dialect.exported(record) for record in self._state.system.shelves[call.collection]])
+        return ndjson(
+            [dialect.exported(record) for record in self._state.system.collections[call.collection]]
+        )
 
     async def effects(self, call: Call) -> web.Response:
         """Return the accepted writes after the entry number in `?after=`."""
@@ -65,7 +67,7 @@ class Admin:
 
     async def get_life(self, _: Call) -> web.Response:
         """Return the rate of background activity and the numbers of completed and failed actions."""
-        living = self._state.living
+        living = self._state.activity
         status = {"rate": living.rate, "acts": living.action_count, "failed": living.failed}
         return json_response(orjson.dumps(status))
 
@@ -74,7 +76,7 @@ class Admin:
         rate = (await call.json()).get("rate")
         if isinstance(rate, bool) or not isinstance(rate, int | float) or not 0 <= rate <= 1000:
             raise _bad_request("rate: нужно число от 0 до 1000", "rate")
-        await self._state.living.set(float(rate))
+        await self._state.activity.set(float(rate))
         return await self.get_life(call)
 
     async def set_connected(self, call: Call) -> web.Response:
@@ -93,7 +95,7 @@ class Admin:
         move = call.request.path.endswith(":move")
         method = "MOVE" if move else call.request.method
         body = await call.json() if call.request.can_read_body else {}
-        record = self._desk.do(method, call.collection, call.request.match_info.get("id"), body, None)
+        record = self._user_writer.do(method, call.collection, call.request.match_info.get("id"), body, None)
         await self._state.system.storage.committed()
         status = 201 if method in ("POST", "MOVE") else 200
         return json_response(
@@ -129,7 +131,7 @@ class Admin:
         if not isinstance(ambiguous, bool):
             raise _bad_request("ambiguous: нужно true или false", "ambiguous")
         state = self._state
-        await state.living.stop()
+        await state.activity.stop()
         state.faults.rules = []
         state.connected = frozenset()
         state.clock.shift = 0.0
@@ -152,7 +154,7 @@ class Admin:
     async def get_tokens(self, _: Call) -> web.Response:
         """Return when and to which clients tokens were issued. The tokens themselves are not included."""
         tokens = self._state.tokens
-        return json_response(orjson.dumps({"life_seconds": tokens.life, "issued": tokens.issued}))
+        return json_response(orjson.dumps({"life_seconds": tokens.lifetime_seconds, "issued": tokens.issued}))
 
     async def put_tokens(self, call: Call) -> web.Response:
         """Set the lifetime of future tokens, as in `{"life_seconds":5}`."""
@@ -163,7 +165,7 @@ class Admin:
             or not 1 <= lifetime_seconds <= 86400
         ):
             raise _bad_request("life_seconds: нужно число от 1 до 86400", "life_seconds")
-        self._state.tokens.life = lifetime_seconds
+        self._state.tokens.lifetime_seconds = lifetime_seconds
         return await self.get_tokens(call)
 
     async def create_token(self, call: Call) -> web.Response:

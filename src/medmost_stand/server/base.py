@@ -41,17 +41,17 @@ class SystemState:
     subscriptions: Subscriptions
     webhooks: WebhookOutbox
     population: Population
-    living: ActivityScheduler
+    activity: ActivityScheduler
     client: str  # medmost's client ID in this system
     foreign_client: str
     calls: Counter[tuple[str, str, int]] = field(default_factory=Counter)
     added: tuple[AddedCollection, ...] = ()  # collections defined in files, needed to regenerate the world
     address: str = ""  # the base URL, set when the server starts listening
-    played: ReservedPatients = field(default_factory=ReservedPatients)
+    reserved_patients: ReservedPatients = field(default_factory=ReservedPatients)
     # Numbers of the policies that the portal displays as connected to EMIAS (`PUT /stand/connected`).
     connected: frozenset[str] = frozenset()
 
-    def play(self, person: Mapping[str, Any]) -> None:
+    def reserve_patient(self, person: Mapping[str, Any]) -> None:
         """Record that a user has logged in as this citizen, who can also act for their children.
 
         Background activity leaves the records of these patients unchanged from then on.
@@ -60,7 +60,7 @@ class SystemState:
             patient for patient in self.population.citizens if patient.get("parent_oid") == person["oid"]
         )
         for citizen in (person, *children):
-            self.played.add(citizen["policy_number"])
+            self.reserved_patients.add(citizen["policy_number"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,11 +74,17 @@ class SystemCore:
     tokens: Tokens
     subscriptions: Subscriptions
     webhooks: WebhookOutbox
-    played: ReservedPatients
+    reserved_patients: ReservedPatients
 
 
 def build_core(
-    dialect: Dialect, path: Path, played: ReservedPatients, *, durable: bool, secret: bytes, token_life: int
+    dialect: Dialect,
+    path: Path,
+    reserved_patients: ReservedPatients,
+    *,
+    durable: bool,
+    secret: bytes,
+    token_life: int,
 ) -> SystemCore:
     """Open the database of a system and create its components.
 
@@ -93,7 +99,7 @@ def build_core(
     subscriptions = Subscriptions(storage, dialect.collections)
     webhooks = WebhookOutbox(dialect, storage, clock, subscriptions, faults)
     system.listeners.append(webhooks.on_change)
-    return SystemCore(storage, clock, system, faults, tokens, subscriptions, webhooks, played)
+    return SystemCore(storage, clock, system, faults, tokens, subscriptions, webhooks, reserved_patients)
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +151,7 @@ class SystemServer:
 
     async def stop(self) -> None:
         """Stop background activity, finish the requests in progress and close the database."""
-        await self.state.living.stop()
+        await self.state.activity.stop()
         await self._runner.cleanup()
         await self.state.webhooks.stop()
         self.state.system.storage.close()

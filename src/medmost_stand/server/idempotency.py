@@ -45,7 +45,7 @@ class Idempotency:
             response = StoredResponse(int(status), orjson.loads(headers), bytes(body))
             self._responses[client, key] = (request_digest, stored_at, response)
 
-    def recall(self, client: str, key: str, request_digest: str) -> StoredResponse | None:
+    def get(self, client: str, key: str, request_digest: str) -> StoredResponse | None:
         """Return the stored response, or None if the key is new or has expired.
 
         Raises:

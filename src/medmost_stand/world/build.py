@@ -35,7 +35,7 @@ MAX_SINGLE_PART_PEOPLE, MAX_PEOPLE = 10_000, 1_000_000
 
 
 class EntityBuilderFactory:
-    """A factory of makers.
+    """A factory of entity builders.
 
     Each collection has its own random generator, so collections do not affect each other.
     """
@@ -44,7 +44,7 @@ class EntityBuilderFactory:
         self.seed, self.today = seed, today
 
     def make(self, name: str) -> EntityBuilder:
-        """Return a new maker that is seeded for this name."""
+        """Return a new builder that is seeded for this name."""
         return EntityBuilder(FastRandom(f"{self.seed}/{name}"), self.today)
 
 
@@ -55,10 +55,15 @@ class CustomCollection(Protocol):
     def collection(self) -> str: ...
 
     def entities(
-        self, make: EntityBuilder, parts: Roles, desks: list[clinics.DoctorSchedule], people: int, today: date
+        self,
+        builder: EntityBuilder,
+        roles: Roles,
+        doctor_schedules: list[clinics.DoctorSchedule],
+        people: int,
+        today: date,
     ) -> list[Entity]: ...
 
-    def speaker(self, system: System) -> Callable[[Record], Body]: ...
+    def serializer(self, system: System) -> Callable[[Record], Body]: ...
 
 
 def build_world(
@@ -130,7 +135,7 @@ def part_world(
     entities = _build_entities(citizens, part, today, added, ambiguous=ambiguous)
     world = World(citizens, {}, {}, {system: {} for system in SYSTEMS})
     serializers = {name: by_system.__getitem__ for name, by_system in SERIALIZERS.items()} | {
-        extra.collection: extra.speaker for extra in added
+        extra.collection: extra.serializer for extra in added
     }
     for collection in entities:
         for system in SYSTEMS:
@@ -156,69 +161,85 @@ def _build_entities(
     ambiguous: bool,
 ) -> dict[str, list[Entity]]:
     count, seed = len(citizens), part.salt
-    makers = EntityBuilderFactory(seed, today)
-    roles = assign_roles(makers.make("cast").rng, citizens)
+    builders = EntityBuilderFactory(seed, today)
+    roles = assign_roles(builders.make("cast").rng, citizens)
     planted_traps = identities.plant(
-        makers.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous
+        builders.make("traps").rng, citizens, roles, part, today, ambiguous=ambiguous
     )
-    maker = makers.make("organizations")
-    organizations = clinics.organizations(maker.rng, max(6, round(count * 0.027)), part)
-    entities = {"organizations": schedules.organizations(maker, organizations, count, part)}
-    maker = makers.make("policies")
+    builder = builders.make("organizations")
+    organizations = clinics.organizations(builder.rng, max(6, round(count * 0.027)), part)
+    entities = {"organizations": schedules.organizations(builder, organizations, count, part)}
+    builder = builders.make("policies")
     entities["policies"] = policies.entities(
-        maker.rng, maker, citizens, roles, organizations, today, planted_traps
+        builder.rng, builder, citizens, roles, organizations, today, planted_traps
     )
-    entities["policies"] += policies.invalid(maker, part, citizens, organizations, today)
-    maker = makers.make("schedules")
+    entities["policies"] += policies.invalid(builder, part, citizens, organizations, today)
+    builder = builders.make("schedules")
     schedule_count = max(9, round(count * 0.072))
-    desks = clinics.desks(maker.rng, part, schedule_count, organizations, today, 0)
+    doctor_schedules = clinics.generate_schedules(builder.rng, part, schedule_count, organizations, today, 0)
     branches = [
         entity.record for entity in entities["organizations"] if entity.mark == "one_sided"
     ] + organizations
     extra = share(schedule_count, 0.11)
-    new_desks = clinics.desks(maker.rng, part, extra, branches, today, clinics.EXTRA_SCHEDULE_OFFSET)
-    planted_desks = clinics.desks(
-        maker.rng, part, 2 * case_count(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
+    new_schedules = clinics.generate_schedules(
+        builder.rng, part, extra, branches, today, clinics.EXTRA_SCHEDULE_OFFSET
     )
-    entities["schedules"] = schedules.schedules(maker, desks, new_desks, planted_desks, count)
-    maker = makers.make("slots")
-    grid = [slot for desk in desks for slot in clinics.slots(maker.rng, desk, today)]
+    planted_schedules = clinics.generate_schedules(
+        builder.rng, part, 2 * case_count(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
+    )
+    entities["schedules"] = schedules.schedules(
+        builder, doctor_schedules, new_schedules, planted_schedules, count
+    )
+    builder = builders.make("slots")
+    grid = [
+        slot
+        for doctor_schedule in doctor_schedules
+        for slot in clinics.slots(builder.rng, doctor_schedule, today)
+    ]
     free = [slot for slot in grid if slot["status"] == "free"]
-    maker.rng.shuffle(free)
+    builder.rng.shuffle(free)
     new_slots = [free.pop() for _ in range(share(len(grid), 0.03))]
     # Visits must occupy their slots before the slot differences are generated.
-    visit_maker = makers.make("visits")
+    visit_builder = builders.make("visits")
     booking_generator = bookings.VisitGenerator(
-        visit_maker, VisitScheduler(visit_maker.rng, desks, free, today), roles, count
+        visit_builder, VisitScheduler(visit_builder.rng, doctor_schedules, free, today), roles, count
     )
     entities["visits"] = booking_generator.entities()
     double_booked = {(visit["schedule_id"], visit["starts_at"]) for visit in booking_generator.double_booked}
     taken = [slot for slot in grid if (slot["schedule_id"], slot["starts_at"]) in double_booked]
-    new_desk_slots = [slot for desk in new_desks for slot in clinics.slots(maker.rng, desk, today)]
+    new_schedule_slots = [
+        slot
+        for doctor_schedule in new_schedules
+        for slot in clinics.slots(builder.rng, doctor_schedule, today)
+    ]
     entities["slots"] = schedules.slots(
-        maker, grid + new_desk_slots, new_slots + new_desk_slots, taken, count, desks[0]
+        builder, grid + new_schedule_slots, new_slots + new_schedule_slots, taken, count, doctor_schedules[0]
     )
-    entities |= _clinical_records(makers, roles, desks, count)
-    entities["requests"] = bookings.requests(makers.make("requests"), roles, count, part, today)
+    entities |= _clinical_records(builders, roles, doctor_schedules, count)
+    entities["requests"] = bookings.requests(builders.make("requests"), roles, count, part, today)
     for addition in added:
         entities[addition.collection] = addition.entities(
-            makers.make(addition.collection), roles, desks, count, today
+            builders.make(addition.collection), roles, doctor_schedules, count, today
         )
     return entities
 
 
 def _clinical_records(
-    makers: EntityBuilderFactory, roles: Roles, desks: list[clinics.DoctorSchedule], count: int
+    builders: EntityBuilderFactory, roles: Roles, doctor_schedules: list[clinics.DoctorSchedule], count: int
 ) -> dict[str, list[Entity]]:
     """Generate one result and 1.2 vaccinations per person."""
-    maker = makers.make("results")
-    patients = _choose_patients(maker.rng, roles, count)
-    results = clinical.results(maker, patients, roles, desks, makers.today, (count, makers.seed))
-    maker = makers.make("vaccinations")
-    patients = _choose_patients(maker.rng, roles, round(count * 1.2))
+    builder = builders.make("results")
+    patients = _choose_patients(builder.rng, roles, count)
+    results = clinical.results(
+        builder, patients, roles, doctor_schedules, builders.today, (count, builders.seed)
+    )
+    builder = builders.make("vaccinations")
+    patients = _choose_patients(builder.rng, roles, round(count * 1.2))
     return {
         "results": results,
-        "vaccinations": clinical.vaccinations(maker, patients, roles, desks, makers.today, count),
+        "vaccinations": clinical.vaccinations(
+            builder, patients, roles, doctor_schedules, builders.today, count
+        ),
     }
 
 

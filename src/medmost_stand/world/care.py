@@ -61,11 +61,11 @@ def result(
     rng: Random,
     document_id: str,
     policy_number: str,
-    desk: DoctorSchedule,
+    doctor_schedule: DoctorSchedule,
     taken_at: datetime,
     issued_at: datetime,
 ) -> Record:
-    """Generate a laboratory or diagnostic result issued by the doctor of `desk`."""
+    """Generate a laboratory or diagnostic result issued by the doctor of `doctor_schedule`."""
     status = "preliminary" if rng.random() < 0.05 else "cancelled" if rng.random() < 0.02 else "final"
     has_page = rng.random() < 0.7
     return {
@@ -75,9 +75,9 @@ def result(
         "status": status,
         "taken_at": taken_at,
         "issued_at": issued_at,
-        "organization_oid": desk.schedule["organization_oid"],
-        "doctor_name": desk.doctor_fio,
-        **desk.doctor,
+        "organization_oid": doctor_schedule.schedule["organization_oid"],
+        "doctor_name": doctor_schedule.doctor_fio,
+        **doctor_schedule.doctor,
         "document_url": f"https://docs.emias.example/{document_id}" if has_page else None,
     }
 
@@ -87,7 +87,12 @@ ADULT_AGE_DAYS = 18 * 365
 
 
 def vaccination(
-    rng: Random, policy_number: str, birth_date: date, desk: DoctorSchedule, last_day: date, days: int = 3000
+    rng: Random,
+    policy_number: str,
+    birth_date: date,
+    doctor_schedule: DoctorSchedule,
+    last_day: date,
+    days: int = 3000,
 ) -> Record:
     """Generate an age-appropriate vaccination from the national schedule, up to `days` before `last_day`."""
     age = max(1, (last_day - birth_date).days)
@@ -110,9 +115,9 @@ def vaccination(
         "dose": f"{'V' if age < ADULT_AGE_DAYS else 'RV'}{dose}" if day.day % 10 == 0 else dose,
         "vaccine": vaccine,
         "series": f"{rng.choice('АБВГДЕ')}{rng.randrange(10, 99)}-{rng.randrange(100, 9999):04d}",
-        "organization_oid": desk.schedule["organization_oid"],
+        "organization_oid": doctor_schedule.schedule["organization_oid"],
         "reaction": rng.choice(REACTIONS) if rng.random() < 0.8 else None,
-        **desk.doctor,
+        **doctor_schedule.doctor,
         "doctor_post": THERAPIST,
         "vaccine_code": vaccine_code,
         "group_code": group_code,

@@ -111,7 +111,7 @@ def _contact_details(rng: Random) -> Record:
     }
 
 
-def desks(
+def generate_schedules(
     rng: Random, part: WorldPart, count: int, clinics: list[Record], today: date, first: int
 ) -> list[DoctorSchedule]:
     """Generate `count` schedules numbered from `first`, one per doctor.
@@ -143,7 +143,7 @@ def desks(
     return generated
 
 
-def slots(rng: Random, desk: DoctorSchedule, today: date) -> Iterator[Record]:
+def slots(rng: Random, doctor_schedule: DoctorSchedule, today: date) -> Iterator[Record]:
     """Generate a schedule's slots on four working days in the next two weeks. A few of them are closed."""
     days = [today + timedelta(days=ahead) for ahead in range(1, HORIZON_DAYS + 1)]
     working = sorted(rng.sample([day for day in days if day.weekday() < 5], 4))
@@ -151,11 +151,11 @@ def slots(rng: Random, desk: DoctorSchedule, today: date) -> Iterator[Record]:
     reception = rng.choice(places.RECEPTION_TYPES)
     for number in range(SLOTS_PER_SCHEDULE):
         day, order = working[number % 4], number // 4
-        starts_at = datetime.combine(day, first, MOSCOW) + timedelta(minutes=desk.minutes * order)
+        starts_at = datetime.combine(day, first, MOSCOW) + timedelta(minutes=doctor_schedule.minutes * order)
         yield {
-            "schedule_id": desk.schedule["schedule_id"],
+            "schedule_id": doctor_schedule.schedule["schedule_id"],
             "starts_at": starts_at,
-            "ends_at": starts_at + timedelta(minutes=desk.minutes),
+            "ends_at": starts_at + timedelta(minutes=doctor_schedule.minutes),
             "status": "closed" if rng.random() < 0.04 else "free",
             "reception_type": reception,
         }

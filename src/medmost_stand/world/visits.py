@@ -17,11 +17,15 @@ RECENT_DAYS = 10
 class VisitScheduler:
     """An allocator of visit times. It uses each time of a schedule at most once, and only free slots."""
 
-    def __init__(self, rng: Random, desks: list[DoctorSchedule], free: list[Record], today: date) -> None:
+    def __init__(
+        self, rng: Random, doctor_schedules: list[DoctorSchedule], free: list[Record], today: date
+    ) -> None:
         self.rng = rng
         self.today = today
-        self._desks = desks
-        self._by_schedule = {desk.schedule["schedule_id"]: desk for desk in desks}
+        self._doctor_schedules = doctor_schedules
+        self._by_schedule = {
+            doctor_schedule.schedule["schedule_id"]: doctor_schedule for doctor_schedule in doctor_schedules
+        }
         self._free = free
         self._taken: set[tuple[str, datetime]] = set()
 
@@ -31,8 +35,8 @@ class VisitScheduler:
             return None
         slot = self._free.pop()
         slot["status"] = "busy"
-        desk = self._by_schedule[slot["schedule_id"]]
-        return self._visit(citizen, desk, slot["starts_at"], slot["ends_at"], "booked")
+        doctor_schedule = self._by_schedule[slot["schedule_id"]]
+        return self._visit(citizen, doctor_schedule, slot["starts_at"], slot["ends_at"], "booked")
 
     def off_grid(self, citizen: Citizen, status: str) -> Record:
         """Generate a visit in the next four weeks, at an evening hour when the schedule has no slots."""
@@ -65,18 +69,29 @@ class VisitScheduler:
     ) -> Record:
         low, high = sorted((min_days, max_days))
         while True:
-            desk = self.rng.choice(self._desks)
+            doctor_schedule = self.rng.choice(self._doctor_schedules)
             day = self.today - timedelta(days=self.rng.randint(low, high))
             start_time = time(self.rng.choice(hours), self.rng.choice((0, 15, 30, 45)))
             starts_at = datetime.combine(day, start_time, MOSCOW)
-            if (desk.schedule["schedule_id"], starts_at) not in self._taken:
+            if (doctor_schedule.schedule["schedule_id"], starts_at) not in self._taken:
                 break
-        return self._visit(citizen, desk, starts_at, starts_at + timedelta(minutes=desk.minutes), status)
+        return self._visit(
+            citizen,
+            doctor_schedule,
+            starts_at,
+            starts_at + timedelta(minutes=doctor_schedule.minutes),
+            status,
+        )
 
     def _visit(
-        self, citizen: Citizen, desk: DoctorSchedule, starts_at: datetime, ends_at: datetime, status: str
+        self,
+        citizen: Citizen,
+        doctor_schedule: DoctorSchedule,
+        starts_at: datetime,
+        ends_at: datetime,
+        status: str,
     ) -> Record:
-        schedule = desk.schedule
+        schedule = doctor_schedule.schedule
         self._taken.add((schedule["schedule_id"], starts_at))
         cancelled = status == "cancelled"
         return {
@@ -87,7 +102,7 @@ class VisitScheduler:
             "ends_at": ends_at,
             "schedule_id": schedule["schedule_id"],
             "room": schedule["room"],
-            "doctor_name": desk.doctor_fio,
+            "doctor_name": doctor_schedule.doctor_fio,
             "speciality_name": schedule["speciality_name"],
             "status": status,
             "cancel_reason": self.rng.choice(CANCEL_REASONS) if cancelled else None,

@@ -89,7 +89,7 @@ def test_title_and_empty_rows_are_skipped_and_line_numbers_are_preserved(tmp_pat
     result = read(tmp_path, body + "\n" + "\n".join(lines[1:]) + "\n;;;\n;;;\n\n")
     assert [(row["row"], row["line"]) for row in result.rows] == [(1, 4), (2, 6), (3, 7)]
     assert result.rows[0]["consent"] == {"text": "17\nот мая"}
-    assert (result.misfits, result.unknown) == ([], [])
+    assert (result.rejected_rows, result.unknown) == ([], [])
 
 
 def test_header_only_file_has_no_rows(tmp_path: Path) -> None:
@@ -105,7 +105,7 @@ def test_whitespace_around_a_consent_is_stripped(tmp_path: Path) -> None:
 def test_row_with_wrong_cell_count_is_reported_without_affecting_others(tmp_path: Path) -> None:
     result = read(tmp_path, text() + "1,2,на бумаге, подписано,12.05.1980\n1,2\n" + text().split("\n", 1)[1])
     assert cells(result) == ROWS * 2
-    assert [(row["row"], row["line"], row["code"]) for row in result.misfits] == [
+    assert [(row["row"], row["line"], row["code"]) for row in result.rejected_rows] == [
         (3, 4, "MM-LINK-ROW"),
         (4, 5, "MM-LINK-ROW"),
     ]
@@ -114,13 +114,13 @@ def test_row_with_wrong_cell_count_is_reported_without_affecting_others(tmp_path
 def test_row_without_its_last_cell_is_accepted_and_reported(tmp_path: Path) -> None:
     result = read(tmp_path, text() + "1,2,3\n" + text().split("\n", 1)[1])
     assert cells(result) == [*ROWS, ["1", "2", "3", ""], *ROWS]
-    assert (result.misfits, result.short) == ([], [4])
+    assert (result.rejected_rows, result.short) == ([], [4])
 
 
 def test_row_split_by_a_line_break_is_rejected(tmp_path: Path) -> None:
     result = read(tmp_path, text() + "1,2,на бумаге\nподписано,12.05.1980\n")
     assert cells(result) == ROWS
-    assert [row["line"] for row in result.misfits] == [4, 5]
+    assert [row["line"] for row in result.rejected_rows] == [4, 5]
 
 
 def test_stray_quote_affects_only_its_row(tmp_path: Path) -> None:
@@ -211,7 +211,7 @@ def test_every_sheet_is_read_or_reported_and_hidden_rows_are_rejected(tmp_path: 
         (2, "Декабрь", 2, "2", ""),
         (4, "Декабрь", 4, "9", "#N/A"),
     ]
-    assert [(row["sheet"], row["line"]) for row in consents.misfits] == [("Декабрь", 3)]
+    assert [(row["sheet"], row["line"]) for row in consents.rejected_rows] == [("Декабрь", 3)]
     assert {sheet["sheet"] for sheet in consents.skipped} == {"Отказы", "Старое", "Памятка"}
 
 
@@ -236,4 +236,4 @@ def test_filtered_rows_of_an_opendocument_workbook_are_rejected(tmp_path: Path) 
             "</office:spreadsheet></office:body></office:document-content>",
         )
     consents = read(tmp_path, out.getvalue())
-    assert (cells(consents), [row["line"] for row in consents.misfits]) == (ROWS[1:], [2])
+    assert (cells(consents), [row["line"] for row in consents.rejected_rows]) == (ROWS[1:], [2])

@@ -216,6 +216,6 @@ async def test_rejected_page_number_restarts_from_first_page() -> None:
 
     stored_cursor = ScanPosition(border=NOW, started=NOW, page=3, row="p-9", size=5)
     listed_refs = [
-        doc["id"] async for docs, _, _ in walk(fetch, stored_cursor, 5, chase=False) for doc in docs
+        doc["id"] async for docs, _, _ in walk(fetch, stored_cursor, 5, until_end=False) for doc in docs
     ]
     assert (listed_refs, requested_pages) == (["p-1"], [3, 0])

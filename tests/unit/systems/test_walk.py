@@ -45,10 +45,10 @@ class ShiftingList:
 
 
 async def run_walk(
-    source: ShiftingList, size: int, start: ScanPosition | None = None, chase: bool = False
+    source: ShiftingList, size: int, start: ScanPosition | None = None, until_end: bool = False
 ) -> list[str]:
     received: list[str] = []
-    async for docs, _, _ in walk(source.fetch, start or ScanPosition(border=None), size, chase=chase):
+    async for docs, _, _ in walk(source.fetch, start or ScanPosition(border=None), size, until_end=until_end):
         received += [doc["id"] for doc in docs]
     return received
 
@@ -58,15 +58,15 @@ async def run_walk(
     stamps=st.lists(st.integers(0, 4), min_size=1, max_size=25),
     size=st.integers(1, 6),
     between=st.lists(st.lists(st.integers(0, 60), max_size=3), max_size=30),
-    chase=st.booleans(),
+    until_end=st.booleans(),
 )
-async def test_all_existing_records_are_returned(stamps, size, between, chase) -> None:
+async def test_all_existing_records_are_returned(stamps, size, between, until_end) -> None:
     source = ShiftingList(stamps, now=10, between=between)
     before = set(source.rows)
-    listed_refs = set(await run_walk(source, size, chase=chase))
+    listed_refs = set(await run_walk(source, size, until_end=until_end))
     skipped = {ref for ref in before - listed_refs if source.rows[ref][1] == 1}
     assert not skipped, "an unchanged record was skipped"
-    if chase:
+    if until_end:
         assert before <= listed_refs
     else:  # later changes are left for the next polling cycle
         assert all(source.rows[ref][0] >= 10 for ref in before - listed_refs)
@@ -82,21 +82,21 @@ async def test_all_existing_records_are_returned(stamps, size, between, chase) -
 async def test_walk_resumes_after_restart(stamps, size, stop, between) -> None:
     source = ShiftingList(stamps, now=10, between=between)
     before, received, position = set(source.rows), set(), ScanPosition(border=None)
-    async for docs, after, _ in walk(source.fetch, position, size, chase=True):
+    async for docs, after, _ in walk(source.fetch, position, size, until_end=True):
         received |= {doc["id"] for doc in docs}
         position = after
         stop -= 1
         if not stop:
             break
     if not position.done:
-        received |= set(await run_walk(source, size, position, chase=True))
+        received |= set(await run_walk(source, size, position, until_end=True))
     assert before <= received
 
 
 async def test_changed_row_returning_to_its_position_hides_no_rows() -> None:
     """r002 ends the first page. It changes, then the rows before it change, so it is third again."""
     source = ShiftingList([1] * 5, now=10)
-    pages = walk(source.fetch, ScanPosition(border=None), 3, chase=True)
+    pages = walk(source.fetch, ScanPosition(border=None), 3, until_end=True)
     listed_refs = {doc["id"] for doc in (await anext(pages))[0]}
     for ref in ("r002", "r000", "r001"):
         source.touch(ref)
@@ -138,4 +138,4 @@ async def test_inconsistent_page_stops_walk(fault: str) -> None:
 
     start = ScanPosition(border=START + timedelta(seconds=5 if fault == "before" else 0))
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        await anext(walk(fetch, start, 10, chase=False))
+        await anext(walk(fetch, start, 10, until_end=False))

@@ -8,7 +8,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import Fields, Side
 from medmost.features.acceptance import requirements
 from medmost.features.acceptance.requirements import CheckFunction, Requirement
-from medmost.features.acceptance.sandbox import Workbench
+from medmost.features.acceptance.sandbox import Sandbox
 from medmost.mapping.compiler import KindMapping
 from medmost.translation import Message, pgettext
 from medmost.translation import gettext as _
@@ -26,23 +26,23 @@ FOLLOWS = (
 )
 NAMES = {G: pgettext("acceptance", "Gosuslugi"), E: _("EMIAS")}
 
-ENTERED: list[tuple[Side, str, Callable[[Workbench], Fields]]] = [
-    (E, "organization", lambda workbench: workbench.objects.organization()),
-    (E, "schedule", lambda workbench: workbench.objects.schedule()),
-    (E, "slot", lambda workbench: workbench.objects.slot(1)),
-    (E, "policy", lambda workbench: workbench.objects.policy(workbench.objects.patient)),
-    (G, "policy", lambda workbench: workbench.objects.policy(workbench.objects.neighbour)),
-    (E, "visit", lambda workbench: workbench.objects.visit(workbench.objects.patient, 1)),
-    (G, "visit", lambda workbench: workbench.objects.visit(workbench.objects.neighbour, 3)),
-    (E, "result", lambda workbench: workbench.objects.result()),
-    (E, "vaccination", lambda workbench: workbench.objects.vaccination()),
+ENTERED: list[tuple[Side, str, Callable[[Sandbox], Fields]]] = [
+    (E, "organization", lambda sandbox: sandbox.objects.organization()),
+    (E, "schedule", lambda sandbox: sandbox.objects.schedule()),
+    (E, "slot", lambda sandbox: sandbox.objects.slot(1)),
+    (E, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.patient)),
+    (G, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.neighbour)),
+    (E, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.patient, 1)),
+    (G, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.neighbour, 3)),
+    (E, "result", lambda sandbox: sandbox.objects.result()),
+    (E, "vaccination", lambda sandbox: sandbox.objects.vaccination()),
 ]
 """The system in which each test record is created. Requests are omitted because only applicants file them."""
 
 
-async def _linked(workbench: Workbench) -> list[Message]:
+async def _linked(sandbox: Sandbox) -> list[Message]:
     """Record consent for the two test patients, which is required before personal data is sent."""
-    await workbench.link(workbench.objects.patient, workbench.objects.neighbour)
+    await sandbox.link(sandbox.objects.patient, sandbox.objects.neighbour)
     return []
 
 

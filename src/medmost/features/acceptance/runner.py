@@ -13,7 +13,7 @@ from medmost.domain.record import Side
 from medmost.features.acceptance.catalog import registry
 from medmost.features.acceptance.requirements import run_requirement
 from medmost.features.acceptance.sample_records import TestRecords
-from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_workbench
+from medmost.features.acceptance.sandbox import DELIVERY_TIMEOUT_SECONDS, open_sandbox
 from medmost.features.acceptance.schemas import RequirementResult
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.sync.pairs.context import Context
@@ -42,7 +42,7 @@ class AcceptanceReport(msgspec.Struct):
 
 async def accept(
     context: Context,
-    ends: Mapping[Side, System],
+    systems: Mapping[Side, System],
     *,
     read_only: bool = False,
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
@@ -58,20 +58,20 @@ async def accept(
     requirements = [
         item for item in registry(dict(context.mappings)) if not read_only or item.id in READ_ONLY
     ]
-    async with open_workbench(
-        context, ends, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
-    ) as workbench:
+    async with open_sandbox(
+        context, systems, TestRecords(tag, datetime.fromtimestamp(context.clock.now(), UTC)), timeout_seconds
+    ) as sandbox:
         remaining: list[str] = []
         try:
             for number, requirement in enumerate(requirements, 1):
                 started = time.monotonic()
-                failures = await run_requirement(requirement, workbench)
+                failures = await run_requirement(requirement, sandbox)
                 seconds = round(time.monotonic() - started, 2)
                 texts = (requirement.text, requirement.method, requirement.expected)
                 protocol.tried.append(_result(requirement.id, texts, seconds, failures))
                 progress(requirement.id, number, len(requirements))
         finally:
-            remaining = await workbench.clear()
+            remaining = await sandbox.clear()
     if not read_only:
         failures = [_("not removed: {item}").format(item=item) for item in remaining]
         texts = (_("Test records are removed"), _("remove all entered records"), _("none is left"))

@@ -41,13 +41,13 @@ SHORT_TIMEOUT_SECONDS = 1.0
 
 
 @dataclass
-class Workbench:
+class Sandbox:
     context: Context
     database: Database
     systems: dict[Side, TestRecordsOnly]
     engine: Engine
     objects: TestRecords
-    ends: Mapping[Side, System]  # unfiltered, for read-only checks
+    unfiltered_systems: Mapping[Side, System]  # for read-only checks
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS
     # Change feeds that have already failed an earlier requirement.
     broken: set[tuple[Side, str]] = field(default_factory=set)
@@ -65,7 +65,7 @@ class Workbench:
 
     async def change(self, side: Side, kind: str, ref: str, fields: Fields) -> None:
         """Change fields of a record as a user would. Errors from the system propagate."""
-        system = self.ends[side]
+        system = self.unfiltered_systems[side]
         record = await system.read(kind, ref)
         if record is None or record.doc is None:
             raise LookupError(f"{kind} {ref} is not at {side}")
@@ -111,7 +111,7 @@ class Workbench:
         """Return the canonical fields, by ref, of undeleted test records with the same key as `like`."""
         mapping, found = self.context.mappings[kind], {}
         for known, ref in list(self.systems[side].created):
-            record = await self.ends[side].read(kind, ref) if known == kind else None
+            record = await self.unfiltered_systems[side].read(kind, ref) if known == kind else None
             if record is None or record.doc is None:
                 continue
             fields = mapping.read(side, record.doc).fields
@@ -146,13 +146,13 @@ class Workbench:
 
 
 @asynccontextmanager
-async def open_workbench(
+async def open_sandbox(
     context: Context,
-    ends: Mapping[Side, System],
+    unfiltered_systems: Mapping[Side, System],
     objects: TestRecords,
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS,
-) -> AsyncIterator[Workbench]:
-    """Yield a workbench for `ends`, with a temporary state database encrypted with a throwaway key."""
+) -> AsyncIterator[Sandbox]:
+    """Yield a sandbox for the systems, with a temporary state database encrypted with a throwaway key."""
     test_context = replace(
         context, cipher=Cipher(secrets.token_bytes(32)), schema_watch=SchemaWatch(), deadline=10.0, lease=35.0
     )
@@ -160,9 +160,11 @@ async def open_workbench(
         database = await SqliteDatabase(Path(folder) / "state.db").open()
         try:
             await database.write(lambda tx: _open_all(tx, test_context))
-            systems = {side: TestRecordsOnly(ends[side]) for side in BOTH}
+            systems = {side: TestRecordsOnly(unfiltered_systems[side]) for side in BOTH}
             engine = Engine(test_context, database, systems, Wakeup(), PollInterval(300.0, 900.0))
-            yield Workbench(test_context, database, systems, engine, objects, ends, timeout_seconds)
+            yield Sandbox(
+                test_context, database, systems, engine, objects, unfiltered_systems, timeout_seconds
+            )
         finally:
             await database.close()
 

@@ -92,7 +92,13 @@ def import_(
             (row["consent"] for row in consents.rows), datetime.now(UTC).date()
         )
     _link(
-        config, consents.rows, misfits=consents.misfits, json=json, again=True, dry_run=dry_run, report=report
+        config,
+        consents.rows,
+        rejected_rows=consents.rejected_rows,
+        json=json,
+        again=True,
+        dry_run=dry_run,
+        report=report,
     )
 
 
@@ -156,7 +162,7 @@ def _link(
     config: Path | None,
     rows: Sequence[dict[str, Any]],
     *,
-    misfits: list[dict[str, Any]] | None = None,
+    rejected_rows: list[dict[str, Any]] | None = None,
     json: bool = False,
     again: bool = False,
     dry_run: bool = False,
@@ -166,12 +172,12 @@ def _link(
     total: dict[str, Any] = {
         "linked": [],
         "present": 0,
-        "refused": misfits or [],
+        "refused": rejected_rows or [],
         "later": None,
         "rounded": bool(rows),
         **(report or {}),
     }
-    code = 1 if misfits else 0
+    code = 1 if rejected_rows else 0
     for number, part in enumerate(_parts(rows)):
         try:
             request = ImportLinks(rows=part, again=again, deliver=True, dry_run=dry_run, wait=True)

@@ -105,13 +105,13 @@ class PackedRows(Sequence[dict[str, Any]]):
 class ConsentList(msgspec.Struct, frozen=True):
     """The contents of a consent file.
 
-    `rows` are the import rows, each with its row number and line. `misfits` are the rejected rows, which are
-    hidden or have the wrong number of cells. `unknown` lists the ignored columns. `short` lists the lines
-    that end before the last column and are accepted as if the remaining cells were empty.
+    `rows` are the import rows, each with its row number and line. `rejected_rows` are hidden or have the
+    wrong number of cells. `unknown` lists the ignored columns. `short` lists the lines that end before the
+    last column and are accepted as if the remaining cells were empty.
     """
 
     rows: PackedRows
-    misfits: list[dict[str, Any]]
+    rejected_rows: list[dict[str, Any]]
     unknown: list[str]
     short: list[int]
     skipped: list[dict[str, str]] = []
@@ -133,7 +133,7 @@ def read_consents(file: Path) -> ConsentList:
 
 
 def _consents_in(file: Path, table: Table) -> ConsentList:
-    consents = ConsentList(rows=PackedRows(), misfits=[], unknown=[], short=[])
+    consents = ConsentList(rows=PackedRows(), rejected_rows=[], unknown=[], short=[])
     for readable in _tables(table, consents.skipped):
         _reject_misspelled(file, readable)
         consents.unknown.extend(name for name in readable.unknown if name not in consents.unknown)
@@ -167,13 +167,13 @@ def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
 def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> None:
     for line, following in pairwise(chain(table.lines, [None])):
         assert line is not None
-        position = {"row": len(consents.rows) + len(consents.misfits) + 1, "line": line.number, **sheet}
+        position = {"row": len(consents.rows) + len(consents.rejected_rows) + 1, "line": line.number, **sheet}
         if line.hidden:
-            consents.misfits.append(position | _rejected(table, line, _HIDDEN))
+            consents.rejected_rows.append(position | _rejected(table, line, _HIDDEN))
             continue
         if table.width_mismatch(line) is not None:
             if not _is_complete_short_row(table, line, following):
-                consents.misfits.append(position | _cell_count_error(table, line))
+                consents.rejected_rows.append(position | _cell_count_error(table, line))
                 continue
             consents.short.append(line.number)
         consents.rows.append(position | _row(table, line))

@@ -340,18 +340,18 @@ async def _fetch_held_records(app: App, kind: str, ids: list[int]) -> list[Mappe
             (side, pair.side(side), pair.hold == Hold.QUARANTINED) for pair in refetchable for side in BOTH
         ]
         return [
-            (side, state.ref, vouched)
-            for side, state, vouched in sides
+            (side, state.ref, confirmed)
+            for side, state, confirmed in sides
             if state.ref and state.presence != Presence.GONE
         ]
 
     observations = []
-    for side, ref, vouched in await app.database.read(refs):
+    for side, ref, confirmed in await app.database.read(refs):
         with request_purpose("interactive"):  # a user is waiting for the result
             record = await app.systems[side].read(kind, ref)
         if record is not None and record.ref == ref:
             observations.append(
-                structs.replace(app.context.map_observation(record), identity_confirmed=vouched)
+                structs.replace(app.context.map_observation(record), identity_confirmed=confirmed)
             )
     return observations
 

@@ -53,7 +53,7 @@ class RuleErrors:
         index = next(index for index, field in enumerate(self.rule.fields) if field.name == name)
         return f"$.fields[{index}].{keyword}"
 
-    def blamed(self, where: str, *others: str) -> str:
+    def preferred_path(self, where: str, *others: str) -> str:
         """Return the first conflicting path that the overlay defines, because the base file was valid."""
         return next((path for path in (where, *others) if self.located.own(path)), where)
 

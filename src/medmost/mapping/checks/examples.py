@@ -74,15 +74,15 @@ def _check_field(errors: RuleErrors, field: RowField, side: Side, where: str) ->
     form = f"{where}.{side}.as"
     if field.example is not None and lens.writes:
         yield from _check_round_trip(
-            errors, field, lens, field.example, errors.blamed(f"{where}.example", form), side
+            errors, field, lens, field.example, errors.preferred_path(f"{where}.example", form), side
         )
     for index, example in enumerate(field.examples):
         at = f"{where}.examples[{index}]"
-        blamed = errors.blamed(at, f"{where}.codes.{example.value}", form)
+        error_path = errors.preferred_path(at, f"{where}.codes.{example.value}", form)
         # An overlay may use a different value for a code than the built-in example does. If the previous
         # value now belongs to another code, the two have been swapped.
-        if blamed == at or not field.codes or code_text(example.wire_value(side)) in lens.known:
-            yield from _check_example(errors, field, example, side, blamed)
+        if error_path == at or not field.codes or code_text(example.wire_value(side)) in lens.known:
+            yield from _check_example(errors, field, example, side, error_path)
 
 
 def _check_dictionary(

@@ -146,7 +146,7 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
                     yield errors.error(at, field.name, _("an empty value ({system})").format(system=side))
                 elif (other_code := code_by_value.get(text.lower())) is not None:
                     yield errors.error(
-                        errors.blamed(at, f"{where}.{other_code}"),
+                        errors.preferred_path(at, f"{where}.{other_code}"),
                         field.name,
                         _('"{wire}" ({system}) means both "{other_code}" and "{code}"').format(
                             wire=wire, system=side, other_code=other_code, code=code
@@ -187,7 +187,7 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
     sides = [side for side in BOTH if field.location(side) is not None]
     if source is None and field.owner is not None and len(sides) == 1:
         yield errors.error(
-            errors.blamed(f"{where}.owner", f"{where}.{sides[0].other}"),
+            errors.preferred_path(f"{where}.owner", f"{where}.{sides[0].other}"),
             field.name,
             _("only {system} has the field, so an owner has no effect: remove owner").format(system=sides[0]),
         )

@@ -72,7 +72,7 @@ def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fa
         yield errors.error("$.expires", rule.expires, _("this field is not a time"))
     if rule.source is not None and rule.source in rule.creates:
         yield errors.error(
-            errors.blamed("$.creates", "$.source"),
+            errors.preferred_path("$.creates", "$.source"),
             "",
             _("nothing is created where the data type is taken from ({source})").format(source=rule.source),
             [rule.source.other],
@@ -106,7 +106,7 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
             yield errors.error(where, name, _("this field cannot be a key"))
         elif not field.required:
             yield errors.error(
-                errors.blamed(where, errors.keyword_path(name, "required")),
+                errors.preferred_path(where, errors.keyword_path(name, "required")),
                 name,
                 _("a key field must be required"),
             )
@@ -125,7 +125,7 @@ def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
     health = [field.name for field in rule.fields if field.data is DataClass.HEALTH]
     if health and not rule.personal:
         yield errors.error(
-            errors.blamed(errors.keyword_path(health[0], "data"), "$.personal"),
+            errors.preferred_path(errors.keyword_path(health[0], "data"), "$.personal"),
             health[0],
             _("health data is transferred only for linked policies: set personal: true"),
         )

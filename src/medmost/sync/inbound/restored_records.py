@@ -75,8 +75,8 @@ def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: 
     state, stored_at = row.pair.side(observation.side), row.observed_at.get(observation.side.value, work.now)
     current = record.read_at >= stored_at
     if observation.version == state.version:
-        believed = order > 0 or (order < 0 and (current or not work.may_be_outdated))
-        return believed and not _has_same_content(work, row, record)
+        is_trusted = order > 0 or (order < 0 and (current or not work.may_be_outdated))
+        return is_trusted and not _has_same_content(work, row, record)
     listed = not work.may_be_outdated and stored_at < work.cycle_started_at(
         observation.side, observation.kind
     )

@@ -75,7 +75,7 @@ class DeclarativeSystem:
             self._requests,
             system.ids,
             self._form,
-            partial(_pages(self._lists_with(references)).pages, cursor=None, chase=True),
+            partial(_pages(self._lists_with(references)).pages, cursor=None, until_end=True),
             self._read_named,
             http.clock.monotonic,
             CompositeFields(self.side, system),
@@ -99,7 +99,7 @@ class DeclarativeSystem:
             yield page
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
-        async for page in self._pages.pages(kind, None, chase=True):
+        async for page in self._pages.pages(kind, None, until_end=True):
             yield page
 
     def position_at(self, at: datetime) -> Cursor:

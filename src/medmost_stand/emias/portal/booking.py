@@ -55,9 +55,9 @@ class BookingService:
     `PortalError`.
     """
 
-    def __init__(self, system: System, played: ReservedPatients) -> None:
+    def __init__(self, system: System, reserved_patients: ReservedPatients) -> None:
         self._system = system
-        self._played = played
+        self._reserved_patients = reserved_patients
         self._reserved: dict[int, Reservation] = {}
         self._catalog = Catalog(system)
         self._serializer = Serializer(self._catalog)
@@ -65,16 +65,16 @@ class BookingService:
     # ------------------------------------------------------------ patient
     def patient(self, params: Params) -> Body:
         """Return the active policy that matches both the policy number and the birth date."""
-        policy_ids = self._system.shelves["policies"].keyed(
+        policy_ids = self._system.collections["policies"].keyed(
             (str(params.get("omsNumber") or "").replace(" ", ""),)
         )
         for policy_id in policy_ids:
-            policy = self._system.shelves["policies"].records[policy_id].fields()
+            policy = self._system.collections["policies"].records[policy_id].fields()
             if (
                 policy.get("birthDate") == str(params.get("birthDate") or "")[:10]
                 and policy.get("status") == "ACTIVE"
             ):
-                self._played.add(policy["policyNumber"])
+                self._reserved_patients.add(policy["policyNumber"])
                 return policy
         raise PortalError(
             errors.PATIENT_NOT_FOUND, "Пациент с таким номером полиса и датой рождения не найден"
@@ -296,7 +296,7 @@ class BookingService:
         return record
 
     def _visits(self, policy: Body) -> list[Record]:
-        return self._system.shelves["visits"].equal({"policyNumber": policy["policyNumber"]})
+        return self._system.collections["visits"].equal({"policyNumber": policy["policyNumber"]})
 
     def _appointment(self, policy: Body, params: Params) -> Record:
         requested_id = str(params.get("appointmentId"))
@@ -344,7 +344,7 @@ class BookingService:
     def _free_slots(self, schedule: Body) -> list[Body]:
         now = self._now()
         filters = {"scheduleId": schedule["scheduleId"], "status": "FREE"}
-        slots = (record.fields() for record in self._system.shelves["slots"].equal(filters))
+        slots = (record.fields() for record in self._system.collections["slots"].equal(filters))
         reserved = {
             reservation.slot for reservation in self._reserved.values() if reservation.expires_at > now
         }

@@ -58,8 +58,8 @@ class Cards:
         raise PortalError("SIM_RECORD_FOREIGN", "Это не ваша карта", 403)
 
     def _policy(self, number: str) -> Body | None:
-        shelf = self._system.shelves["policies"]
-        return next((shelf.records[policy_id].fields() for policy_id in sorted(shelf.keyed((number,)))), None)
+        store = self._system.collections["policies"]
+        return next((store.records[policy_id].fields() for policy_id in sorted(store.keyed((number,)))), None)
 
 
 def json_or_error(build_body: Callable[[], object]) -> web.Response:

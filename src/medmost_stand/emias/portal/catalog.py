@@ -78,20 +78,20 @@ class Catalog:
 
     def live(self, collection: str) -> Iterator[Body]:
         """Return the bodies of all live records in a collection."""
-        return (record.fields() for record in self.system.shelves[collection] if not record.deleted)
+        return (record.fields() for record in self.system.collections[collection] if not record.deleted)
 
     def _keyed(self, collection: str, value: str) -> Iterator[Body]:
-        shelf = self.system.shelves[collection]
-        return (shelf.records[record_id].fields() for record_id in sorted(shelf.keyed((value,))))
+        store = self.system.collections[collection]
+        return (store.records[record_id].fields() for record_id in sorted(store.keyed((value,))))
 
     def _find(self, collection: str, portal_id: int, get_portal_id: Callable[[Record], int]) -> Body | None:
-        shelf = self.system.shelves[collection]
-        newest = shelf.page(len(shelf) - 1, 1)
+        store = self.system.collections[collection]
+        newest = store.page(len(store) - 1, 1)
         # Compare the `RecordCollection` object too, because resetting the simulator replaces it.
-        state = (shelf, len(shelf), newest[0].stamp if newest else 0)
+        state = (store, len(store), newest[0].stamp if newest else 0)
         cached = self._tables.get(collection)
         if cached is None or cached[0] != state:
-            cached = (state, {get_portal_id(record): record for record in shelf if not record.deleted})
+            cached = (state, {get_portal_id(record): record for record in store if not record.deleted})
             self._tables[collection] = cached
         record = cached[1].get(portal_id)
         return None if record is None else record.fields()

@@ -334,7 +334,7 @@ class PatientRecord:
         return (self._system.clock.now().date() - timedelta(days=PERIODS[period])).isoformat()
 
     def _patient_records(self, policy: Body, collection: str) -> list[Record]:
-        return self._system.shelves[collection].equal({"policyNumber": policy["policyNumber"]})
+        return self._system.collections[collection].equal({"policyNumber": policy["policyNumber"]})
 
     def _results(self, call: Call, policy: Body, type_: str) -> list[Record]:
         since = self._since(call)
@@ -346,9 +346,9 @@ class PatientRecord:
         ]
 
     def _clinic(self, record: Record) -> str | None:
-        shelf = self._system.shelves["organizations"]
-        ids = sorted(shelf.keyed((str(record.fields().get("lpuOid")),)))
-        return shelf.records[ids[0]].fields().get("lpuShortName") if ids else None
+        store = self._system.collections["organizations"]
+        ids = sorted(store.keyed((str(record.fields().get("lpuOid")),)))
+        return store.records[ids[0]].fields().get("lpuShortName") if ids else None
 
 
 def _document_list(documents: list[Body]) -> Body:

@@ -72,7 +72,7 @@ class Parts:
 
     def organizations(self) -> Iterator[Body]:
         """Iterate over all organizations on the portal, including branches."""
-        collection = self.state.system.shelves["organizations"]
+        collection = self.state.system.collections["organizations"]
         return (record.fields() for record in collection if not record.deleted)
 
     def organization(self, oid: str) -> Body | None:

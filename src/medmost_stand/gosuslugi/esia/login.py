@@ -62,7 +62,7 @@ class LoginHandlers:
         )
         if person is None:
             return self._render_form(call, request_id, failed=True, login=str(form.get("login", "")))
-        self._parts.state.play(person)
+        self._parts.state.reserve_patient(person)
         cookie = self._parts.grants.log_in(person["oid"])
         if auth_request is None:
             response = redirect(CONSENTS)

@@ -168,7 +168,7 @@ class PersonRest:
 
     def _documents(self, citizen: Citizen, scopes: frozenset[str]) -> list[Body]:
         today = self._parts.state.clock.now().date()
-        collection = self._parts.state.system.shelves["policies"]
+        collection = self._parts.state.system.collections["policies"]
         policies = [
             record.fields() for record in collection.equal({"Номер полиса": citizen["policy_number"]})
         ]

@@ -34,13 +34,13 @@ class HubCabinet(Cabinet):
     def __init__(
         self,
         state: SystemState,
-        desk: UserWriter,
+        user_writer: UserWriter,
         register: DocumentRegister,
         screens: PageRenderer,
         console_url: str,
         hub_faults: HubFaultInjector,
     ) -> None:
-        super().__init__(state, desk, register, screens, console_url)
+        super().__init__(state, user_writer, register, screens, console_url)
         self._faults = hub_faults
         self._clinic_url = console_url.rstrip("/") + ADDRESS
 
@@ -84,12 +84,12 @@ class HubCabinet(Cabinet):
         self, call: Call, status: int = 200, problem: str | None = None, comment: str = ""
     ) -> web.Response:
         citizen, oid = self._current_citizen(call), call.request.match_info["oid"]
-        dialogue = await self._start_session(citizen)
-        post, doctor = await self._doctor(dialogue, oid, call.id)
+        session = await self._start_session(citizen)
+        post, doctor = await self._doctor(session, oid, call.id)
         days: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
         try:
             query = {"Specialist_SNILS": text_of(doctor, "SNILS"), "MO_OID": oid}
-            for slot in (await dialogue.call_method("GetScheduleInfo", query)).iter("{*}Slots"):
+            for slot in (await session.call_method("GetScheduleInfo", query)).iter("{*}Slots"):
                 starts = datetime.fromisoformat(text_of(slot, "VisitTime"))
                 value = f"{text_of(slot, 'Slot_Id')} {starts:%d.%m.%Y %H:%M}"
                 days[f"{starts:%d.%m.%Y}, {DAYS[starts.weekday()]}"].append((f"{starts:%H:%M}", value))
@@ -121,11 +121,11 @@ class HubCabinet(Cabinet):
         try:
             fields = await self._screens.form(call)
             slot, _, starts = fields.get("starts", "").partition(" ")
-            dialogue = await self._start_session(citizen)
-            post, doctor = await self._doctor(dialogue, oid, call.id)
+            session = await self._start_session(citizen)
+            post, doctor = await self._doctor(session, oid, call.id)
             request = {"Slot_Id": slot, "MO_OID": oid}
             response = await self._faults.call_method(
-                dialogue, "CreateAppointment", request, str(citizen["policy_number"])
+                session, "CreateAppointment", request, str(citizen["policy_number"])
             )
         except RequestRejected as rejection:
             return await self._render_free_slots(call, 409, rejection.text, fields.get("comment", ""))
@@ -160,7 +160,7 @@ class HubCabinet(Cabinet):
     # ------------------------------------------------------------ calls to the clinic's system
     async def _start_session(self, citizen: dict[str, Any]) -> HubSession:
         """Start a session for the citizen, using the portal's copy of the policy."""
-        records = self._state.system.shelves["policies"].equal({"Номер полиса": citizen["policy_number"]})
+        records = self._state.system.collections["policies"].equal({"Номер полиса": citizen["policy_number"]})
         policy: Body = records[0].fields() if records else {}
         day, month, year = (str(policy.get("Дата рождения") or "..")).split(".")
         patient = {
@@ -170,28 +170,28 @@ class HubCabinet(Cabinet):
             "Middle_Name": policy.get("Отчество"),
             "Birth_Date": f"{year}-{month}-{day}",
         }
-        dialogue = HubSession(self._clinic_url)
-        await dialogue.call_method("GetPatientInfo", {"Patient_Data": patient, "Pass_referral": "0"})
-        return dialogue
+        session = HubSession(self._clinic_url)
+        await session.call_method("GetPatientInfo", {"Patient_Data": patient, "Pass_referral": "0"})
+        return session
 
-    async def _free_doctors(self, dialogue: HubSession, oid: str) -> list[tuple[str, etree._Element]]:
+    async def _free_doctors(self, session: HubSession, oid: str) -> list[tuple[str, etree._Element]]:
         """Return (position name, doctor) for each doctor with free slots."""
         available = []
-        for post in (await dialogue.call_method("GetServicePostSpecsInfo", {"MO_Id": oid})).findall(
+        for post in (await session.call_method("GetServicePostSpecsInfo", {"MO_Id": oid})).findall(
             ".//{*}Post"
         ):
             query = {
                 "Service_Posts": {"Post": {"Post_Id": text_of(post, "Post_Id")}},
                 "MO_OID_List": {"MO_OID": oid},
             }
-            doctors = (await dialogue.call_method("GetMOResourceInfo", query)).iter("{*}Resource")
+            doctors = (await session.call_method("GetMOResourceInfo", query)).iter("{*}Resource")
             free = [resource for resource in doctors if resource.find(".//{*}Available_Date") is not None]
             available += [(text_of(post, "Post_Name"), doctor) for doctor in free]
         return available
 
-    async def _doctor(self, dialogue: HubSession, oid: str, key: str) -> tuple[str, etree._Element]:
+    async def _doctor(self, session: HubSession, oid: str, key: str) -> tuple[str, etree._Element]:
         """Return the position name and doctor for a key from the URL, or raise Refusal (NOT_FOUND)."""
-        for post, doctor in await self._free_doctors(dialogue, oid):
+        for post, doctor in await self._free_doctors(session, oid):
             if _doctor_key(doctor) == key:
                 return post, doctor
         raise RequestRejected(

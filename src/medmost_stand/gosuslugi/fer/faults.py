@@ -90,7 +90,7 @@ class HubFaultInjector:
         return json_response(msgspec.json.encode({"calls": list(self._calls), "next": self._faults}))
 
     async def call_method(
-        self, dialogue: HubSession, method: str, fields: dict[str, str], patient: str
+        self, session: HubSession, method: str, fields: dict[str, str], patient: str
     ) -> etree._Element:
         """Call a method for the holder of the policy `patient`, and return the last response.
 
@@ -106,7 +106,7 @@ class HubFaultInjector:
             entry = {"method": method, "answer": "hung up"}
             self._calls.append(entry)
             try:
-                response = await dialogue.call_method(
+                response = await session.call_method(
                     method,
                     fields,
                     timeout_seconds=faults.hang_up,

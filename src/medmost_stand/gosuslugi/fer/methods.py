@@ -18,14 +18,14 @@ from medmost_stand.data.record import Record
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.data.schema import Body
 from medmost_stand.data.system import System
-from medmost_stand.gosuslugi.fer.dialogue import (
+from medmost_stand.gosuslugi.fer.envelope import V1, SoapRequest
+from medmost_stand.gosuslugi.fer.sessions import (
     NO_DATA,
     NO_REFERRAL,
     BookingSession,
     BookingSessions,
     FerError,
 )
-from medmost_stand.gosuslugi.fer.envelope import V1, SoapRequest
 from medmost_stand.gosuslugi.portal.booking import BookingQueries
 
 ResponseFields = dict[str, Any]
@@ -37,10 +37,10 @@ STATUSES = {"ARRIVED": "Прибыл", "DONE": "Завершён", "NOSHOW": "Н
 class Methods:
     """The booking methods. `table` maps each method name to its handler."""
 
-    def __init__(self, system: System, desk: UserWriter) -> None:
-        self._system, self._desk = system, desk
+    def __init__(self, system: System, user_writer: UserWriter) -> None:
+        self._system, self._user_writer = system, user_writer
         self._booking = BookingQueries(system)
-        self._dialogues = BookingSessions(system.clock)
+        self._sessions = BookingSessions(system.clock)
         self.table: Mapping[str, Callable[[SoapRequest], ResponseFields]] = {
             "GetPatientInfo": self.patient,
             "GetPatientInfoBySnils": self.patient,
@@ -79,34 +79,34 @@ class Methods:
             if (not birth_date or _iso_date(policy.get("Дата рождения")) == birth_date) and _matches_identity(
                 policy, identity
             ):
-                dialogue = self._dialogues.start(request.text("Session_ID"), policy)
-                return {"Session_ID": request.text("Session_ID"), "Patient_Id": dialogue.patient_id}
+                session = self._sessions.start(request.text("Session_ID"), policy)
+                return {"Session_ID": request.text("Session_ID"), "Patient_Id": session.patient_id}
         raise FerError(NO_DATA, "Пациент с такими данными не найден")
 
     def _policies(self, identity: Mapping[str, str]) -> list[Body]:
         """Return the candidate policies, valid ones first."""
-        shelf = self._system.shelves["policies"]
+        store = self._system.collections["policies"]
         snils = _digits(identity["SNILS"])
         phone = _digits(identity["Phone"])[-10:]
         if identity["OMS_Number"]:
             records = [
-                shelf.records[item] for item in shelf.keyed((identity["OMS_Number"].replace(" ", ""),))
+                store.records[item] for item in store.keyed((identity["OMS_Number"].replace(" ", ""),))
             ]
         elif snils:
-            records = shelf.equal({"СНИЛС": f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"})
+            records = store.equal({"СНИЛС": f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"})
         else:
-            records = shelf.equal({"Телефон": f"+7({phone[:3]}){phone[3:]}"}) if phone else []
+            records = store.equal({"Телефон": f"+7({phone[:3]}){phone[3:]}"}) if phone else []
         policies = [item.fields() for item in sorted(records, key=lambda item: item.id)]
         return sorted(policies, key=lambda policy: bool(policy.get("Статус") != "Действует"))
 
     # ------------------------------------------------------------ availability
     def organizations(self, request: SoapRequest) -> ResponseFields:
-        dialogue = self._require_session(request)
+        session = self._require_session(request)
         oids = {str(item["OID организации"]) for item in self._booking.open_schedules()}
-        attached = str(dialogue.policy.get("Поликлиника прикрепления") or "")
+        attached = str(session.policy.get("Поликлиника прикрепления") or "")
         entries = []
         for oid in sorted(oids, key=lambda item: (item != attached, item)):
-            for record in self._system.shelves["organizations"].equal({"OID": oid}):
+            for record in self._system.collections["organizations"].equal({"OID": oid}):
                 body = record.fields()
                 name = body.get("Краткое наименование")
                 address = body.get("Адрес")
@@ -200,17 +200,15 @@ class Methods:
 
     # ------------------------------------------------------------ bookings
     def create(self, request: SoapRequest) -> ResponseFields:
-        dialogue = self._require_session(request)
-        slot = self._system.shelves["slots"].records.get(request.text("Slot_Id"))
+        session = self._require_session(request)
+        slot = self._system.collections["slots"].records.get(request.text("Slot_Id"))
         if slot is None or slot.deleted:
             raise FerError(NO_DATA, "Такого времени приёма нет")
         body = slot.fields()
         for schedule in self._booking.open_schedules():
             if schedule["Расписание"] == body["Расписание"]:
-                visit = self._booking.visit(
-                    str(dialogue.policy["Номер полиса"]), schedule, body["Начало"], ""
-                )
-                record = self._desk.do("POST", "visits", None, visit, None)
+                visit = self._booking.visit(str(session.policy["Номер полиса"]), schedule, body["Начало"], "")
+                record = self._user_writer.do("POST", "visits", None, visit, None)
                 return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id, "Slot_Id": slot.id}
         raise FerError(NO_DATA, "К этому врачу через портал не записывают")
 
@@ -219,13 +217,13 @@ class Methods:
 
         If the session has a patient, the visit must be theirs. Otherwise, `Book_Id_Mis` is sufficient.
         """
-        dialogue = self._dialogues.known(request.text("Session_ID"))
+        session = self._sessions.known(request.text("Session_ID"))
         record = self._visit(request)
         body = record.fields()
-        if dialogue is not None and body.get("Номер полиса") != dialogue.policy["Номер полиса"]:
+        if session is not None and body.get("Номер полиса") != session.policy["Номер полиса"]:
             raise FerError(NO_DATA, "Такой записи у пациента нет")
         canceled = {**body, "Статус записи": "Отменена", "Причина отмены": "Отменена пациентом"}
-        self._desk.do("PUT", "visits", record.id, canceled, None)
+        self._user_writer.do("PUT", "visits", record.id, canceled, None)
         return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id}
 
     def update(self, request: SoapRequest) -> ResponseFields:
@@ -234,7 +232,7 @@ class Methods:
         if status is None:
             raise FerError("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
         record = self._visit(request)
-        self._desk.do("PUT", "visits", record.id, {**record.fields(), "Статус записи": status}, None)
+        self._user_writer.do("PUT", "visits", record.id, {**record.fields(), "Статус записи": status}, None)
         return {**_session_field(request), **SUCCESS, "Book_Id_Mis": record.id}
 
     def referral(self, request: SoapRequest) -> ResponseFields:
@@ -252,10 +250,10 @@ class Methods:
         await self._system.storage.committed()
 
     def _require_session(self, request: SoapRequest) -> BookingSession:
-        return self._dialogues.of(request.text("Session_ID"))
+        return self._sessions.of(request.text("Session_ID"))
 
     def _visit(self, request: SoapRequest) -> Record:
-        record = self._system.shelves["visits"].records.get(request.text("Book_Id_Mis"))
+        record = self._system.collections["visits"].records.get(request.text("Book_Id_Mis"))
         if record is None or record.deleted:
             raise FerError(NO_DATA, "Такой записи нет")
         return record
@@ -271,7 +269,7 @@ class Methods:
         ]
 
     def _slot_id(self, slot: Body) -> str:
-        records = self._system.shelves["slots"].equal(
+        records = self._system.collections["slots"].equal(
             {"Расписание": slot["Расписание"], "Начало": slot["Начало"]}
         )
         return records[0].id
@@ -291,7 +289,7 @@ class HubMethods:
         status = STATUSES.get(request.text("Status") or request.text("Status_Code"))
         if status is None:
             raise FerError("SIM_UNKNOWN_STATUS", f"Статус может быть: {', '.join(STATUSES)}")
-        record = self._system.shelves["visits"].records.get(request.text("Book_Id_Mis"))
+        record = self._system.collections["visits"].records.get(request.text("Book_Id_Mis"))
         if record is None or record.deleted:
             raise FerError(NO_DATA, "Такой записи нет")
         body = record.fields() | {"Статус записи": status}

@@ -5,9 +5,9 @@ from __future__ import annotations
 from aiohttp import web
 
 from medmost_stand.data.rejection import RequestRejected
-from medmost_stand.gosuslugi.fer.dialogue import FerError
 from medmost_stand.gosuslugi.fer.envelope import V2, SoapFault, SoapRequest, build_response, fault, parse
 from medmost_stand.gosuslugi.fer.methods import HubMethods, Methods, to_fer_error
+from medmost_stand.gosuslugi.fer.sessions import FerError
 from medmost_stand.server.api import Parameter, Route
 from medmost_stand.server.call import Call
 

@@ -115,7 +115,7 @@ class OrderFactory:
 
     def source(self, order_id: str) -> str | None:
         """Return the system that submitted an order, or None if the order does not exist."""
-        record = self._system.shelves["requests"].records.get(order_id)
+        record = self._system.collections["requests"].records.get(order_id)
         return None if record is None or record.deleted else record.fields()["order"].get("sourceSystem")
 
     def attach(self, order_id: str, rows: list[Body], field: str, actor: Actor) -> Record:
@@ -126,6 +126,6 @@ class OrderFactory:
         return self._system.put_unchecked("requests", order_id, {"order": order}, actor)
 
     def _check_policy(self, number: object) -> None:
-        if not isinstance(number, str) or not self._system.shelves["policies"].named(number):
+        if not isinstance(number, str) or not self._system.collections["policies"].named(number):
             text = "Поле «policyNumber»: такого полиса в системе нет"
             raise RequestRejected(RejectionReason.UNKNOWN_REFERENCE, text, "policyNumber")

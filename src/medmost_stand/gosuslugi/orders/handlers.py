@@ -102,7 +102,7 @@ class OrderCalls:
     async def updated_after(self, call: Call) -> web.Response:
         """Handle `getUpdatedAfter`: return the orders whose status changed after the specified time."""
         claims, after = self._access.claims(call), _moscow_time(call.request.query.get("updatedAfter", ""))
-        rows = [self._status(claims, record.id) for record in self._system.shelves["requests"]]
+        rows = [self._status(claims, record.id) for record in self._system.collections["requests"]]
         return _page(call, [row for row in rows if row["status"] and row["status"]["updated"] > after])
 
     async def download(self, call: Call) -> web.Response:
@@ -128,7 +128,7 @@ class OrderCalls:
         return web.Response(body=file[0], content_type=file[1].partition(";")[0])
 
     def _find_order(self, object_id: str) -> Record:
-        records = self._system.shelves["requests"].records
+        records = self._system.collections["requests"].records
         if object_id in records:
             return records[object_id]
         first = int(object_id) // 10 if object_id.isascii() and object_id.isdigit() else 0
@@ -142,7 +142,7 @@ class OrderCalls:
         raise RequestRejected(RejectionReason.NOT_FOUND, "Такого заявления нет")
 
     def _status(self, claims: Claims, order_id: str) -> _StatusRow:
-        record = self._system.shelves["requests"].records.get(order_id)
+        record = self._system.collections["requests"].records.get(order_id)
         if record is None or record.deleted or not can_view(claims, record):
             return {"orderId": int(order_id), "orderSearchStatus": "NOT_FOUND", "status": None}
         return {"orderId": int(order_id), "orderSearchStatus": "FOUND", "status": _status_of(record)}

@@ -106,7 +106,7 @@ class Orders:
         self, record_id: str, status_id: int, title: str, comment: str, actor: Actor
     ) -> Record | None:
         """Append a status row on behalf of the portal. Return None if the order was closed or deleted."""
-        record = self._system.shelves["requests"].records.get(record_id)
+        record = self._system.collections["requests"].records.get(record_id)
         if record is None or record.deleted:
             return None
         order = record.fields()["order"]
@@ -176,14 +176,16 @@ class Orders:
             raise RequestRejected(
                 RejectionReason.INVALID_FIELD, "Не заполнено обязательное поле «serviceCode»", "serviceCode"
             )
-        if not isinstance(number, str) or not self._system.shelves["policies"].named(number):
+        if not isinstance(number, str) or not self._system.collections["policies"].named(number):
             text = "Поле «policyNumber»: такого полиса в системе нет"
             raise RequestRejected(RejectionReason.UNKNOWN_REFERENCE, text, "policyNumber")
 
     def next_id(self) -> int:
         """Return the next unused order ID."""
         ids = (
-            int(record_id) for record_id in self._system.shelves["requests"].records if record_id.isdigit()
+            int(record_id)
+            for record_id in self._system.collections["requests"].records
+            if record_id.isdigit()
         )
         return max(ids, default=1_000_000_000) + 1
 

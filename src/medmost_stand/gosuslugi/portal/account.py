@@ -35,13 +35,13 @@ class Cabinet:
     def __init__(
         self,
         state: SystemState,
-        desk: UserWriter,
+        user_writer: UserWriter,
         register: DocumentRegister,
         screens: PageRenderer,
         console_url: str,
     ) -> None:
         self._state = state
-        self._desk = desk
+        self._user_writer = user_writer
         self._register = register
         self._screens = screens
         self._console_url = console_url.rstrip("/")
@@ -76,7 +76,7 @@ class Cabinet:
     async def clinics(self, call: Call) -> web.Response:
         """Show the first booking step: choose a clinic."""
         citizen = self._current_citizen(call)
-        records = self._state.system.shelves["policies"].equal({"Номер полиса": citizen["policy_number"]})
+        records = self._state.system.collections["policies"].equal({"Номер полиса": citizen["policy_number"]})
         attached = records[0].fields().get("Поликлиника прикрепления", "") if records else ""
         choices = self._booking.clinics(attached)
         return self._screens.render(call, "booking.html", citizen=citizen, step="clinic", choices=choices)
@@ -172,18 +172,18 @@ class Cabinet:
         await self._write("PUT", "requests", call.id, {"cancel": True})
         return self._screens.done(call, f"{HOME}/orders", "Заявление отозвано")
 
-    async def front(self, _: Call) -> web.Response:
+    async def home(self, _: Call) -> web.Response:
         """Redirect from the portal's root URL to the account."""
         return see_other(HOME)
 
     # ------------------------------------------------------------ helpers
     async def _write(self, method: str, collection: str, record_id: str | None, body: Body) -> None:
-        self._desk.do(method, collection, record_id, body, None)
+        self._user_writer.do(method, collection, record_id, body, None)
         await self._state.system.storage.committed()
 
     def _citizen_record(self, call: Call, collection: str) -> Body:
         """Return the record in the URL. Raise Refusal (NOT_FOUND) unless it belongs to the citizen."""
-        record = self._state.system.shelves[collection].records.get(call.id)
+        record = self._state.system.collections[collection].records.get(call.id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("Номер полиса") != self._current_citizen(call)["policy_number"]:
             raise RequestRejected(RejectionReason.NOT_FOUND, "Такой записи у вас нет")
@@ -193,5 +193,5 @@ class Cabinet:
         citizen = self._state.population.by_login(call.client)
         if citizen is None:
             raise RequestRejected(RejectionReason.NOT_ALLOWED, "Учётная запись не найдена")
-        self._state.played.add(citizen["policy_number"])
+        self._state.reserved_patients.add(citizen["policy_number"])
         return citizen

@@ -43,7 +43,7 @@ class BookingQueries:
 
     def clinic(self, oid: str) -> str:
         """Return the name of a clinic, or its OID if the portal has no record of it."""
-        for record in self._system.shelves["organizations"].equal({"OID": oid}):
+        for record in self._system.collections["organizations"].equal({"OID": oid}):
             body = record.fields()
             return str(body.get("Краткое наименование") or body["Полное наименование"])
         return oid
@@ -69,7 +69,9 @@ class BookingQueries:
         Raises:
             RequestRejected: NOT_FOUND if the schedule does not exist or does not allow self-booking.
         """
-        for record in self._system.shelves["schedules"].equal({"Расписание": number, "OID организации": oid}):
+        for record in self._system.collections["schedules"].equal(
+            {"Расписание": number, "OID организации": oid}
+        ):
             body = record.fields()
             if body.get("Самозапись", "Да") == "Да":
                 return body
@@ -111,14 +113,16 @@ class BookingQueries:
 
     def open_schedules(self) -> list[Body]:
         """Return the schedules that allow self-booking."""
-        schedules = [record.fields() for record in self._system.shelves["schedules"] if not record.deleted]
+        schedules = [
+            record.fields() for record in self._system.collections["schedules"] if not record.deleted
+        ]
         return [schedule for schedule in schedules if schedule.get("Самозапись", "Да") == "Да"]
 
     def free(self, number: str) -> list[tuple[datetime, Body]]:
         """Return the future slots that are marked as free and have no booked visit on the portal."""
         now = self._system.clock.now()
-        slots = self._system.shelves["slots"].equal({"Расписание": number, "Состояние": "Свободно"})
-        visits = self._system.shelves["visits"].equal({"Расписание": number, "Статус записи": "Записан"})
+        slots = self._system.collections["slots"].equal({"Расписание": number, "Состояние": "Свободно"})
+        visits = self._system.collections["visits"].equal({"Расписание": number, "Статус записи": "Записан"})
         booked_starts = {record.fields()["Начало приёма"] for record in visits}
         bodies = [record.fields() for record in slots]
         timed = [

@@ -23,7 +23,7 @@ class MedicalRecords:
     empty string as its value.
     """
 
-    coming: list[Body]
+    upcoming: list[Body]
     past: list[Body]
     results: list[Body]
     vaccinations: list[Body]
@@ -34,10 +34,10 @@ def policies_of(system: System, policy_number: str) -> list[tuple[str, Body]]:
 
     Missing fields default to an empty string, so the template can use any field.
     """
-    records = system.shelves["policies"].equal({"Номер полиса": policy_number})
+    records = system.collections["policies"].equal({"Номер полиса": policy_number})
     policies = [(record.id, defaultdict(str, record.fields())) for record in records]
     for _, policy in policies:
-        clinics = system.shelves["organizations"].equal({"OID": policy.get("Поликлиника прикрепления")})
+        clinics = system.collections["organizations"].equal({"OID": policy.get("Поликлиника прикрепления")})
         if clinics:
             policy["Поликлиника прикрепления"] = clinics[0].fields()["Полное наименование"]
     return list(policies)
@@ -59,7 +59,7 @@ def health_of(system: System, policy_number: str) -> MedicalRecords:
         if visit.get("Статус записи") == "Записан" and _parse_time(visit.get("Начало приёма")) >= now
     ]
     return MedicalRecords(
-        coming=upcoming[::-1],
+        upcoming=upcoming[::-1],
         past=[visit for visit in visits if visit not in upcoming],
         results=_patient_records(system, "results", policy_number, "Дата выдачи"),
         vaccinations=_patient_records(system, "vaccinations", policy_number, "Дата вакцинации"),
@@ -67,11 +67,11 @@ def health_of(system: System, policy_number: str) -> MedicalRecords:
 
 
 def _live(system: System, collection: str) -> list[Record]:
-    return [record for record in system.shelves[collection] if not record.deleted]
+    return [record for record in system.collections[collection] if not record.deleted]
 
 
 def _patient_records(system: System, collection: str, policy_number: str, date_field: str) -> list[Body]:
-    records = system.shelves[collection].equal({"Номер полиса": policy_number})
+    records = system.collections[collection].equal({"Номер полиса": policy_number})
     bodies = [defaultdict(str, record.fields() | {"id": record.id}) for record in records]
     for body in bodies:
         body["Показатели"] = [defaultdict(str, row) for row in body.get("Показатели") or []]

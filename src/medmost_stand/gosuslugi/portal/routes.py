@@ -13,7 +13,7 @@ def cabinet_routes(cabinet: Cabinet, auth: PortalAuth, screens: PageRenderer) ->
     health, orders = f"{HOME}/health", f"{HOME}/orders"
     page, action = screens.page_route, screens.action_route
     return [
-        Route("GET", "/", cabinet.front, "Переход в личный кабинет", "open", answers={303: "Переход"}),
+        Route("GET", "/", cabinet.home, "Переход в личный кабинет", "open", answers={303: "Переход"}),
         style_route(),
         Route("GET", LOGIN, auth.login, "Вход через ЕСИА", "open", answers={303: "К ЕСИА"}),
         Route(

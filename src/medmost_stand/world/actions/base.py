@@ -48,7 +48,7 @@ class UserAction:
 class ActionContext:
     """The context of an action: the system, a seeded random generator, the time and the action counter."""
 
-    desk: UserInterface
+    interface: UserInterface
     rng: Random
     now: datetime
     count: int = 0
@@ -56,7 +56,7 @@ class ActionContext:
     def sample(self, collection: str, tries: int = 12, **equal: object) -> tuple[str, Body] | None:
         """Return a random record with these field values, or None if `tries` random samples find none."""
         for _ in range(tries):
-            entry = self.desk.sample(collection)
+            entry = self.interface.sample(collection)
             if entry is None:
                 return None
             if all(entry[1].get(name) == value for name, value in equal.items()):
@@ -65,7 +65,7 @@ class ActionContext:
 
     def find_one(self, collection: str, **equal: object) -> Body | None:
         """Return the first record with these field values, or None."""
-        matches = self.desk.find(collection, **equal)
+        matches = self.interface.find(collection, **equal)
         return matches[0][1] if matches else None
 
 

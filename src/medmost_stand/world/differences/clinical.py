@@ -45,34 +45,34 @@ def stale_vaccination(rng: Random, record: Record) -> Record:
     return {**record, "reaction": "наблюдение не закончено"}
 
 
-def personal(maker: EntityBuilder, records: list[Record], cast: Roles, stale: Stale) -> list[Entity]:
+def personal(builder: EntityBuilder, records: list[Record], roles: Roles, stale: Stale) -> list[Entity]:
     """Build the entities for results or vaccinations.
 
     Patients' records are divided into new, changed and synchronized ones. The records of newcomers and
     unlinked people exist only in EMIAS.
     """
-    roles = _roles_by_policy(cast)
-    patient_records = [record for record in records if roles[record["policy_number"]] == "patients"]
-    entities = maker.one_way(patient_records, stale)
+    role_of = _roles_by_policy(roles)
+    patient_records = [record for record in records if role_of[record["policy_number"]] == "patients"]
+    entities = builder.one_way(patient_records, stale)
     for record in records:
-        if (role := roles[record["policy_number"]]) != "patients":
-            entities.append(maker.only("emias", record, "unlinked" if role == "unlinked" else "one_sided"))
+        if (role := role_of[record["policy_number"]]) != "patients":
+            entities.append(builder.only("emias", record, "unlinked" if role == "unlinked" else "one_sided"))
     return entities
 
 
-def _roles_by_policy(cast: Roles) -> dict[str, str]:
+def _roles_by_policy(roles: Roles) -> dict[str, str]:
     return {
         citizen.policy_number: role
         for role in ("patients", "newcomers", "unlinked")
-        for citizen in getattr(cast, role)
+        for citizen in getattr(roles, role)
     }
 
 
 def results(
-    maker: EntityBuilder,
+    builder: EntityBuilder,
     citizens: list[Citizen],
-    cast: Roles,
-    desks: list[DoctorSchedule],
+    roles: Roles,
+    doctor_schedules: list[DoctorSchedule],
     today: date,
     id_salt: tuple[int, int],
 ) -> list[Entity]:
@@ -80,16 +80,18 @@ def results(
 
     `id_salt` is `(people, seed)`.
     """
-    rng, people = maker.rng, id_salt[0]
+    rng, people = builder.rng, id_salt[0]
 
     def document(citizen: Citizen, number: int) -> Record:
         document_id = opaque_id("emias", "document", *id_salt, number)
         taken_at = care.random_past_time(rng, today, 5, 400)
         issued_at = taken_at + timedelta(days=rng.randrange(0, 4), minutes=rng.randrange(20, 50))
-        return care.result(rng, document_id, citizen.policy_number, rng.choice(desks), taken_at, issued_at)
+        return care.result(
+            rng, document_id, citizen.policy_number, rng.choice(doctor_schedules), taken_at, issued_at
+        )
 
     entities = personal(
-        maker, [document(citizen, index) for index, citizen in enumerate(citizens)], cast, stale_result
+        builder, [document(citizen, index) for index, citizen in enumerate(citizens)], roles, stale_result
     )
     in_sync = [entity for entity in entities if entity.mark == "level"]
     for entity in in_sync[: share(len(in_sync), 0.01)]:  # The same time, with the offset as `+0300`.
@@ -97,40 +99,40 @@ def results(
             "issuedAt": (iso_time(entity.record["issued_at"]) or "").replace("+03:00", "+0300")
         }
     for ordinal in range(case_count(people, 4)):
-        record = document(rng.choice(cast.patients), len(citizens) + ordinal)
-        entities.append(maker.only("gosuslugi", record, "foreign"))
+        record = document(rng.choice(roles.patients), len(citizens) + ordinal)
+        entities.append(builder.only("gosuslugi", record, "foreign"))
     for ordinal, overlay in enumerate(INVALID_VALUES["results"][: case_count(people, 2)]):
-        record = document(rng.choice(cast.patients), len(citizens) + 100 + ordinal)
-        entities.append(maker.only("emias", record, "invalid", overlay))
+        record = document(rng.choice(roles.patients), len(citizens) + 100 + ordinal)
+        entities.append(builder.only("emias", record, "invalid", overlay))
     return entities
 
 
 def vaccinations(
-    maker: EntityBuilder,
+    builder: EntityBuilder,
     citizens: list[Citizen],
-    cast: Roles,
-    desks: list[DoctorSchedule],
+    roles: Roles,
+    doctor_schedules: list[DoctorSchedule],
     today: date,
     people: int,
 ) -> list[Entity]:
     """Generate one vaccination per entry of `citizens`, plus foreign and invalid ones, with unique keys."""
-    rng = maker.rng
+    rng = builder.rng
     yesterday = today - timedelta(days=1)
     taken: set[tuple[object, ...]] = set()
 
     def vaccination(citizen: Citizen) -> Record:
         while True:
             record = care.vaccination(
-                rng, citizen.policy_number, citizen.birth_date, rng.choice(desks), yesterday
+                rng, citizen.policy_number, citizen.birth_date, rng.choice(doctor_schedules), yesterday
             )
             key = (citizen.policy_number, record["infection"], record["date"], record["dose"])
             if key not in taken:
                 taken.add(key)
                 return record
 
-    entities = personal(maker, [vaccination(citizen) for citizen in citizens], cast, stale_vaccination)
+    entities = personal(builder, [vaccination(citizen) for citizen in citizens], roles, stale_vaccination)
     for _ in range(case_count(people, 4)):
-        entities.append(maker.only("gosuslugi", vaccination(rng.choice(cast.patients)), "foreign"))
+        entities.append(builder.only("gosuslugi", vaccination(rng.choice(roles.patients)), "foreign"))
     for overlay in INVALID_VALUES["vaccinations"][: case_count(people, 2)]:
-        entities.append(maker.only("emias", vaccination(rng.choice(cast.patients)), "invalid", overlay))
+        entities.append(builder.only("emias", vaccination(rng.choice(roles.patients)), "invalid", overlay))
     return entities

@@ -22,58 +22,58 @@ INVALID_VALUES: dict[System, tuple[Body, ...]] = {
 
 def entities(
     rng: Random,
-    maker: EntityBuilder,
+    builder: EntityBuilder,
     citizens: list[Citizen],
-    cast: Roles,
+    roles: Roles,
     clinics: list[Record],
     today: date,
     traps: Traps,
 ) -> list[Entity]:
     """Build one entity per citizen in population order, followed by the entities of any second policies."""
-    roles = _roles_by_oid(cast)
+    role_of = _roles_by_oid(roles)
     role_counts = {"differing": 0, "conflicts": 0, "level": 0}
     unverified_count = 0
     primary: list[Entity] = []
     secondary: list[Entity] = []
     for citizen in citizens:
-        role = roles.get(citizen.oid, "level")
+        role = role_of.get(citizen.oid, "level")
         if role == "conflicts":  # Simulated users never change policies without a phone number.
             citizen.phone = citizen.email = None
         record = people.policy(rng, citizen, rng.choice(clinics)["oid"], today)
         if role in role_counts:
             role_counts[role] += 1
         if role == "only_gosuslugi":
-            primary.append(maker.only("gosuslugi", record, "one_sided"))
+            primary.append(builder.only("gosuslugi", record, "one_sided"))
         elif role == "only_emias":
-            primary.append(maker.only("emias", record, "one_sided"))
+            primary.append(builder.only("emias", record, "one_sided"))
         elif role == "conflicts":
             other = conflicting(record, role_counts[role])
-            primary.append(maker.differing("emias", record, other, "conflict"))
+            primary.append(builder.differing("emias", record, other, "conflict"))
         elif role == "differing":
-            primary.append(_differing(rng, maker, citizen, record, role_counts[role]))
+            primary.append(_differing(rng, builder, citizen, record, role_counts[role]))
         elif (trap := traps.by_oid.get(citizen.oid)) is not None:
-            primary.append(_apply_trap(maker, record, trap))
+            primary.append(_apply_trap(builder, record, trap))
             if trap.second is not None:
-                secondary.append(maker.in_sync(trap.second(record)))
+                secondary.append(builder.in_sync(trap.second(record)))
         else:
-            primary.append(maker.in_sync(record))
+            primary.append(builder.in_sync(record))
             unverified_count += not citizen.trusted
             if not citizen.trusted and unverified_count % 40 == 1:
                 _close(citizen, primary[-1])
     return primary + secondary
 
 
-def _roles_by_oid(cast: Roles) -> dict[int, str]:
+def _roles_by_oid(roles: Roles) -> dict[int, str]:
     names = ("only_gosuslugi", "only_emias", "conflicts", "differing")
-    return {citizen.oid: name for name in names for citizen in getattr(cast, name)}
+    return {citizen.oid: name for name in names for citizen in getattr(roles, name)}
 
 
-def _apply_trap(maker: EntityBuilder, record: Record, trap: Trap) -> Entity:
+def _apply_trap(builder: EntityBuilder, record: Record, trap: Trap) -> Entity:
     record = trap.both(record)
     if trap.on_gosuslugi is not None:
         other = trap.on_gosuslugi(record)
-        return maker.differing("emias", record, other, trap.mark)
-    entity = maker.in_sync(record)
+        return builder.differing("emias", record, other, trap.mark)
+    entity = builder.in_sync(record)
     if trap.overlay is not None:
         entity.overlay["gosuslugi"] = trap.overlay(record)
         entity.mark = trap.mark
@@ -103,13 +103,13 @@ def conflicting(record: Record, index: int) -> Record:
     return {**record, **changes[index % len(changes)]}
 
 
-def _differing(rng: Random, maker: EntityBuilder, citizen: Citizen, record: Record, index: int) -> Entity:
+def _differing(rng: Random, builder: EntityBuilder, citizen: Citizen, record: Record, index: int) -> Entity:
     """Alternate between a newer value in EMIAS (the fields it owns) and on Gosuslugi (phone and email)."""
     if index % 2:
-        return maker.differing("emias", record, outdated(rng, record, closable=not citizen.trusted))
+        return builder.differing("emias", record, outdated(rng, record, closable=not citizen.trusted))
     if record["email"] and index % 4:
-        return maker.differing("gosuslugi", record, {**record, "email": None})
-    return maker.differing("gosuslugi", record, {**record, "phone": f"+79{rng.randrange(10**9):09d}"})
+        return builder.differing("gosuslugi", record, {**record, "email": None})
+    return builder.differing("gosuslugi", record, {**record, "phone": f"+79{rng.randrange(10**9):09d}"})
 
 
 def outdated(rng: Random, record: Record, *, closable: bool) -> Record:
@@ -131,7 +131,7 @@ def outdated(rng: Random, record: Record, *, closable: bool) -> Record:
 
 
 def invalid(
-    maker: EntityBuilder, part: WorldPart, citizens: list[Citizen], clinics: list[Record], today: date
+    builder: EntityBuilder, part: WorldPart, citizens: list[Citizen], clinics: list[Record], today: date
 ) -> list[Entity]:
     """Generate invalid policies in both systems. They have no account and no dependent records."""
     taken = {citizen.policy_number for citizen in citizens}
@@ -140,6 +140,6 @@ def invalid(
         for ordinal in range(min(case_count(len(citizens), 3), len(overlays))):
             owner = people.unregistered_person(part, len(generated), today, taken)
             owner.phone = owner.email = None
-            record = people.policy(maker.rng, owner, clinics[0]["oid"], today)
-            generated.append(maker.only(system, record, "invalid", overlays[ordinal]))
+            record = people.policy(builder.rng, owner, clinics[0]["oid"], today)
+            generated.append(builder.only(system, record, "invalid", overlays[ordinal]))
     return generated

@@ -53,95 +53,107 @@ def stale_slot(rng: Random, record: Record) -> Record:
     return {**record, "status": "busy" if record["status"] == "free" else "free"}
 
 
-def organizations(maker: EntityBuilder, records: list[Record], people: int, part: WorldPart) -> list[Entity]:
+def organizations(
+    builder: EntityBuilder, records: list[Record], people: int, part: WorldPart
+) -> list[Entity]:
     """Build the organization entities: in sync, changed, newly opened, closed, foreign and invalid."""
-    rng = maker.rng
-    entities = [maker.in_sync(record) for record in records]
+    rng = builder.rng
+    entities = [builder.in_sync(record) for record in records]
     for index in rng.sample(range(len(records)), share(len(records), 0.085)):
-        entities[index] = maker.differing("emias", records[index], stale_organization(rng, records[index]))
+        entities[index] = builder.differing("emias", records[index], stale_organization(rng, records[index]))
     heads = [record for record in records if record["parent_oid"] is None]
     for ordinal in range(share(len(records), 0.11)):
         branch = clinics.extra_branch(rng, rng.choice(heads), ordinal)
-        entities.append(maker.only("emias", branch, "one_sided"))
+        entities.append(builder.only("emias", branch, "one_sided"))
     closed = {
         **clinics.extra_organization(rng, 90, part),
-        "deleted_on": maker.midnight.date() - timedelta(days=200),
+        "deleted_on": builder.midnight.date() - timedelta(days=200),
     }
-    entities.append(maker.in_sync(closed))
+    entities.append(builder.in_sync(closed))
     entities += [
-        maker.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
+        builder.only("gosuslugi", clinics.extra_organization(rng, ordinal, part), "foreign")
         for ordinal in range(case_count(people, 4))
     ]
     for ordinal, overlay in enumerate(INVALID_VALUES["organizations"][: case_count(people, 2)]):
         entities.append(
-            maker.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
+            builder.only("emias", clinics.extra_organization(rng, 50 + ordinal, part), "invalid", overlay)
         )
     return entities
 
 
 def schedules(
-    maker: EntityBuilder,
-    desks: list[DoctorSchedule],
-    new_desks: list[DoctorSchedule],
-    planted_desks: list[DoctorSchedule],
+    builder: EntityBuilder,
+    doctor_schedules: list[DoctorSchedule],
+    new_schedules: list[DoctorSchedule],
+    planted_schedules: list[DoctorSchedule],
     people: int,
 ) -> list[Entity]:
     """Build the schedule entities.
 
-    `new_desks` exist only in EMIAS. `planted_desks` provide the foreign and invalid schedules, which no
-    other record refers to.
+    `new_schedules` exist only in EMIAS. `planted_schedules` provide the foreign and invalid schedules, which
+    no other record refers to.
     """
-    rng = maker.rng
-    entities = [maker.in_sync(desk.schedule) for desk in desks]
-    for index in rng.sample(range(len(desks)), share(len(desks), 0.085)):
-        record = desks[index].schedule
-        entities[index] = maker.differing("emias", record, stale_schedule(rng, record))
-    entities += [maker.only("emias", desk.schedule, "one_sided") for desk in new_desks]
+    rng = builder.rng
+    entities = [builder.in_sync(doctor_schedule.schedule) for doctor_schedule in doctor_schedules]
+    for index in rng.sample(range(len(doctor_schedules)), share(len(doctor_schedules), 0.085)):
+        record = doctor_schedules[index].schedule
+        entities[index] = builder.differing("emias", record, stale_schedule(rng, record))
+    entities += [
+        builder.only("emias", doctor_schedule.schedule, "one_sided") for doctor_schedule in new_schedules
+    ]
     foreign, invalid = case_count(people, 4), case_count(people, 2)
-    entities += [maker.only("gosuslugi", desk.schedule, "foreign") for desk in planted_desks[:foreign]]
-    for desk, overlay in zip(
-        planted_desks[foreign : foreign + invalid], INVALID_VALUES["schedules"], strict=False
+    entities += [
+        builder.only("gosuslugi", doctor_schedule.schedule, "foreign")
+        for doctor_schedule in planted_schedules[:foreign]
+    ]
+    for doctor_schedule, overlay in zip(
+        planted_schedules[foreign : foreign + invalid], INVALID_VALUES["schedules"], strict=False
     ):
-        entities.append(maker.only("emias", desk.schedule, "invalid", overlay))
+        entities.append(builder.only("emias", doctor_schedule.schedule, "invalid", overlay))
     return entities
 
 
 def slots(
-    maker: EntityBuilder,
+    builder: EntityBuilder,
     records: list[Record],
     new_slots: list[Record],
     double_booked: list[Record],
     people: int,
-    desk: DoctorSchedule,
+    doctor_schedule: DoctorSchedule,
 ) -> list[Entity]:
     """Build the slot entities.
 
     `new_slots` exist only in EMIAS. `double_booked` slots are busy in EMIAS but still free on Gosuslugi,
-    where a second patient has booked them (see `bookings.py`). Foreign and invalid slots belong to `desk`.
+    where a second patient has booked them (see `bookings.py`). Foreign and invalid slots belong to
+    `doctor_schedule`.
     """
-    rng = maker.rng
+    rng = builder.rng
     special = {id(record) for record in (*new_slots, *double_booked)}
     ordinary = [record for record in records if id(record) not in special]
-    entities = [maker.in_sync(record) for record in ordinary]
+    entities = [builder.in_sync(record) for record in ordinary]
     for index in rng.sample(range(len(ordinary)), share(len(ordinary), 0.09)):
-        entities[index] = maker.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
-    entities += [maker.only("emias", record, "one_sided") for record in new_slots]
-    entities += [maker.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
+        entities[index] = builder.differing("emias", ordinary[index], stale_slot(rng, ordinary[index]))
+    entities += [builder.only("emias", record, "one_sided") for record in new_slots]
+    entities += [builder.differing("emias", record, {**record, "status": "free"}) for record in double_booked]
     for ordinal in range(case_count(people, 4)):
-        entities.append(maker.only("gosuslugi", _planted_slot(maker, desk, 30 + ordinal), "foreign"))
+        entities.append(
+            builder.only("gosuslugi", _planted_slot(builder, doctor_schedule, 30 + ordinal), "foreign")
+        )
     for ordinal, overlay in enumerate(INVALID_VALUES["slots"][: case_count(people, 2)]):
-        entities.append(maker.only("emias", _planted_slot(maker, desk, 40 + ordinal), "invalid", overlay))
+        entities.append(
+            builder.only("emias", _planted_slot(builder, doctor_schedule, 40 + ordinal), "invalid", overlay)
+        )
     return entities
 
 
-def _planted_slot(maker: EntityBuilder, desk: DoctorSchedule, minute: int) -> Record:
+def _planted_slot(builder: EntityBuilder, doctor_schedule: DoctorSchedule, minute: int) -> Record:
     """Generate a closed slot late in the evening two days from now, when no schedule has regular slots."""
-    day: date = maker.midnight.date() + timedelta(days=2)
+    day: date = builder.midnight.date() + timedelta(days=2)
     starts_at = datetime.combine(day, time(21, minute), MOSCOW)
     return {
-        "schedule_id": desk.schedule["schedule_id"],
+        "schedule_id": doctor_schedule.schedule["schedule_id"],
         "starts_at": starts_at,
-        "ends_at": starts_at + timedelta(minutes=desk.minutes),
+        "ends_at": starts_at + timedelta(minutes=doctor_schedule.minutes),
         "status": "closed",
         "reception_type": places.RECEPTION_TYPES[0],
     }

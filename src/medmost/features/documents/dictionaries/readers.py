@@ -296,11 +296,11 @@ def _row(file: Path, table: Table, line: SheetRow, columns: list[str], code: int
         if table.sheet
         else _("line {number}").format(number=line.number)
     )
-    if (misfit := table.width_mismatch(line)) and misfit[0] > misfit[1]:
+    if (mismatch := table.width_mismatch(line)) and mismatch[0] > mismatch[1]:
         raise _wrong(
             file,
-            _("{reason}: {misfit} cells for {other_misfit} columns").format(
-                reason=message, misfit=misfit[0], other_misfit=misfit[1]
+            _("{reason}: {cells} cells for {columns} columns").format(
+                reason=message, cells=mismatch[0], columns=mismatch[1]
             ),
         )
     cells = [_text(table.cell(line, column)) for column in columns]

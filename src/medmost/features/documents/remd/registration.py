@@ -62,12 +62,12 @@ class Registration:
         self,
         context: Context,
         database: Database,
-        shelf: DictionaryCache,
+        dictionary_cache: DictionaryCache,
         remd: RemdClient,
         handle_result: ResultHandler,
     ) -> None:
         self.remd = remd
-        self._context, self._database, self._shelf = context, database, shelf
+        self._context, self._database, self._dictionary_cache = context, database, dictionary_cache
         self._apply_result, self._search_window_seconds = handle_result, remd.settings.search_days * DAY
         self._next_search_at: dict[str, dict[int, float]] = {}  # kind -> document ID -> Unix timestamp
 
@@ -163,7 +163,9 @@ class Registration:
             raise Stale("MM-SYS-STALE", _("the patient's consent is no longer active"))
         versions = {
             oid: dictionary.version
-            for oid, dictionary in self._shelf.take(tx, [KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID]).items()
+            for oid, dictionary in self._dictionary_cache.take(
+                tx, [KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID]
+            ).items()
         }
         missing = [oid for oid in (KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID) if oid not in versions]
         if missing:

@@ -29,10 +29,12 @@ class TimestampPaginator:
     def __init__(self, lists: PageReader) -> None:
         self._lists = lists
 
-    async def pages(self, kind: str, cursor: Cursor | None, *, chase: bool = False) -> AsyncIterator[Page]:
+    async def pages(
+        self, kind: str, cursor: Cursor | None, *, until_end: bool = False
+    ) -> AsyncIterator[Page]:
         """Yield the pages of one polling cycle.
 
-        The cycle ends after it passes its own start time or, with `chase`, at the end of the list.
+        The cycle ends after it passes its own start time or, with `until_end`, at the end of the list.
         """
         lists = self._lists
         start_time, size = lists.clock.monotonic(), lists.page_size
@@ -46,10 +48,12 @@ class TimestampPaginator:
             else:
                 fetch = _primed(first, fetch)
         total: int | None = None
-        async for records, after, page_total in walk(fetch, position, size, chase=chase, side=lists.side):
+        async for records, after, page_total in walk(
+            fetch, position, size, until_end=until_end, side=lists.side
+        ):
             total = page_total if page_total is not None else total
             deleted: list[Observation] = []
-            if after.done and not chase:
+            if after.done and not until_end:
                 deleted = await lists.deleted_since(kind, deletes)
                 if after.started is not None:
                     lists.remote_clock.finished(kind, after.started, start_time)

@@ -56,10 +56,12 @@ class TokenPaginator:
         # Kind -> the last page token that failed, and its number of consecutive failures.
         self._failures: dict[str, tuple[str, int]] = {}
 
-    async def pages(self, kind: str, cursor: Cursor | None, *, chase: bool = False) -> AsyncIterator[Page]:
+    async def pages(
+        self, kind: str, cursor: Cursor | None, *, until_end: bool = False
+    ) -> AsyncIterator[Page]:
         """Yield the pages of one polling cycle.
 
-        The cycle ends after it passes its own start time or, with `chase`, at the end of the list.
+        The cycle ends after it passes its own start time or, with `until_end`, at the end of the list.
 
         A page token may expire after a day or a server restart, and each system reports this differently.
         Therefore any rejection of a request with a token restarts the cycle once, and a second rejection ends
@@ -92,9 +94,9 @@ class TokenPaginator:
                 continue
             after = self._after(page, token)
             started = started or page.time
-            if after is None or (not chase and self._is_past(page, started)):
+            if after is None or (not until_end and self._is_past(page, started)):
                 deleted: list[Observation] = []
-                if not chase:
+                if not until_end:
                     deleted = await lists.deleted_since(kind, since)
                     lists.remote_clock.finished(kind, started, start_time)
                 yield page_of([*page.records, *deleted], {"since": text(started)})

@@ -64,12 +64,12 @@ Fetch = Callable[[datetime | None, int, int], Awaitable[ListResponse]]
 
 
 async def walk(
-    fetch: Fetch, position: ScanPosition, size: int, *, chase: bool, side: Side = Side.GOSUSLUGI
+    fetch: Fetch, position: ScanPosition, size: int, *, until_end: bool, side: Side = Side.GOSUSLUGI
 ) -> AsyncIterator[tuple[list[Any], ScanPosition, int | None]]:
     """Yield pages of records, each with the position that follows it. The last position is `done`.
 
-    With `chase`, the scan continues to the end of the list. Otherwise it stops after passing its own start
-    time, so that it terminates even on a busy list. Later changes belong to the next cycle.
+    With `until_end`, the scan continues to the end of the list. Otherwise it stops after passing its own
+    start time, so that it terminates even on a busy list. Later changes belong to the next cycle.
 
     If the system rejects a page that no longer exists, the current timestamp is read again from its start,
     once. If a page is too large, the size is halved, and it grows again as the scan advances.
@@ -101,7 +101,7 @@ async def walk(
         _check(listing, position, side)
         started = position.started or listing.time
         fresh = [record for __, ref, version, record in listing.rows if (ref, version) not in already_yielded]
-        after = _after(listing, position, started, chase=chase)
+        after = _after(listing, position, started, until_end=until_end)
         yield fresh, after, listing.total if position.border is None else None
         if after.done:
             return
@@ -121,9 +121,11 @@ async def _is_position_valid(fetch: Fetch, position: ScanPosition, size: int) ->
     return bool(rows) and rows[0][:2] == (position.border, position.row)
 
 
-def _after(listing: ListResponse, position: ScanPosition, started: datetime, *, chase: bool) -> ScanPosition:
+def _after(
+    listing: ListResponse, position: ScanPosition, started: datetime, *, until_end: bool
+) -> ScanPosition:
     rows = listing.rows
-    if listing.ends or (not chase and rows[-1][0] > started):
+    if listing.ends or (not until_end and rows[-1][0] > started):
         return ScanPosition(border=started, started=started, done=True)
     first, last, row = rows[0][0], rows[-1][0], rows[-1][1]
     if first != last:

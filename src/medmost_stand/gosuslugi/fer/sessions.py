@@ -41,9 +41,7 @@ class BookingSessions:
     def start(self, session_id: str, policy: Body) -> BookingSession:
         now = self._clock.seconds()
         if len(self._sessions) >= CLEANUP_THRESHOLD:
-            self._sessions = {
-                key: dialogue for key, dialogue in self._sessions.items() if dialogue.until > now
-            }
+            self._sessions = {key: session for key, session in self._sessions.items() if session.until > now}
         session = BookingSession(policy, str(uuid.uuid4()), now + SESSION_LIFETIME_SECONDS)
         self._sessions[session_id] = session
         return session

@@ -465,9 +465,13 @@ class Simulation:
         """Check that no writes occur while the systems are idle."""
         before = self.log.writes
         self.run_for(self.plan.idle_seconds)
+        assert self.process is not None
+        # A rejected create is retried if its record is read again, for example after a field hold.
+        is_retrying = not is_drained(pending_deliveries(self.process.database))
+        problems = self._check_convergence() if is_retrying else self._check_invariants()
         if self.log.writes != before:
             return [f"echo: {self.log.writes - before} writes after the systems were in sync"]
-        return self._check_invariants()
+        return problems
 
     def _check_files_for_leaks(self) -> list[str]:
         """Check that no file in the run's directory contains a patient identifier in plain text."""

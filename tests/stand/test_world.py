@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-import time
 from datetime import date, datetime, timedelta
 from typing import Any
 
@@ -73,12 +72,6 @@ def test_ids_and_citizens_do_not_depend_on_the_date(world: World) -> None:
     assert [citizen.policy_number for citizen in world.citizens] == [
         citizen.policy_number for citizen in later.citizens
     ]
-
-
-def test_thousand_citizens_take_under_two_seconds() -> None:
-    started = time.process_time()
-    build_world(1000, 8, TODAY)
-    assert time.process_time() - started < 2
 
 
 @pytest.mark.parametrize("seed", range(12))

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
+from functools import cache
 
 import pytest
 import pytest_asyncio
@@ -113,7 +114,7 @@ class Matrix:
 
     def route(self, path: str, routes: dict[str, Right]) -> str | None:
         """Return the route in `routes` that matches a path, preferring routes without parameters."""
-        matches = [route for route in routes if re.fullmatch(_pattern(route), path)]
+        matches = [route for route in routes if _pattern(route).fullmatch(path)]
         return min(matches, key=lambda route: route.count("{"), default=None)
 
     def address(self, route: str) -> str:
@@ -131,10 +132,11 @@ class Matrix:
         return self.page
 
 
-def _pattern(route: str) -> str:
+@cache
+def _pattern(route: str) -> re.Pattern[str]:
     """Return a regular expression that matches the URLs of a route."""
     pattern = re.sub(r"\\\{[a-z_]+:int\\\}", lambda _: r"\d+", re.escape(route))
-    return re.sub(r"\\\{[a-z_]+:str\\\}", lambda _: r"[^/]+", pattern)
+    return re.compile(re.sub(r"\\\{[a-z_]+:str\\\}", lambda _: r"[^/]+", pattern))
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -164,7 +166,7 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
         pages = [
             path
             for path in response["links"]
-            if not any(re.fullmatch(_pattern(file), path) for file in FILES)
+            if not any(_pattern(file).fullmatch(path) for file in FILES)
         ]
         linked |= {matrix.route(path, matrix.pages) or path: route for path in pages}
         offered |= {matrix.route(path, matrix.actions) or path for path in response["acts"]}

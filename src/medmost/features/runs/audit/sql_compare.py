@@ -304,13 +304,18 @@ class SqlComparison:
         if repeated:
             self._run(NEWEST)
         self._run(PREPARE)
+        if self._count("record"):  # planning the queries takes about 30 ms, even if there are no rows
+            self._classify_irregular_records()
+
+    def _classify_irregular_records(self) -> None:
+        """Match and classify the records that have no identical counterpart with the same key."""
         self._run(MATCH_BOUND)
         self._run(MATCH_KEYS, released="released")
         self._run(MATCH_KEYS, released="false")
         mask = " + ".join(
             f"((g.f{index} <> e.f{index})::UHUGEINT << {index})" for index in range(len(self._names))
         )
-        parts = -(-self._count("matched") * WIDE_ROW_FACTOR // self._db.max_rows_per_batch) or 1
+        parts = -(-self._count("matched") * WIDE_ROW_FACTOR // self._db.max_rows_per_batch)
         for part in range(parts):
             self._run(CLASSIFY_PAIRS, mask=mask or "0", parts=str(parts), part=str(part))
         self._run(CLASSIFY_SINGLES)

@@ -329,3 +329,20 @@ async def test_one_faulty_response_does_not_revive_a_deleted_record(env: MemoryE
     )
     await env.engine.deliverers[G].run_until_idle(0.0)
     assert results(env, G) == []
+
+
+async def test_previous_record_of_a_moved_visit_is_not_held_after_a_restore(env: MemoryEnv) -> None:
+    previous = env.emias.put("visit", visit(E, ANNA, 9))
+    await env.synchronize()
+    env.emias.put("visit", visit(E, ANNA, 10) | {"movedFrom": previous})
+    env.emias.put("visit", visit(E, ANNA, 9, "cancelled"), previous)
+    await env.synchronize()
+    restore = env.emias.back_up()
+    env.emias.put("result", result(ANNA, "lost"))
+    await env.synchronize()
+    restore()
+    env.emias.put("result", result(BORIS, "new"))
+    await env.synchronize()
+    await env.engine.pollers[E].poll_once("visit", "everything")
+    assert visits(env, G) == [(ANNA, 10, "booked")]
+    assert await env.states("visit") == {"level": 1}

@@ -257,11 +257,17 @@ def metrics(lang: str) -> str:
 @cache
 def endpoints() -> dict[str, dict[str, Any]]:
     """Return the OpenAPI operation of each endpoint, with its required permission and body fields."""
-    auth: Any = SimpleNamespace(passkeys=SimpleNamespace(possible=False), secure=False)
+    auth: Any = SimpleNamespace(passkeys=SimpleNamespace(is_supported=False), secure=False)
     unused: Any = None  # the application is inspected, not served
     console = make_console(
         ConsolePorts(
-            status=unused, hook=unused, metrics=unused, ready=unused, attention=unused, run=unused, gate=auth
+            status=unused,
+            receive_webhook=unused,
+            metrics=unused,
+            ready=unused,
+            attention=unused,
+            run=unused,
+            gate=auth,
         )
     )
     schema = console.openapi_schema.to_schema()

@@ -123,7 +123,7 @@ async def open_app(
     lock = StateLock(config.state.path)
     if not config.state.on_server:
         if for_command:
-            lock.take(for_command=True)
+            lock.acquire(for_command=True)
         else:
             await lock.take_after_commands()
     try:

@@ -202,7 +202,7 @@ def empty_folder(folder: Path) -> Iterator[None]:
     try:
         _claim(descriptor, folder)
         state = StateLock(folder / "state.db")  # `medmost run` may be using the directory
-        state.take()
+        state.acquire()
         state.release()
         for entry in folder.iterdir():
             if entry.is_dir() and not entry.is_symlink():

@@ -73,7 +73,7 @@ class SimulatorSettings:
 class Simulator:
     """A simulator instance.
 
-    Call `start()`, then use `addresses`, `ends` and `credentials`, and finally call `stop()`. If
+    Call `start()`, then use `addresses`, `servers` and `credentials`, and finally call `stop()`. If
     `SimulatorSettings.state` is set, the next start resumes from the saved state.
     """
 

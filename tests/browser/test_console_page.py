@@ -156,7 +156,7 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
             gate=gate,
             run=backend.run,
             status=backend.status,
-            hook=backend.hook,
+            receive_webhook=backend.hook,
             metrics=lambda: b"",
             ready=list,
             conditions=backend.conditions,

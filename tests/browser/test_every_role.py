@@ -164,9 +164,7 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
             is_forbidden = response["status"] == 403 and "MM-WEB-FORBIDDEN" in response["text"]
             problems += [] if is_forbidden else [f"{route} is open to {role}"]
         pages = [
-            path
-            for path in response["links"]
-            if not any(_pattern(file).fullmatch(path) for file in FILES)
+            path for path in response["links"] if not any(_pattern(file).fullmatch(path) for file in FILES)
         ]
         linked |= {matrix.route(path, matrix.pages) or path: route for path in pages}
         offered |= {matrix.route(path, matrix.actions) or path for path in response["acts"]}

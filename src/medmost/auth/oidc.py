@@ -114,7 +114,7 @@ class Provider:
         cookie = base64.urlsafe_b64encode(encrypted).decode()
         return cookie, f"{authorization_url}{'&' if '?' in authorization_url else '?'}{urlencode(query)}"
 
-    def attempt(self, cookie: str, state: str) -> LoginAttempt:
+    def read_attempt(self, cookie: str, state: str) -> LoginAttempt:
         """Return the sign-in attempt stored in the browser's cookie.
 
         Raises:
@@ -133,7 +133,7 @@ class Provider:
             raise _expired()
         return attempt
 
-    async def person(self, attempt: LoginAttempt, code: str) -> ProviderUser:
+    async def fetch_user(self, attempt: LoginAttempt, code: str) -> ProviderUser:
         """Exchange an authorization code for an ID token and return the user that it identifies.
 
         Raises:

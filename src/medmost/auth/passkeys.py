@@ -45,7 +45,7 @@ class Passkeys:
         self._cipher, self._now = cipher, now
         parts = urlsplit(console_url)
         host = parts.hostname or "localhost"
-        self.possible = not _is_ip_address(host) and (parts.scheme == "https" or host == "localhost")
+        self.is_supported = not _is_ip_address(host) and (parts.scheme == "https" or host == "localhost")
         """Whether browsers allow passkeys at this URL: it needs a host name, and HTTPS unless localhost."""
         origin = f"{parts.scheme}://{parts.netloc}".lower()
         self._server = Fido2Server(
@@ -77,7 +77,7 @@ class Passkeys:
         )
         return dict(options)
 
-    def new(self, response: str, name: str) -> Passkey | None:
+    def verify_registration(self, response: str, name: str) -> Passkey | None:
         """Return the passkey that the browser created, or None if the response is invalid."""
         try:
             state, issued_at = self._parse_challenge(response)
@@ -88,7 +88,7 @@ class Passkeys:
             None if credential is None else Passkey(name=name, credential=bytes(credential), used=issued_at)
         )
 
-    def after(self, passkeys: Sequence[Passkey], response: str) -> tuple[Passkey, ...] | None:
+    def verify_authentication(self, passkeys: Sequence[Passkey], response: str) -> tuple[Passkey, ...] | None:
         """Validate a signed challenge and return the passkeys with the last-used time updated.
 
         Return None if none of the passkeys signed the response, or if the challenge is not newer than the

@@ -262,7 +262,7 @@ class Auth:
         if current is None:
             return True
         if code.startswith("{"):
-            passkeys = self.passkeys.after(current.passkeys, code)
+            passkeys = self.passkeys.verify_authentication(current.passkeys, code)
             factor = None if passkeys is None else msgspec.structs.replace(current, passkeys=passkeys)
         else:
             factor = current.after(code, self._now())
@@ -314,7 +314,7 @@ class Auth:
             Fatal MM-USER-PASSKEY: The browser's response does not contain a valid new passkey.
         """
         current, recovery_codes = await self.get_second_factor(user), list[str]()
-        passkey = self.passkeys.new(response, name)
+        passkey = self.passkeys.verify_registration(response, name)
         if passkey is None:
             raise Fatal("MM-USER-PASSKEY", _("the passkey was not added: try again"))
         factor = msgspec.structs.replace(current, passkeys=(*current.passkeys, passkey))

@@ -112,7 +112,7 @@ def make_console(ports: ConsolePorts) -> Litestar:
             "titles": ports.titles,
             "kinds": ports.kinds,
             "openid": ports.provider is not None,
-            "has_passkeys": ports.gate.passkeys.possible,
+            "has_passkeys": ports.gate.passkeys.is_supported,
         }
     )
     return application

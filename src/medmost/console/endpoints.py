@@ -94,7 +94,7 @@ async def hook(request: Request[Any, Any, Any], side: FromPath[str], ports: Port
     if side not in tuple(Side):
         raise NotFoundException
     headers = {name.lower(): value for name, value in request.headers.items()}
-    status_code = await ports.hook(Side(side), headers, await request.body())
+    status_code = await ports.receive_webhook(Side(side), headers, await request.body())
     return (
         Response(None, status_code=status_code)
         if status_code < 400

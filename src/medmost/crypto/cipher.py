@@ -165,7 +165,7 @@ class Cipher:
     def with_master_key(cls, master_key: MasterKey) -> Cipher:
         """Create a cipher with random data keys for a new database, protected by `master_key`.
 
-        For an existing database, `key_ring.follow` replaces them with the stored keys.
+        For an existing database, `key_ring.refresh_keys` replaces them with the stored keys.
         """
         cipher = cls(os.urandom(32))
         cipher.master_key = master_key

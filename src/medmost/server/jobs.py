@@ -120,7 +120,7 @@ async def save_throughput(app: App, stop: asyncio.Event, *, schedules: bool) -> 
     downsampled_at, unchecked = 0.0, list(Side) if schedules else []
     while not stop.is_set():
         await paused(stop, throughput.BUCKET_SECONDS)
-        if counts := app.throughput.take():
+        if counts := app.throughput.drain():
             await app.database.write(partial(throughput.add, counts=counts))
         await save_activity(app, samples_backlog=schedules)
         unchecked = [side for side in unchecked if not await end_outage_from_last_run(app, side)]

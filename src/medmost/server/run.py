@@ -233,7 +233,7 @@ def console_ports(
 
     return ConsolePorts(
         status=refresh_status,
-        hook=hook,
+        receive_webhook=hook,
         metrics=app.metrics.render,
         ready=ready,
         attention=attention,

@@ -47,7 +47,7 @@ class Keys(Protocol):
     def version(self) -> int:
         """The number of key changes that this process has applied."""
 
-    def follow(self, tx: Transaction) -> None:
+    def refresh(self, tx: Transaction) -> None:
         """Load the current keys from the database."""
 
 

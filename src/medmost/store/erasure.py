@@ -74,8 +74,8 @@ def erase(
 ) -> list[str]:
     """Delete a patient's rows and schedule the destruction of the keys for all of their policy numbers.
 
-    Each process removes the keys from the key file in its next unit of work (see `store.key_ring.follow`).
-    Return the marks that keep the patient out.
+    Each process removes the keys from the key file in its next unit of work (see `key_ring.refresh_keys`).
+    Return the markers that prevent the patient from being stored again.
     """
     lock_exclusive(tx)
     patients = frozenset(patients)

@@ -38,7 +38,7 @@ _pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DataK
 
 
 def increment_version(tx: Transaction) -> None:
-    """Increment the key version so that every process reloads its keys (see `follow`)."""
+    """Increment the key version so that every process reloads its keys (see `refresh_keys`)."""
     tx.execute(
         "INSERT INTO setting (name, value) VALUES (?, '1') ON CONFLICT (name) "
         "DO UPDATE SET value = CAST(CAST(setting.value AS BIGINT) + 1 AS TEXT)",
@@ -143,7 +143,7 @@ class CipherKeys:
     def version(self) -> int:
         return self._cipher.version
 
-    def follow(self, tx: Transaction) -> None:
+    def refresh(self, tx: Transaction) -> None:
         refresh_keys(tx, self._cipher)
 
 

@@ -32,7 +32,7 @@ class WithdrawalEntry(msgspec.Struct, frozen=True, tag="withdrawal"):
 
 
 class ErasureEntry(msgspec.Struct, frozen=True, tag="erasure"):
-    """An erased patient. `marks` are the values of `Cipher.erased_mark` that keep the patient out."""
+    """An erased patient. `marks` are the values of `Cipher.erasure_marker` for that patient."""
 
     id: str
     at: float

@@ -44,7 +44,7 @@ class HealthView:
             warning_en=signer.warning_en if signer is not None else None,
         )
 
-    async def after(self, call: Awaitable[None]) -> Health:
+    async def measure(self, call: Awaitable[None]) -> Health:
         """Await `call` and return the health. An error is reported in `trouble` instead of raised."""
         try:
             await call

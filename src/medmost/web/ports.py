@@ -59,7 +59,7 @@ class ConsolePorts:
     """
 
     status: Callable[[], Awaitable[dict[str, Any]]]
-    hook: Callable[[Side, Mapping[str, str], bytes], Awaitable[int]]
+    receive_webhook: Callable[[Side, Mapping[str, str], bytes], Awaitable[int]]
     metrics: Callable[[], bytes]
     ready: Callable[[], list[str] | Awaitable[list[str]]]
     attention: Callable[[], list[Attention] | Awaitable[list[Attention]]]

@@ -82,7 +82,7 @@ async def test_service_starts_while_a_command_holds_the_database(systems: System
     await command(systems, "status")
     assert (systems.folder / "state.db.lock").read_bytes() == COMMAND
     probe = StateLock(systems.folder / "state.db")
-    probe.take(for_command=True)
+    probe.acquire(for_command=True)
     asyncio.get_running_loop().call_later(2, probe.release)
     async with medmost(systems, poll=(3600, 3600)) as service:
         assert (await service.status())["kinds"]

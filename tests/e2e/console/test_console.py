@@ -90,7 +90,7 @@ class FakeBackend:
             gate=self.gate,
             run=self.run,
             status=self.status,
-            hook=self.hook,
+            receive_webhook=self.hook,
             metrics=self.metrics.render,
             ready=lambda: self.reasons,
             attention=lambda: self.attention,

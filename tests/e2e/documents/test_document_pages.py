@@ -51,7 +51,7 @@ async def waiting_document(env: ConsoleEnv) -> int:
         for sample in samples().values():
             import_dictionary(tx, backend.context, sample, "anna")
         (row,) = pairs.by_ids(tx, backend.context.cipher, pairs.ids_of_patient(tx, anna, ["result"])).values()
-        file = drafts.make(tx, row, 1).body or MINIMAL_FILE
+        file = drafts.build(tx, row, 1).body or MINIMAL_FILE
         document = StoredDocument(
             id=0,
             uid="u",

@@ -62,7 +62,7 @@ class Scenario:
         )
 
     async def give_consent(self, visit: CitizenSession, at: int = 0) -> None:
-        await self.page.agree(visit, at, self.page.document("ru").sha256, "ru")
+        await self.page.accept_consent(visit, at, self.page.document("ru").sha256, "ru")
 
     async def link_states(self, visit: CitizenSession) -> list[str]:
         return [

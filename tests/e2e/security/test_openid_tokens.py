@@ -94,7 +94,7 @@ def make_provider(fake: FakeProvider, **options: Any) -> Provider:
 
 async def test_valid_token_is_accepted(fake_provider: FakeProvider) -> None:
     assert (
-        await make_provider(fake_provider).person(ATTEMPT, "code")
+        await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
     ).subject == f"{fake_provider.issuer} 17"
 
 
@@ -104,7 +104,7 @@ async def test_wrong_client_secret_is_named_and_logged_once(fake_provider: FakeP
     with capture_logs() as logs:
         for _ in range(3):
             with pytest.raises(MedmostError, match=r"openid\.client_secret"):
-                await provider.person(ATTEMPT, "code")
+                await provider.fetch_user(ATTEMPT, "code")
     assert len(logs) == 1
 
 
@@ -120,7 +120,7 @@ async def test_wrong_client_secret_is_named_and_logged_once(fake_provider: FakeP
 async def test_role_claim_can_be_a_path(fake_provider: FakeProvider, path, claims, role) -> None:
     fake_provider.claims |= claims
     provider = make_provider(fake_provider, role_claim=path, roles={"staff": "operator"})
-    assert (await provider.person(ATTEMPT, "code")).role == role
+    assert (await provider.fetch_user(ATTEMPT, "code")).role == role
 
 
 async def test_token_without_key_id_is_accepted(fake_provider: FakeProvider) -> None:
@@ -128,14 +128,14 @@ async def test_token_without_key_id_is_accepted(fake_provider: FakeProvider) -> 
     del fake_provider.header["kid"]
     fake_provider.published_keys = [UNKNOWN_KEY, PROVIDER_KEY]
     assert (
-        await make_provider(fake_provider).person(ATTEMPT, "code")
+        await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
     ).subject == f"{fake_provider.issuer} 17"
 
 
 async def test_issuer_trailing_slash_is_optional(fake_provider: FakeProvider) -> None:
     fake_provider.name = fake_provider.claims["iss"] = f"{fake_provider.issuer}/"
     assert (
-        await make_provider(fake_provider).person(ATTEMPT, "code")
+        await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
     ).subject == f"{fake_provider.issuer} 17"
 
 
@@ -170,7 +170,7 @@ async def test_invalid_token_is_rejected(
     fake_provider.header |= header
     fake_provider.key = key
     with pytest.raises(MedmostError, match="MM-OPENID-TOKEN"):
-        await make_provider(fake_provider).person(ATTEMPT, "code")
+        await make_provider(fake_provider).fetch_user(ATTEMPT, "code")
 
 
 async def test_discovery_issuer_mismatch_is_rejected(fake_provider: FakeProvider) -> None:
@@ -193,7 +193,7 @@ async def test_second_factor_is_read_from_claims(
     fake_provider: FakeProvider, claims: Any, expected: bool
 ) -> None:
     fake_provider.claims |= claims
-    assert (await make_provider(fake_provider).person(ATTEMPT, "code")).has_code == expected
+    assert (await make_provider(fake_provider).fetch_user(ATTEMPT, "code")).has_code == expected
 
 
 @pytest.mark.parametrize(
@@ -204,4 +204,4 @@ async def test_authentication_time_is_read_from_claims(
     fake_provider: FakeProvider, claims: Any, at: float | None
 ) -> None:
     fake_provider.claims |= claims
-    assert (await make_provider(fake_provider).person(ATTEMPT, "code")).proved_at == at
+    assert (await make_provider(fake_provider).fetch_user(ATTEMPT, "code")).proved_at == at

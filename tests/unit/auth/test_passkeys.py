@@ -65,22 +65,24 @@ def passkeys() -> Passkeys:
 
 def test_response_is_valid_only_once(passkeys: Passkeys) -> None:
     key = SoftwareKey()
-    passkey = passkeys.new(key.register(passkeys.registration_options("vera", [])), "on the ring")
+    passkey = passkeys.verify_registration(
+        key.register(passkeys.registration_options("vera", [])), "on the ring"
+    )
     assert passkey is not None
     Clock.now += 1
     response = key.sign(passkeys.authentication_options())
-    updated = passkeys.after([passkey], response)
+    updated = passkeys.verify_authentication([passkey], response)
     assert updated is not None
-    assert passkeys.after(updated, response) is None
+    assert passkeys.verify_authentication(updated, response) is None
     Clock.now += 1
-    assert passkeys.after(updated, key.sign(passkeys.authentication_options())) is not None
+    assert passkeys.verify_authentication(updated, key.sign(passkeys.authentication_options())) is not None
 
 
 def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> None:
     key, other = SoftwareKey(), SoftwareKey(b"other")
     options = passkeys.registration_options("vera", [])
-    assert passkeys.new(key.register(options, "https://medmost.example.net"), "") is None
-    passkey = passkeys.new(key.register(options), "")
+    assert passkeys.verify_registration(key.register(options, "https://medmost.example.net"), "") is None
+    passkey = passkeys.verify_registration(key.register(options), "")
     assert passkey is not None
     Clock.now += 1
     challenge = passkeys.authentication_options()
@@ -100,10 +102,10 @@ def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> 
         '{"response": {"clientDataJSON": "bnVsbA"}}',
         *(json.dumps(valid | part) for part in malformed),
     ):
-        assert passkeys.after([passkey], response) is None, response
+        assert passkeys.verify_authentication([passkey], response) is None, response
     expired = key.sign(challenge)
     Clock.now += CHALLENGE_TTL_SECONDS + 1
-    assert passkeys.after([passkey], expired) is None
+    assert passkeys.verify_authentication([passkey], expired) is None
 
 
 @pytest.mark.parametrize(
@@ -117,4 +119,4 @@ def test_invalid_foreign_or_expired_response_is_rejected(passkeys: Passkeys) -> 
     ],
 )
 def test_passkeys_require_a_host_name_and_a_secure_origin(address: str, possible: bool) -> None:
-    assert Passkeys(Cipher(bytes(32)), lambda: 0.0, address).possible == possible
+    assert Passkeys(Cipher(bytes(32)), lambda: 0.0, address).is_supported == possible

@@ -54,7 +54,7 @@ def test_directory_of_a_running_server_is_not_cleared(tmp_path: Path) -> None:
     (tmp_path / MARK).touch()
     (tmp_path / "medmost.toml").touch()
     lock = StateLock(tmp_path / "state.db")
-    lock.take()
+    lock.acquire()
     with pytest.raises(Fatal, match="MM-STATE-BUSY"), empty_folder(tmp_path):
         pass
     lock.release()

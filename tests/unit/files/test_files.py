@@ -101,7 +101,7 @@ def test_ownership_error_names_the_owner_and_suggests_chown(
     state.with_name("state.db.lock").touch(mode=0o600)
     request.getfixturevalue("ordinary_user")
     with pytest.raises(Fatal, match="MM-STATE-WRITE") as caught:
-        StateLock(state).take()
+        StateLock(state).acquire()
     assert "root" in caught.value.ru
     assert f"chown nobody {state}.lock" in caught.value.ru
     assert "chown" not in reason(place / "copy.db", sqlite3.OperationalError("unable to open"))[0]
@@ -113,7 +113,7 @@ def test_files_created_by_root_belong_to_the_service_user(place: Path) -> None:
     write_defaults(place)
     make_directory(place / "backups" / "old", 0o700)
     lock = StateLock(place / "state.db")
-    lock.take()
+    lock.acquire()
     lock.release()
     (place / "other").touch()
     inherit_owner(place / "other")

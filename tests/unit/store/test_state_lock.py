@@ -14,26 +14,26 @@ from medmost.store.backends.sqlite_lock import UPDATES, StateLock, updating
 
 def lock_error(state: Path) -> str:
     with pytest.raises(Fatal, match="MM-STATE-BUSY") as raised:
-        StateLock(state).take()
+        StateLock(state).acquire()
     return raised.value.en
 
 
 def test_error_reports_upgrade_in_progress(tmp_path: Path) -> None:
     state = tmp_path / "state.db"
     lock = StateLock(state)
-    lock.take()
+    lock.acquire()
     with updating(state):
         assert "upgrading the database" in lock_error(state)
     assert "stop it or send the command to it" in lock_error(state)
     lock.release()
-    StateLock(state).take()
+    StateLock(state).acquire()
 
 
 def test_marker_of_killed_upgrade_is_cleared(tmp_path: Path) -> None:
     state = tmp_path / "state.db"
     (tmp_path / "state.db.lock").write_bytes(UPDATES)
     lock = StateLock(state)
-    lock.take()
+    lock.acquire()
     assert "stop it or send the command to it" in lock_error(state)
     lock.release()
 
@@ -42,7 +42,7 @@ async def test_service_waits_for_a_command(tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setattr(sqlite_lock, "MAX_UNMARKED_ATTEMPTS", 1)
     state = tmp_path / "state.db"
     command, service = StateLock(state), StateLock(state)
-    command.take(for_command=True)
+    command.acquire(for_command=True)
     waiting = asyncio.create_task(service.take_after_commands())
     with updating(state):
         await asyncio.sleep(0.05)

@@ -31,9 +31,9 @@ ENTERED: list[tuple[Side, str, Callable[[Sandbox], Fields]]] = [
     (E, "schedule", lambda sandbox: sandbox.objects.schedule()),
     (E, "slot", lambda sandbox: sandbox.objects.slot(1)),
     (E, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.patient)),
-    (G, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.neighbour)),
+    (G, "policy", lambda sandbox: sandbox.objects.policy(sandbox.objects.other_patient)),
     (E, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.patient, 1)),
-    (G, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.neighbour, 3)),
+    (G, "visit", lambda sandbox: sandbox.objects.visit(sandbox.objects.other_patient, 3)),
     (E, "result", lambda sandbox: sandbox.objects.result()),
     (E, "vaccination", lambda sandbox: sandbox.objects.vaccination()),
 ]
@@ -42,7 +42,7 @@ ENTERED: list[tuple[Side, str, Callable[[Sandbox], Fields]]] = [
 
 async def _linked(sandbox: Sandbox) -> list[Message]:
     """Record consent for the two test patients, which is required before personal data is sent."""
-    await sandbox.link(sandbox.objects.patient, sandbox.objects.neighbour)
+    await sandbox.link(sandbox.objects.patient, sandbox.objects.other_patient)
     return []
 
 

@@ -58,7 +58,7 @@ async def _find_lost(end: TestRecordsOnly, mappings: Mapping[str, KindMapping]) 
     Return the kinds that could not be searched.
     """
     unsearched = []
-    for write in list(end.lost):
+    for write in list(end.unconfirmed_creates):
         mapping = mappings[write.kind]
         fields = mapping.read(end.side, write.doc).fields
         natural = mapping.write(end.side, {name: fields.get(name) for name in mapping.kind.key}, None)
@@ -72,7 +72,7 @@ async def _find_lost(end: TestRecordsOnly, mappings: Mapping[str, KindMapping]) 
             except MedmostError:
                 unsearched.append(write.kind)
                 continue
-        end.lost.remove(write)
+        end.unconfirmed_creates.remove(write)
         end.created.update({(write.kind, record.ref): None for record in found if not record.gone})
     return unsearched
 

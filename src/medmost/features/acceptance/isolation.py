@@ -19,7 +19,7 @@ DISCONNECTED = "MM-ACPT-CUT"
 class TestRecordsOnly(SystemProxy):
     """A system wrapper that exposes only test records.
 
-    Setting `cut` makes the system unreachable, to simulate an outage.
+    Setting `is_disconnected` makes the system unreachable, to simulate an outage.
     """
 
     def __init__(self, system: System) -> None:
@@ -27,14 +27,14 @@ class TestRecordsOnly(SystemProxy):
         self._start = system.position_at(datetime.now(UTC) - timedelta(minutes=2))
         self.created: dict[tuple[str, str], None] = {}  # (kind, ref) in creation order
         self.versions: dict[tuple[str, str], int] = {}  # the latest known version of each record
-        self.lost: list[Write] = []  # creates with an unknown outcome
-        self.keys: dict[str, int] = {}  # the number of requests per idempotency key
+        self.unconfirmed_creates: list[Write] = []  # creates with an unknown outcome
+        self.requests_by_key: dict[str, int] = {}  # the number of requests per idempotency key
         self.writes = 0  # writes by the engine that the system accepted
         self.rejections: list[Refused] = []
-        self.cut = False
+        self.is_disconnected = False
 
     # ------------------------------------------------------------ simulated user actions
-    async def enter(self, write: Write) -> Observation:
+    async def write_as_user(self, write: Write) -> Observation:
         """Write a test record directly to the system. Errors from the system propagate."""
         result = await self._write(write)
         if not isinstance(result, Observation):
@@ -66,7 +66,7 @@ class TestRecordsOnly(SystemProxy):
             result = await self.system.write(write)
         except Transient as error:
             if write.ref is None and error.arrived:
-                self.lost.append(write)
+                self.unconfirmed_creates.append(write)
             raise
         if isinstance(result, Observation):
             self._note(write.kind, result)
@@ -100,7 +100,7 @@ class TestRecordsOnly(SystemProxy):
 
     async def write(self, write: Write) -> Observation | Accepted | Unready:
         self._reach()
-        self.keys[write.key] = self.keys.get(write.key, 0) + 1
+        self.requests_by_key[write.key] = self.requests_by_key.get(write.key, 0) + 1
         try:
             result = await self._write(write)
         except Refused as refused:
@@ -132,5 +132,5 @@ class TestRecordsOnly(SystemProxy):
         """Do nothing, because the caller owns the wrapped system."""
 
     def _reach(self) -> None:
-        if self.cut:
+        if self.is_disconnected:
             raise Transient(DISCONNECTED, _("disconnected by the test"), arrived=False)

@@ -62,7 +62,7 @@ def check_create(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]
 
     async def check(sandbox: Sandbox) -> list[Message]:
         entered = make_fields(sandbox)
-        sandbox.refs[f"{side} {kind}"] = await sandbox.enter(side, kind, entered)
+        sandbox.refs[f"{side} {kind}"] = await sandbox.create_as_user(side, kind, entered)
         await sandbox.synchronize(kind)
         return await same_at_both(sandbox, kind, entered)
 
@@ -85,7 +85,7 @@ def check_update(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]
 async def _access(sandbox: Sandbox) -> list[Message]:
     report = await check(sandbox.context.mappings, sandbox.unfiltered_systems, environment="stand")
     reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
-    sandbox.silent = [side for side in BOTH if side not in reachable]
+    sandbox.unreachable_systems = [side for side in BOTH if side not in reachable]
     return [
         verbatim("{system}: {finding}").format(system=finding.system, finding=finding)
         for finding in report.findings
@@ -177,7 +177,7 @@ async def _same_key(sandbox: Sandbox) -> list[Message]:
     for side in BOTH:
         fields = sandbox.objects.policy(sandbox.objects.unlinked) | {"snils": None}
         key = f"acpt-{sandbox.objects.tag}-{side}"
-        refs = {await sandbox.enter(side, "policy", fields, key) for __ in range(2)}
+        refs = {await sandbox.create_as_user(side, "policy", fields, key) for __ in range(2)}
         if len(refs) != 1:
             failures.append(_("{system}: a repeated request made a second record").format(system=side))
     await sandbox.synchronize()
@@ -194,7 +194,7 @@ def check_rejection(side: Side) -> CheckFunction:
             "birth_date": None,
         }
         try:
-            await sandbox.enter(side, "policy", fields)
+            await sandbox.create_as_user(side, "policy", fields)
         except Refused as refused:
             if refused.said and refused.reason.strip():
                 return []
@@ -206,8 +206,8 @@ def check_rejection(side: Side) -> CheckFunction:
 
 async def _slot_taken(sandbox: Sandbox) -> list[Message]:
     """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
-    await sandbox.enter(E, "slot", sandbox.objects.slot(10) | {"status": "closed"})
-    ref = await sandbox.enter(G, "visit", sandbox.objects.visit(sandbox.objects.neighbour, 10))
+    await sandbox.create_as_user(E, "slot", sandbox.objects.slot(10) | {"status": "closed"})
+    ref = await sandbox.create_as_user(G, "visit", sandbox.objects.visit(sandbox.objects.other_patient, 10))
     await sandbox.synchronize("visit")
     record = await sandbox.unfiltered_systems[G].read("visit", ref)
     fields = (
@@ -234,7 +234,7 @@ async def _conflict(sandbox: Sandbox) -> list[Message]:
 
 async def _no_consent(sandbox: Sandbox) -> list[Message]:
     entered = sandbox.objects.visit(sandbox.objects.unlinked, 5)
-    await sandbox.enter(E, "visit", entered)
+    await sandbox.create_as_user(E, "visit", entered)
     await sandbox.synchronize("visit")
     if await sandbox.find_records(G, "visit", entered):
         return [_("visit: transferred to Gosuslugi without consent")]
@@ -244,13 +244,13 @@ async def _no_consent(sandbox: Sandbox) -> list[Message]:
 async def _outage(sandbox: Sandbox) -> list[Message]:
     """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
     entered = sandbox.objects.visit(sandbox.objects.patient, 8)
-    sandbox.systems[E].cut = True
+    sandbox.systems[E].is_disconnected = True
     try:
-        await sandbox.enter(G, "visit", entered)
+        await sandbox.create_as_user(G, "visit", entered)
         with correlation(expected=DISCONNECTED):
             await sandbox.synchronize("visit", timeout_seconds=0.0)
     finally:
-        sandbox.systems[E].cut = False
+        sandbox.systems[E].is_disconnected = False
     await sandbox.synchronize("visit")
     return await same_at_both(sandbox, "visit", entered)
 
@@ -266,15 +266,18 @@ async def _delete(sandbox: Sandbox) -> list[Message]:
 
 async def run_requirement(requirement: Requirement, sandbox: Sandbox) -> list[Message]:
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
-    if sandbox.silent:
-        return [_("not tried: {system} is not responding").format(system=side) for side in sandbox.silent]
+    if sandbox.unreachable_systems:
+        return [
+            _("not tried: {system} is not responding").format(system=side)
+            for side in sandbox.unreachable_systems
+        ]
     started = time.monotonic()
-    if sandbox.waited > MAX_WAIT_SECONDS or started - sandbox.started_at > MAX_RUN_SECONDS:
+    if sandbox.wasted_seconds > MAX_WAIT_SECONDS or started - sandbox.started_at > MAX_RUN_SECONDS:
         return [_("not tried: the systems respond too slowly")]
     try:
         return await requirement.check(sandbox)
     except MedmostError as error:
-        sandbox.waited += time.monotonic() - started if isinstance(error, Transient) else 0.0
+        sandbox.wasted_seconds += time.monotonic() - started if isinstance(error, Transient) else 0.0
         return [Message(error.text("ru"), error.text("en"))]
     except (LookupError, ValueError):
         return [_("a previous test did not create its record")]

@@ -68,9 +68,9 @@ class TestRecords:
         self.oid = f"1.2.643.5.1.13.13.12.2.77.99999.0.{self._draw.randrange(10**6, 10**7)}"
         self.schedule_id = f"acpt-{tag}"
         self.doctor = self._snils()
-        self.patient, self.neighbour, self.unlinked = self._policy(), self._policy(), self._policy()
+        self.patient, self.other_patient, self.unlinked = self._policy(), self._policy(), self._policy()
         self._snils_by_policy = {
-            number: self._snils() for number in (self.patient, self.neighbour, self.unlinked)
+            number: self._snils() for number in (self.patient, self.other_patient, self.unlinked)
         }
 
     def organization(self) -> Fields:

@@ -50,18 +50,20 @@ class Sandbox:
     unfiltered_systems: Mapping[Side, System]  # for read-only checks
     timeout_seconds: float = DELIVERY_TIMEOUT_SECONDS
     # Change feeds that have already failed an earlier requirement.
-    broken: set[tuple[Side, str]] = field(default_factory=set)
-    waited: float = 0.0  # seconds spent on tests that ended in a transient error
+    failed_lists: set[tuple[Side, str]] = field(default_factory=set)
+    wasted_seconds: float = 0.0  # seconds spent on tests that ended in a transient error
     started_at: float = field(default_factory=time.monotonic)
-    silent: list[Side] = field(default_factory=list)  # unreachable systems, which prevent all tests
+    unreachable_systems: list[Side] = field(
+        default_factory=list
+    )  # unreachable systems, which prevent all tests
     refs: dict[str, str] = field(default_factory=dict)  # records that later requirements use
 
-    async def enter(self, side: Side, kind: str, fields: Fields, key: str | None = None) -> str:
+    async def create_as_user(self, side: Side, kind: str, fields: Fields, key: str | None = None) -> str:
         """Create a record as a user would, and return its ref. Errors from the system propagate."""
         doc = self.context.mappings[kind].write(side, fields, None)
         key = key or secrets.token_hex(16)
         write = Write(kind=kind, ref=None, doc=doc, base=None, expected=0, key=key, origin=None)
-        return (await self.systems[side].enter(write)).ref
+        return (await self.systems[side].write_as_user(write)).ref
 
     async def change(self, side: Side, kind: str, ref: str, fields: Fields) -> None:
         """Change fields of a record as a user would. Errors from the system propagate."""
@@ -71,7 +73,7 @@ class Sandbox:
             raise LookupError(f"{kind} {ref} is not at {side}")
         doc = self.context.mappings[kind].write(side, fields, record.doc)
         key = secrets.token_hex(16)
-        await self.systems[side].enter(
+        await self.systems[side].write_as_user(
             Write(kind=kind, ref=ref, doc=doc, base=record.doc, expected=record.version, key=key, origin=None)
         )
 
@@ -90,10 +92,10 @@ class Sandbox:
             if timeout_seconds is None and deadline - time.monotonic() < self.timeout_seconds / 2:
                 # Wait for a slow system only once.
                 self.timeout_seconds = min(self.timeout_seconds, SHORT_TIMEOUT_SECONDS)
-            if not any(system.cut for system in self.systems.values()):
+            if not any(system.is_disconnected for system in self.systems.values()):
                 # Report each error once, so that it does not fail later requirements too.
-                for feed in errors.keys() - self.broken:
-                    self.broken.add(feed)
+                for feed in errors.keys() - self.failed_lists:
+                    self.failed_lists.add(feed)
                     raise errors[feed]
             if not any(poll.new for poll in polls.values()):
                 break

@@ -85,7 +85,7 @@ class Installation:
         self._write(path, text, 0o644)
         return path
 
-    def paper(self, name: str) -> str:
+    def read_document(self, name: str) -> str:
         """Return a document written by `write_document`, or an empty string if it does not exist."""
         path = self.folder / "access" / name
         return path.read_text(encoding="utf-8-sig") if path.is_file() else ""

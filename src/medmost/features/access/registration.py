@@ -43,7 +43,9 @@ async def register(installation: Installation, answers: Mapping[str, str]) -> No
         )
     if missing:
         raise _registration_error(_("--register needs {missing}").format(missing=", ".join(missing)))
-    if not installation.paper(REQUEST) or not installation.value("systems.toml", "gosuslugi", "client"):
+    if not installation.read_document(REQUEST) or not installation.value(
+        "systems.toml", "gosuslugi", "client"
+    ):
         raise _registration_error(_("set the organization and the system's mnemonic first"))
     for side in ("gosuslugi", "emias"):
         credentials = f"{answers[f'{side}.login']}:{answers[f'{side}.password']}".encode()
@@ -108,7 +110,9 @@ async def _register_gosuslugi(installation: Installation, api: _RegistrationClie
     await api.call("PUT", f"{base}/organization", _organization(installation))
     certificate = installation.secret(CERTIFICATE)
     if not certificate or not same_key(installation.secret(KEY), certificate):
-        __, issued = await api.call("POST", f"{base}/certificates", {"request": installation.paper(REQUEST)})
+        __, issued = await api.call(
+            "POST", f"{base}/certificates", {"request": installation.read_document(REQUEST)}
+        )
         store_certificate(installation, str(issued.get("certificate")))
     system = {
         "name": f"medmost {mnemonic}",

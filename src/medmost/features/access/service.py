@@ -158,6 +158,6 @@ def _ensure_key_and_request(installation: Installation, *, signer_is_explicit: b
     subject = {**organization, "system": system}
     if installation.value(ACCESS_FILE, "request", "named") != msgspec.json.encode(
         subject
-    ).decode() or not installation.paper(REQUEST):
+    ).decode() or not installation.read_document(REQUEST):
         installation.write_document(REQUEST, certificate_request(installation.secret(KEY), signer, **subject))
         installation.put(ACCESS_FILE, "request", "named", msgspec.json.encode(subject).decode())

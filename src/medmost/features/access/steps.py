@@ -60,7 +60,7 @@ def _signature_steps(installation: Installation) -> list[AccessStep]:
     ]
     external_signer = installation.value("systems.toml", "gosuslugi", "signer") == "command"
     has_key = external_signer or bool(installation.secret("gosuslugi.key.pem"))
-    has_request = external_signer or bool(installation.paper("gosuslugi.request.pem"))
+    has_request = external_signer or bool(installation.read_document("gosuslugi.request.pem"))
     return [
         _step(
             "ORGANIZATION",

@@ -209,7 +209,7 @@ class FerEndpoint:
             version = request.message.version
             return SoapResponse(200, CONTENT_TYPES[version], self._dialect.render_rejection(request, "later"))
         if stage.compares:
-            await self._observer.note(request, response, _patient_identity(request))
+            await self._observer.record(request, response, _patient_identity(request))
         return SoapResponse(
             response.status, response.headers.get("Content-Type", CONTENT_TYPES["1.1"]), response.body
         )

@@ -46,7 +46,7 @@ class ProxiedCallObserver:
         self._visits = CitizenVisits(context)
         self._sessions: dict[str, _Session] = {}
 
-    async def note(self, question: HubRequest, response: HttpResponse, patient: PatientIdentity) -> None:
+    async def record(self, question: HubRequest, response: HttpResponse, patient: PatientIdentity) -> None:
         """Record a request and its response. Ignore messages that cannot be parsed."""
         try:
             message = read_message(response.body, response.headers)

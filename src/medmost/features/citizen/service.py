@@ -63,11 +63,11 @@ class CitizenService:
         self._context, self._database = engine.context, engine.database
         self._back, self._portal = console + RETURN, _origin(portal)
         self.terms, self.mappings = terms, engine.context.mappings
-        self.home, self.secure = console + "/link", console.startswith("https://")
+        self.home_url, self.secure = console + "/link", console.startswith("https://")
         self._sessions = CitizenSessions()
 
     # Authentication
-    def visit(self, cookie: str | None) -> CitizenSession | None:
+    def find_session(self, cookie: str | None) -> CitizenSession | None:
         """Return the browser's authenticated session, or None."""
         session = self._sessions.find(cookie, self._context.clock.now())
         return session if session is not None and session.account is not None else None
@@ -91,7 +91,7 @@ class CitizenService:
         cookie, visit = started
         return cookie, await self._login.address(visit.state, visit.verifier, self._back)
 
-    async def finish(self, cookie: str | None, query: Mapping[str, str]) -> str:
+    async def finish_login(self, cookie: str | None, query: Mapping[str, str]) -> str:
         """Complete the login from the ЕСИА callback, and return the new session cookie.
 
         Raises Refused (MM-LINK-SESSION, MM-LINK-UNTRUSTED, MM-LINK-DECLINED, MM-LINK-ESIA or MM-LINK-TOKEN)
@@ -110,10 +110,10 @@ class CitizenService:
             raise unverified_account_error()
         return self._sessions.sign_in(cookie, account)
 
-    def leave(self, cookie: str | None) -> str:
+    def logout(self, cookie: str | None) -> str:
         """End the session and return the ЕСИА logout URL."""
         self._sessions.end(cookie)
-        return self._login.logout(self.home)
+        return self._login.logout(self.home_url)
 
     # Queries
     async def choices(self, visit: CitizenSession) -> list[PolicyChoice]:
@@ -146,7 +146,9 @@ class CitizenService:
             lambda tx: history.policy_history(tx, self._context, choice, status, lang)
         )
 
-    async def paper(self, visit: CitizenSession, at: int) -> tuple[PolicyChoice, links.StoredLink, str]:
+    async def consent_record(
+        self, visit: CitizenSession, at: int
+    ) -> tuple[PolicyChoice, links.StoredLink, str]:
         """Return a policy, its current or last withdrawn link, and the text of an online consent."""
         choice = _chosen(await self.choices(visit), at)
         link = choice.link or next(
@@ -199,7 +201,7 @@ class CitizenService:
         return self._context.clock.now()
 
     # Actions
-    async def agree(self, visit: CitizenSession, at: int, digest: str, lang: Lang) -> int:
+    async def accept_consent(self, visit: CitizenSession, at: int, digest: str, lang: Lang) -> int:
         """Verify and link a policy after the citizen accepts the document with the hash `digest`.
 
         Raises Refused (MM-LINK-CONSENT, MM-LINK-ATTEMPTS, MM-LINK-NOT-CONFIRMED, MM-LINK-OTHER and others) if

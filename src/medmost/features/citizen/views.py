@@ -62,7 +62,7 @@ _STATUS: Final = {
 async def home(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Show the citizen's policies, or the introduction and login link to an anonymous user."""
     linking = _open(ports)
-    visit = linking.visit(_cookie(request, linking))
+    visit = linking.find_session(_cookie(request, linking))
     if visit is None:
         requested = request.query_params.get("return", "")
         back = linking.allowed_return(requested)
@@ -100,7 +100,7 @@ async def esia(request: CitizenRequest, ports: Ports) -> Response[Any]:
     query = {
         name: request.query_params.get(name, "") for name in ("code", "state", "error", "error_description")
     }
-    cookie = await linking.finish(_cookie(request, linking), query)
+    cookie = await linking.finish_login(_cookie(request, linking), query)
     return Redirect("/link", status_code=303, cookies=[_session_cookie(linking, cookie)])
 
 
@@ -125,7 +125,7 @@ async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
             "MM-LINK-CONSENT", _("select the checkbox to confirm that you have read and accept the consent")
         )
     read: Lang = "en" if form.get("read") == "en" else "ru"
-    await linking.agree(visit, _at(form), form.get("sha256", ""), read)
+    await linking.accept_consent(visit, _at(form), form.get("sha256", ""), read)
     return Redirect("/link?done=linked", status_code=303)
 
 
@@ -232,7 +232,7 @@ async def readable_copy(request: CitizenRequest, ports: Ports) -> Response[Any]:
 async def paper(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show a printable copy of the accepted consent."""
     linking, visit = _visit(request, ports)
-    choice, link, text = await linking.paper(visit, at)
+    choice, link, text = await linking.consent_record(visit, at)
     view = paper_of(choice.holder, choice.number, link, _lang(request, visit))
     return _page(request, ports, visit, "paper.html", paper=view, text=text)
 
@@ -249,7 +249,7 @@ async def export(request: CitizenRequest, ports: Ports) -> Response[Any]:
 async def leave(request: CitizenRequest, ports: Ports) -> Response[Any]:
     linking, visit = _visit(request, ports)
     await _form(request, visit)
-    esia_too = linking.leave(_cookie(request, linking))
+    esia_too = linking.logout(_cookie(request, linking))
     response = _page(request, ports, None, "left.html", esia_too=esia_too, back=visit.back)
     response.delete_cookie(_cookie_name(linking), path="/")
     return response
@@ -288,7 +288,7 @@ def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
     """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
     ports: ConsolePorts = request.app.state.ports
     linking = ports.linking
-    visit = linking.visit(_cookie(request, linking)) if linking is not None else None
+    visit = linking.find_session(_cookie(request, linking)) if linking is not None else None
     lang = _lang(request, visit)
     known = isinstance(error, Refused | Transient)
     detail = (error.ru if lang == "ru" else error.en) if isinstance(error, Refused) else _TRY_LATER.text(lang)
@@ -327,7 +327,7 @@ def _open(ports: ConsolePorts) -> CitizenService:
 
 def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[CitizenService, CitizenSession]:
     linking = _open(ports)
-    visit = linking.visit(_cookie(request, linking))
+    visit = linking.find_session(_cookie(request, linking))
     if visit is None:
         raise rejection("MM-LINK-SESSION", _("the login has expired: log in again"))
     return linking, visit

@@ -131,7 +131,7 @@ class DraftBuilder:
         return self._oids_by_edition[edition.number]
 
     def _dictionaries(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
-        loaded = self.dictionary_cache.take(tx, oids)
+        loaded = self.dictionary_cache.get_many(tx, oids)
         return {oid: item for oid, item in loaded.items() if self._allow_samples or not item.sample}
 
     def _time(self, timestamp: float | None) -> datetime:
@@ -171,7 +171,7 @@ class DraftBuilder:
         fields = self._context.mappings[row.pair.kind].read(Side.EMIAS, doc).fields if doc is not None else {}
         return as_time(fields.get(edition.at))
 
-    def make(
+    def build(
         self,
         tx: Transaction,
         row: PairRow,
@@ -246,7 +246,7 @@ class DraftBuilder:
         errors = {}
         for id_, row in self._context.load_pairs(tx, ids).items():
             with suppress(Refused):
-                draft = self.make(tx, row, 1)
+                draft = self.build(tx, row, 1)
                 if draft.ready:
                     errors[id_] = draft.problems
         return errors

@@ -80,7 +80,7 @@ class RejectedRecords:
         )
         try:
             version, created_at = (rejected.version, rejected.made_at) if rejected else (1, None)
-            draft = self._drafts.make(tx, row, version, sent_fields, created_at)
+            draft = self._drafts.build(tx, row, version, sent_fields, created_at)
         except Refused:
             return None
         if (

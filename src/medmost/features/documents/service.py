@@ -154,7 +154,7 @@ async def show_document(app: App, request: ShowDocument) -> DocumentFile:
         open_rows = [row for row in pairs.by_ids(tx, app.context.cipher, ids).values() if not row.pair.closed]
         if not open_rows:
             raise Fatal("MM-CLI-NOPAIR", _("there is no pair with this key"))
-        draft = app.drafts.make(tx, open_rows[0], max(1, open_rows[0].pair.gosuslugi.version + 1))
+        draft = app.drafts.build(tx, open_rows[0], max(1, open_rows[0].pair.gosuslugi.version + 1))
         return DocumentFile(
             id=None,
             edition=draft.edition,

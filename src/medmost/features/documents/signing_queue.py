@@ -75,7 +75,7 @@ def get_or_create_document(
     version = max(1 if write.ref is None else write.expected + 1, last_taken_version + 1)
     now, fields = context.clock.now(), fields_to_send(context, write.kind, write.doc)
     draft = _unchanged_draft(tx, drafts, row, fields, [item for item in versions if item.version == version])
-    draft = draft or drafts.make(tx, row, version, fields, now)
+    draft = draft or drafts.build(tx, row, version, fields, now)
     if not draft.ready and not (draft.cancels and write.ref is not None):
         documents.delete_unsent(tx, [row.pair.id])
         return None
@@ -122,7 +122,7 @@ def _unchanged_draft(
     for document in reversed(stored):
         if document.state is DocumentState.REFUSED and document.contents.by_doctor is None:
             continue
-        draft = drafts.make(tx, row, document.version, fields, document.made_at)
+        draft = drafts.build(tx, row, document.version, fields, document.made_at)
         if draft.body == document.contents.file:
             return draft
     return None

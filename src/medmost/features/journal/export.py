@@ -242,7 +242,7 @@ def _verify_entries(path: Path, check: ChainCheck, faults: list[Message]) -> Non
         except (ValueError, TypeError, KeyError):
             faults.append(_invalid_line(path, line_number))
             continue
-        check.take(writer, seq, text, digest)
+        check.add_entry(writer, seq, text, digest)
 
 
 def _find_early_deletions(statements: Sequence[Statement]) -> Iterator[Message]:

@@ -45,7 +45,7 @@ class RunTracker:
         self._steps[what] = [done, total]
         self._on_progress(what, done, total)
 
-    def present(self) -> RunProgress:
+    def current_progress(self) -> RunProgress:
         """Return the current progress, speed and estimated remaining time."""
         now, done = self._app.context.clock.now(), sum(step[0] or 0 for step in self._steps.values())
         if not self._samples or self._samples[-1][1] != done:
@@ -59,12 +59,12 @@ class RunTracker:
         eta = None if remaining is None or speed <= 0 else max(0, round(remaining / speed))
         return RunProgress(steps=dict(self._steps), eta_seconds=eta, per_minute=round(speed * 60) or None)
 
-    async def beat(self) -> None:
+    async def store_periodically(self) -> None:
         """Periodically store the progress if it has changed, until the task is canceled."""
         saved_steps: dict[str, list[int | None]] = {}
         while True:
             await asyncio.sleep(HEARTBEAT_SECONDS)
-            current = self.present()
+            current = self.current_progress()
             if current.steps != saved_steps:
                 saved_steps = current.steps
                 save = partial(
@@ -96,11 +96,11 @@ async def track_run(
     if id_ is None:
         id_ = await app.database.write(lambda tx: runs.start(tx, what, request.actor, options, now()))
     run = RunTracker(app, int(id_), progress)
-    heartbeat = asyncio.create_task(run.beat())
+    heartbeat = asyncio.create_task(run.store_periodically())
 
     async def finish(state: runs.State, summary: dict[str, Any]) -> None:
         def write(tx: Transaction) -> None:
-            runs.save_progress(tx, run.id, run.present(), now())
+            runs.save_progress(tx, run.id, run.current_progress(), now())
             runs.end(tx, run.id, state, summary, run.report, now())
 
         heartbeat.cancel()

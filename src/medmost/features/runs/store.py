@@ -62,7 +62,7 @@ class RunRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def enqueue(tx: Transaction, what: RunType, actor: str, options: dict[str, Any], at: float) -> int:
-    """Queue a run and return its ID. A worker claims it with `take`."""
+    """Queue a run and return its ID. A worker claims it with `claim`."""
     json_columns = {"wish": orjson.dumps(options).decode(), "progress": "{}", "summary": "{}"}
     return insert_returning_id(tx, "run", what=what, state="asked", actor=actor, asked_at=at, **json_columns)
 

@@ -80,7 +80,7 @@ def _move(config: Settings, to: str) -> int:
             ),
         )
     lock = StateLock(config.state.path)
-    lock.take()
+    lock.acquire()
     try:
         with show_progress("move"):
             moved = copy_to_postgresql(config.state.path, to, config.state.password or None, err.print)

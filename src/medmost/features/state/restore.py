@@ -62,7 +62,7 @@ def restore_state(config: Config, backup: Path) -> RestoreResult:
         raise by_its_own_means()
     state = config.state.path
     lock = StateLock(state)
-    lock.take()
+    lock.acquire()
     try:
         fresh = state.with_name(state.name + ".new")
         try:

@@ -53,7 +53,7 @@ def _render_form(
         name=name,
         support=ports.support,
         provider=ports.provider is not None,
-        has_passkeys=ports.gate.passkeys.possible,
+        has_passkeys=ports.gate.passkeys.is_supported,
     )
 
 
@@ -167,12 +167,12 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
     provider, query = _provider(ports), request.query_params
     expired_cookie = _openid_cookie(ports, "")
     try:
-        attempt = provider.attempt(
+        attempt = provider.read_attempt(
             request.cookies.get(_openid_cookie(ports, "").key, ""), query.get("state", "")
         )
         if not query.get("code"):
             raise Refused("MM-OPENID-DECLINED", _("the sign-in was canceled"))
-        identity = await provider.person(attempt, query["code"])
+        identity = await provider.fetch_user(attempt, query["code"])
         user = await _current_user(request, ports) if attempt.again else None
         if user is not None:
             if not await ports.gate.reauthenticate_with_provider(user, identity):

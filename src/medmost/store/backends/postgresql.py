@@ -409,7 +409,7 @@ class PostgresqlDatabase(Database):
 
     def _follow_keys(self, tx: Transaction) -> None:
         if self.keys is not None:
-            self.keys.follow(tx)
+            self.keys.refresh(tx)
 
     def _pause(self, seconds: float) -> None:
         self._closing.wait(seconds * (0.5 + _chance()))

@@ -113,7 +113,7 @@ class SqliteDatabase(Database):
         try:
             connection.execute("BEGIN IMMEDIATE")
             if self.keys is not None:
-                self.keys.follow(connection)
+                self.keys.refresh(connection)
             changes, files = connection.total_changes, self.recovery_files
             result = work(connection)
             tracked = files is not None and connection.total_changes != changes
@@ -153,7 +153,7 @@ class SqliteDatabase(Database):
             keys = None
             try:
                 if self.keys is not None:
-                    self.keys.follow(connection)
+                    self.keys.refresh(connection)
                     keys = self.keys.version
                 result = work(connection)
             except BaseException as error:

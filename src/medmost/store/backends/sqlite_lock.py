@@ -33,7 +33,7 @@ class StateLock:
         self._path = _file(state)
         self._handle: int | None = None
 
-    def take(self, *, for_command: bool = False) -> None:
+    def acquire(self, *, for_command: bool = False) -> None:
         """Acquire the lock without waiting.
 
         Raises:
@@ -75,12 +75,12 @@ class StateLock:
         """Acquire the lock, waiting for as long as commands hold it.
 
         Raises:
-            Fatal: As in `take`, if the holder is not a command.
+            Fatal: As in `acquire`, if the holder is not a command.
         """
         unmarked_attempts, logged = 0, False
         while True:
             try:
-                self.take()
+                self.acquire()
                 return
             except Fatal as error:
                 if error.code != "MM-STATE-BUSY":

@@ -237,7 +237,7 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
             )
     check = ChainCheck(chain_starts(tx, cipher), heads)
     for writer, seq, entry, digest in entries(tx):
-        check.take(writer, seq, entry.encode(), digest)
+        check.add_entry(writer, seq, entry.encode(), digest)
     return faults + check.finish()
 
 

@@ -48,8 +48,8 @@ class _Chain:
 class ChainCheck:
     """An incremental verifier for the journal.
 
-    Pass each writer's entries to `take` in order, then call `finish` to get all faults. `beginnings` contains
-    each writer's last entry that was deleted after its retention period.
+    Pass each writer's entries to `add_entry` in order, then call `finish` to get all faults. `beginnings`
+    contains each writer's last entry that was deleted after its retention period.
     """
 
     def __init__(self, beginnings: Mapping[str, tuple[int, bytes]], heads: Iterable[ConfirmedHead]) -> None:
@@ -71,7 +71,7 @@ class ChainCheck:
             state = self._chains[writer] = _Chain(0, START)
         return state
 
-    def take(self, writer: str, seq: int, text: bytes, digest: bytes) -> None:
+    def add_entry(self, writer: str, seq: int, text: bytes, digest: bytes) -> None:
         state = self._chain(writer)
         self.entries += 1
         expected = state.seq + 1

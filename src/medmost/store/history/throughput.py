@@ -64,7 +64,7 @@ class Throughput:
         errors, self._errors = self._errors, Counter()
         return errors
 
-    def take(self) -> Counts:
+    def drain(self) -> Counts:
         """Return the accumulated counts and reset them."""
         counts, self._counts = self._counts, Counter()
         return counts

@@ -98,7 +98,7 @@ erasure = Table(
 erased_mark = Table(
     "erased_mark",
     metadata,
-    # crypto.cipher.Cipher.erased_mark of a policy number, or of a SNILS and birth date
+    # crypto.cipher.Cipher.erasure_marker of a policy number, or of a SNILS and birth date
     Column("mark", String, primary_key=True),
 )
 

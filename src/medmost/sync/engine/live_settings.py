@@ -36,7 +36,7 @@ RELOAD_SECONDS: Final = 5.0
 
 
 class Override(msgspec.Struct, frozen=True, kw_only=True):
-    """An override of one section in `config.limits.PLACES`, with its author, time and reason."""
+    """An override of one section in `config.limits.LIMIT_GROUPS`, with its author, time and reason."""
 
     values: dict[str, Any]
     by: str

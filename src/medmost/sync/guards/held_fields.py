@@ -121,7 +121,7 @@ def with_held_values(context: Context, side_kind: SideKind, reading: Reading, ro
 
 
 def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> None:
-    """Apply `withheld` to an observation of a known pair, and update its blind indexes."""
+    """Apply `with_held_values` to an observation of a known pair, and update its blind indexes."""
     observation = mapped.observation
     if mapped.reading is None:
         return

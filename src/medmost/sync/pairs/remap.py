@@ -20,7 +20,7 @@ from medmost.domain.states import Presence
 from medmost.mapping.compiler import KindMapping
 
 HoldFilter = Callable[[Side, Reading], Reading]
-"""Callback that applies a side's field holds to a reading (`sync.guards.held_fields.withheld`)."""
+"""Callback that applies a side's field holds to a reading (`sync.guards.held_fields.with_held_values`)."""
 
 
 def remap_pair(

@@ -245,7 +245,7 @@ class RequestBuilder:
             rows = [row for row in rows if not self._skipped(row)]
         return rows if record is None else [path_reader(record)(row) for row in rows]
 
-    def found(self, kind: str, page: Doc, items: str | None) -> list[Any]:
+    def search_results(self, kind: str, page: Doc, items: str | None) -> list[Any]:
         """Return the search results as a list, whether the response has many records, one or none."""
         listed = self._system.list
         if items is not None and items != ROOT_PATH:
@@ -255,7 +255,7 @@ class RequestBuilder:
         return self.rows(kind, page, items or listed.items, listed.record)
 
     # URLs returned by the system
-    def within(self, address: Any) -> str:
+    def relative_path(self, address: Any) -> str:
         """Return the path of a URL that the system returned.
 
         Raises Transient if it points to another host.
@@ -269,7 +269,7 @@ class RequestBuilder:
         """Return the record ID at the end of a URL. A bare ID is also accepted."""
         if isinstance(address, int) or (isinstance(address, str) and "/" not in address and address):
             return str(address)
-        found = _ID.search(self.within(address))
+        found = _ID.search(self.relative_path(address))
         if found is None:
             raise invalid_response_error(self.side, _("a URL does not identify a record"))
         return unquote(found[1])

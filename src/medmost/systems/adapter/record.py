@@ -88,7 +88,7 @@ class RecordForm:
             member_of(path) for name, path in own.items() if path and name in record.sent
         )
 
-    def head(self, row: Any) -> Row:
+    def header(self, row: Any) -> Row:
         """Return a row's metadata without the record.
 
         Raises Transient MM-SYS-PAGE if the ID or version is missing, because such a row cannot even be stored
@@ -102,10 +102,10 @@ class RecordForm:
         return self._stamp(row), ref, version, None
 
     def observation(self, kind: str, row: Any) -> Observation:
-        """Convert a row to an observation. Raises Transient MM-SYS-PAGE as `head` does."""
+        """Convert a row to an observation. Raises Transient MM-SYS-PAGE as `header` does."""
         if row.__class__ is not dict:
             raise invalid_response_error(self._side, _("an item is not an object"))
-        changed, ref, version, __ = self.head(row)
+        changed, ref, version, __ = self.header(row)
         origin = self._origin(row)
         return Observation(
             side=self._side,
@@ -114,7 +114,7 @@ class RecordForm:
             version=version,
             doc=None if self._deleted(row) else row,
             origin=origin if origin.__class__ is str and origin else None,
-            stamp=self.moment(changed),
+            stamp=self.parse_time(changed),
             author=self._author_of(row) if self._author is not None else "",
         )
 
@@ -143,14 +143,14 @@ class RecordForm:
 
     def stamp(self, row: Any) -> datetime | None:
         """Return a row's modification time."""
-        return self.moment(self._stamp(row))
+        return self.parse_time(self._stamp(row))
 
     def _author_of(self, row: Any) -> str:
         """Return the author of the last change, or an empty string if the row has none."""
         author = self._author(row) if self._author is not None else None
         return author[:MAX_AUTHOR_LENGTH] if isinstance(author, str) else ""
 
-    def gone(self, kind: str, ref: str, row: Any) -> Observation:
+    def tombstone(self, kind: str, ref: str, row: Any) -> Observation:
         """Return a tombstone for a summary row. If the row has no version, the deletion is permanent."""
         version = self.version_in(row)
         version = LAST_VERSION if version is None else version
@@ -166,7 +166,7 @@ class RecordForm:
     def version(self, value: Any) -> int | None:
         """Convert a version to an integer for ordering, or return None if it is invalid."""
         if self._by_time:
-            at = self.moment(value)
+            at = self.parse_time(value)
             return None if at is None else (at - BEGINNING) // _MICROSECOND
         if value.__class__ is int:
             return int(value) if value >= 0 else None
@@ -216,7 +216,7 @@ class RecordForm:
         )
         return sent
 
-    def moment(self, value: Any) -> datetime | None:
+    def parse_time(self, value: Any) -> datetime | None:
         """Parse a timestamp in the system's format, or return None if it is invalid."""
         if value is None or value.__class__ is datetime:  # missing or already parsed
             return value

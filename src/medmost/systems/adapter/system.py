@@ -184,7 +184,7 @@ class DeclarativeSystem:
         else:
             return []
         body = self._requests.page_of(response)
-        rows = await self._references.expand(self._requests.found(kind, body, items), until)
+        rows = await self._references.expand(self._requests.search_results(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
             raise invalid_response_error(self.side, _("a search by medmost's marker is ignored"))
@@ -334,7 +334,7 @@ class DeclarativeSystem:
 
     async def probe(self) -> Health:
         with health_check():
-            return await self._health_view.after(self._probe_request())
+            return await self._health_view.measure(self._probe_request())
 
     async def _probe_request(self) -> None:
         """Make one authenticated request, which also records the server time."""
@@ -410,7 +410,7 @@ class DeclarativeSystem:
             record = (
                 self._requests.record_of(kind, response) if response is not None and response.body else None
             )
-            return self._form.observation_if_valid(kind, record) or self._form.gone(kind, ref, record)
+            return self._form.observation_if_valid(kind, record) or self._form.tombstone(kind, ref, record)
         gone = await self._lists.tombstones.of_record(kind, ref, until)
         if gone is None:
             raise invalid_response_error(self.side, _("a deleted record has no version"))

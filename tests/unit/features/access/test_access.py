@@ -131,7 +131,7 @@ def test_fill_completes_all_local_steps(new_installation: Installation) -> None:
     done = {step.code for step in progress.steps if step.done}
     assert done == {"ORGANIZATION", "KEY", "REQUEST", "GOSUSLUGI-SYSTEM", "WEBHOOKS"}
     assert [ru for ru, _ in progress.warnings] == [ECDSA_WARNING.ru]
-    csr = x509.load_pem_x509_csr(new_installation.paper("gosuslugi.request.pem").encode())
+    csr = x509.load_pem_x509_csr(new_installation.read_document("gosuslugi.request.pem").encode())
     values = {attribute.oid.dotted_string: attribute.value for attribute in csr.subject}
     assert (values[certificate_request.OGRN_OID], values[certificate_request.INN_OID]) == (
         "1027700132195",
@@ -140,23 +140,26 @@ def test_fill_completes_all_local_steps(new_installation: Installation) -> None:
     assert csr.is_signature_valid
     modes = {stat.S_IMODE(file.stat().st_mode) for file in (new_installation.folder / "secrets").iterdir()}
     assert modes == {0o600}
-    assert "1027700132195" in new_installation.paper("gosuslugi.txt")
-    assert new_installation.secret("gosuslugi.key.pem") not in new_installation.paper("gosuslugi.txt")
+    assert "1027700132195" in new_installation.read_document("gosuslugi.txt")
+    assert new_installation.secret("gosuslugi.key.pem") not in new_installation.read_document("gosuslugi.txt")
 
 
 def test_repeated_fill_preserves_the_key(new_installation: Installation) -> None:
     apply_answers(new_installation, ORGANIZATION | {"gosuslugi.signer": "ecdsa"})
-    key, first = new_installation.secret("gosuslugi.key.pem"), new_installation.paper("gosuslugi.request.pem")
+    key, first = (
+        new_installation.secret("gosuslugi.key.pem"),
+        new_installation.read_document("gosuslugi.request.pem"),
+    )
     apply_answers(new_installation, {})
     assert (
         new_installation.secret("gosuslugi.key.pem"),
-        new_installation.paper("gosuslugi.request.pem"),
+        new_installation.read_document("gosuslugi.request.pem"),
     ) == (key, first)
     apply_answers(
         new_installation, {"gosuslugi.client": "OUR_MIS"}
     )  # the request changes, but the key does not
     assert new_installation.secret("gosuslugi.key.pem") == key
-    assert new_installation.paper("gosuslugi.request.pem") != first
+    assert new_installation.read_document("gosuslugi.request.pem") != first
 
 
 @pytest.mark.gost

@@ -107,7 +107,7 @@ async def findings(env: MemoryEnv, terms: Terms) -> dict[str, str]:
 
 
 async def agree(pages: CitizenService, session: CitizenSession) -> None:
-    await pages.agree(session, 0, pages.document("ru").sha256, "ru")
+    await pages.accept_consent(session, 0, pages.document("ru").sha256, "ru")
 
 
 async def unlinked_anna(env: MemoryEnv) -> CitizenSession:
@@ -129,7 +129,7 @@ async def test_edited_template_is_used_and_its_version_is_recorded(tmp_path: Pat
         assert await findings(env, pages.terms) == {}
         file.write_text(original, encoding="utf-8")
         assert "Пункт юриста" not in pages.document("ru").text
-        _, link, text = await pages.paper(anna, 0)
+        _, link, text = await pages.consent_record(anna, 0)
         assert (link.consent["version"], "Пункт юриста" in text) == ("7", True)
         assert list(await findings(env, pages.terms)) == ["MM-LINK-VERSION"]
         assert list(await findings(env, default_terms())) == ["MM-LINK-BASIS"]
@@ -174,9 +174,9 @@ async def test_new_recipient_is_reported_until_the_consents_name_it(tmp_path: Pa
         (view,) = presenters.choices_of(await after.choices(anna), "ru", after.terms)
         assert (view.unnamed, view.updatable) == ("ФЕРЗЛ", True)
 
-        link_id = (await after.paper(anna, 0))[1].id
+        link_id = (await after.consent_record(anna, 0))[1].id
         await agree(after, anna)
-        _, link, text = await after.paper(anna, 0)
+        _, link, text = await after.consent_record(anna, 0)
         assert (link.id, link.consent["previous"]["recipients"], "ФЕРЗЛ" in text) == (link_id, [], True)
         assert (await findings(env, after.terms))["MM-LINK-RECIPIENT"].endswith("online: 0, on paper: 2")
         on_paper = LegalSettings(operator="Стенд", policy_basis="basis", paper_recipients=("ferzl",))
@@ -201,7 +201,7 @@ async def test_receipt_outlasts_new_settings_and_a_new_link(tmp_path: Path) -> N
         await agree(pages, anna)
         await pages.withdraw(anna, 0)
         later = citizen_pages(env, legal=LegalSettings(operator="Другой", policy_basis="basis 3"))
-        _, link, text = await later.paper(anna, 0)
+        _, link, text = await later.consent_record(anna, 0)
         assert (link.state, "ООО «Мост»" in text) == ("revoked", True)
         await agree(later, anna)
         (receipt,) = await later.receipts(anna)

@@ -156,7 +156,7 @@ async def test_only_a_newer_version_replaces_the_stored_one(tmp_path: Path) -> N
             outcome = await env.database.write(
                 lambda tx: import_dictionary(tx, env.context, dictionary, "anna", **options)
             )
-            stored = await env.database.read(lambda tx: dictionary_cache.take(tx, [CONDITIONS, POSTS]))
+            stored = await env.database.read(lambda tx: dictionary_cache.get_many(tx, [CONDITIONS, POSTS]))
             assert list(stored) == [CONDITIONS]
             return outcome, stored[CONDITIONS].coding("1").name
 

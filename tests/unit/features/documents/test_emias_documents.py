@@ -46,7 +46,7 @@ async def signed_document(
         ids = pairs.ids_in_states(tx, ["result"], ["behind", "level"], 10)
         rows = pairs.by_ids(tx, env.context.cipher, ids).values()
         row = next(row for row in rows if row.pair.side(Side.EMIAS).ref == ref)
-        draft = DraftBuilder(env.context, EDITIONS).make(tx, row, version, created_at=CREATED.timestamp())
+        draft = DraftBuilder(env.context, EDITIONS).build(tx, row, version, created_at=CREATED.timestamp())
         assert draft.problems == ()
         return draft.body, draft.doctor
 

@@ -52,13 +52,13 @@ VISIT: Fields = {
 
 def make_digest(digester: Digester, ref: str, fields: Fields, version: int = 1) -> RecordDigest:
     observation = Observation(side=G, kind=digester.kind.name, ref=ref, version=version, doc={})
-    return digester.note(observation, Reading(fields), readable=True)
+    return digester.digest_record(observation, Reading(fields), readable=True)
 
 
 @contextmanager
 def open_comparison(digester: Digester) -> Iterator[SqlComparison]:
-    with ScratchDb(memory=128) as notes_db:
-        yield SqlComparison(notes_db, digester)
+    with ScratchDb(memory=128) as scratch_db:
+        yield SqlComparison(scratch_db, digester)
 
 
 def compare(
@@ -73,7 +73,7 @@ def compare(
         comparison.add(G, [make_digest(digester, ref, fields) for ref, fields in gosuslugi.items()])
         comparison.add(E, [make_digest(digester, ref, fields) for ref, fields in emias.items()])
         comparison.classify()
-        return comparison.count_settled(), [
+        return comparison.count_without_recheck(), [
             mismatch for batch in comparison.mismatches() for mismatch in batch
         ]
 
@@ -172,18 +172,18 @@ def test_newest_version_of_a_record_is_used():
         )
         comparison.add(E, [make_digest(digester, "e", POLICY)])
         comparison.classify()
-        assert comparison.count_settled() == {"level": 1}
+        assert comparison.count_without_recheck() == {"level": 1}
 
 
 def test_later_tombstone_removes_a_record():
     digester = Digester(KINDS["policy"])
-    tombstone = digester.note(
+    tombstone = digester.digest_record(
         Observation(side=G, kind="policy", ref="g", version=2, doc=None), None, readable=True
     )
     with open_comparison(digester) as comparison:
         comparison.add(G, [make_digest(digester, "g", POLICY), tombstone])
         comparison.classify()
-        assert comparison.count_settled() == {}
+        assert comparison.count_without_recheck() == {}
         assert list(comparison.mismatches()) == []
 
 
@@ -198,7 +198,7 @@ def test_invalid_record_is_reported_with_its_counterpart():
     digester = Digester(KINDS["policy"])
     observation = Observation(side=E, kind="policy", ref="e", version=1, doc={})
     problem = load_mappings()["policy"].read(E, {"policyNumber": POLICY["policy_number"]}).problems
-    invalid = digester.note(observation, Reading(POLICY, problem), readable=True)
+    invalid = digester.digest_record(observation, Reading(POLICY, problem), readable=True)
     with open_comparison(digester) as comparison:
         comparison.add(G, [make_digest(digester, "g", POLICY)])
         comparison.add(E, [invalid])
@@ -247,11 +247,11 @@ def test_a_record_without_its_parent_is_an_orphan():
     references = bytes(32)
     schedules, slots = (Digester(KINDS[name], None, references) for name in ("schedule", "slot"))
     slot = {"schedule_id": "1", "starts_at": "2031-11-23T10:00:00+03:00"}
-    with ScratchDb(memory=128) as notes_db:
-        parents = SqlComparison(notes_db, schedules)
+    with ScratchDb(memory=128) as scratch_db:
+        parents = SqlComparison(scratch_db, schedules)
         parents.add(E, [make_digest(schedules, "s1", {"schedule_id": "1"})])
         parents.classify()
-        comparison = SqlComparison(notes_db, slots)
+        comparison = SqlComparison(scratch_db, slots)
         comparison.add(
             E, [make_digest(slots, "a", slot), make_digest(slots, "b", slot | {"schedule_id": "2"})]
         )
@@ -261,22 +261,22 @@ def test_a_record_without_its_parent_is_an_orphan():
 
 
 def test_spill_directory_is_private_and_removed_afterward():
-    with ScratchDb(memory=128) as notes_db:
-        assert stat.S_IMODE(notes_db.folder.stat().st_mode) == 0o700
-    assert not notes_db.folder.exists()
+    with ScratchDb(memory=128) as scratch_db:
+        assert stat.S_IMODE(scratch_db.folder.stat().st_mode) == 0o700
+    assert not scratch_db.folder.exists()
 
 
-def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
+def test_unchanged_records_are_read_from_the_cache(tmp_path: Path):
     path, digester = tmp_path / "notes.db", Digester(KINDS["policy"], bytes(32))
     numbers = [f"{number:016}" for number in range(50)]
     for attempt in range(2):
-        with ScratchDb(128, path) as notes_db:
-            comparison = SqlComparison(notes_db, digester, name="a", passing=False)
+        with ScratchDb(128, path) as scratch_db:
+            comparison = SqlComparison(scratch_db, digester, name="a", temporary=False)
             docs = {
                 number: digester.document({"n": number, "v": attempt if number == numbers[7] else 0})
                 for number in numbers
             }
-            cached = comparison.recall(list(docs.values())) if comparison.notes else set()
+            cached = comparison.retain_cached(list(docs.values())) if comparison.cached_count else set()
             assert len(cached) == (49 if attempt else 0)
             new = [
                 msgspec.structs.replace(make_digest(digester, number, {"policy_number": number}), doc=doc)
@@ -292,10 +292,10 @@ def test_unchanged_records_are_recalled_from_the_cache(tmp_path: Path):
 def test_corrupted_cache_is_recreated(tmp_path: Path):
     path = tmp_path / "notes.db"
     path.write_bytes(b"no database" * 1000)
-    with ScratchDb(128, path) as notes_db:
+    with ScratchDb(128, path) as scratch_db:
         assert not SqlComparison(
-            notes_db, Digester(KINDS["policy"], bytes(32)), name="a", passing=False
-        ).notes
+            scratch_db, Digester(KINDS["policy"], bytes(32)), name="a", temporary=False
+        ).cached_count
 
 
 # ---------------------------------------------------------------- known differences
@@ -399,8 +399,8 @@ def test_thread_count_is_limited_by_memory_and_cores(
     monkeypatch, cores: int, memory: int, threads: int
 ) -> None:
     monkeypatch.setattr(os, "cpu_count", lambda: cores)
-    with ScratchDb(memory) as notes_db:
-        assert int(notes_db.run("SELECT current_setting('threads')").fetchone()[0]) == threads
+    with ScratchDb(memory) as scratch_db:
+        assert int(scratch_db.run("SELECT current_setting('threads')").fetchone()[0]) == threads
 
 
 async def test_next_page_is_prefetched_during_comparison() -> None:

@@ -54,9 +54,9 @@ async def test_synchronized_records_are_charted_per_interval(tmp_path: Path) -> 
         now, counter = env.context.clock.now(), Throughput()
         for seconds in (0.05, 0.4, 0.4, 7.0):
             counter.record_write("emias", now, seconds)
-        await env.database.write(lambda tx: throughput.add(tx, counter.take()))
+        await env.database.write(lambda tx: throughput.add(tx, counter.drain()))
         counter.record_write("emias", now, 0.4)  # simulates a second process
-        await env.database.write(lambda tx: throughput.add(tx, counter.take()))
+        await env.database.write(lambda tx: throughput.add(tx, counter.drain()))
         _, chart = await operate(make_app(env), "traffic", {"span": "hour"})
         assert len(chart["at"]) == 60
         assert chart["emias"]["carried"][-1] + chart["emias"]["carried"][-2] == 5

@@ -79,7 +79,7 @@ class DictionaryCache:
     def __init__(self) -> None:
         self._cache: dict[str, tuple[LoadedDictionary, Dictionary]] = {}
 
-    def take(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
+    def get_many(self, tx: Transaction, oids: Iterable[str]) -> dict[str, Dictionary]:
         """Return the requested dictionaries by OID, omitting those that are not loaded."""
         stored, requested = dictionaries.loaded(tx), set(oids)
         for oid, metadata in stored.items():

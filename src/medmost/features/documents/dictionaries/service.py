@@ -50,7 +50,7 @@ async def list_dictionaries(app: App, request: ListDictionaries) -> list[Diction
 
     def read(tx: Transaction) -> list[DictionaryLine]:
         stored = dictionaries.loaded(tx)
-        contents = app.drafts.dictionary_cache.take(tx, used)
+        contents = app.drafts.dictionary_cache.get_many(tx, used)
         lines = []
         for oid in sorted({*stored, *used}):
             metadata, editions = stored.get(oid), used.get(oid, {})

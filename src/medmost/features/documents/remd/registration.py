@@ -163,7 +163,7 @@ class Registration:
             raise Stale("MM-SYS-STALE", _("the patient's consent is no longer active"))
         versions = {
             oid: dictionary.version
-            for oid, dictionary in self._dictionary_cache.take(
+            for oid, dictionary in self._dictionary_cache.get_many(
                 tx, [KINDS_OF_DOCUMENTS, SIGNER_ROLES_OID]
             ).items()
         }

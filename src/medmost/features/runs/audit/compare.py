@@ -229,13 +229,13 @@ class _Audit(Classifier):
         )
         name = cipher.blind("audit name", rules)[:6].hex()
         comparison = await asyncio.to_thread(
-            partial(SqlComparison, self._scratch_db, digester, name=name, passing=kind.personal)
+            partial(SqlComparison, self._scratch_db, digester, name=name, temporary=kind.personal)
         )
         self._comparisons[kind.name] = comparison
-        await reader.fill(comparison, digester)
+        await reader.load_into(comparison, digester)
         await asyncio.to_thread(comparison.classify, self._context.clock.now())
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
-        counts.recalled, counts.from_list = reader.recalled, reader.from_list
+        counts.recalled, counts.from_list = reader.cache_hits, reader.from_list
         await self._compare_totals(kind, counts, reader)
         batches = comparison.mismatches()
         while (batch := await asyncio.to_thread(next, batches, None)) is not None:
@@ -289,6 +289,6 @@ def _initial_counts(kind: Kind, comparison: SqlComparison) -> KindCounts:
             counts.increment(side.value, count)
         if category in ("no_consent", "expired"):
             counts.increment(category, count)
-    for category, count in comparison.count_settled().items():
+    for category, count in comparison.count_without_recheck().items():
         counts.increment(one_sided_category(kind) if category == "rejected" else category, count)
     return counts

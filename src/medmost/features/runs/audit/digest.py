@@ -70,9 +70,9 @@ class Digester:
         ]
         # If keys can be released, paired records may have different keys.
         self._salted = not kind.releases_key
-        self.nothing = "0" * (2 * DIGEST_BYTES * len(synced_fields))
+        self.empty_digests = "0" * (2 * DIGEST_BYTES * len(synced_fields))
 
-    def note(
+    def digest_record(
         self, observation: Observation, reading: Reading | None, *, readable: bool, doc: int | None = None
     ) -> RecordDigest:
         """Return the digests of a record.
@@ -81,9 +81,11 @@ class Digester:
         Otherwise, only the reference and version are retained.
         """
         if reading is None:
-            return RecordDigest(observation.ref, observation.version, "gone", digests=self.nothing)
+            return RecordDigest(observation.ref, observation.version, "gone", digests=self.empty_digests)
         if not readable:
-            return RecordDigest(observation.ref, observation.version, "no_consent", digests=self.nothing)
+            return RecordDigest(
+                observation.ref, observation.version, "no_consent", digests=self.empty_digests
+            )
         fields, key = reading.fields, self.key(reading.fields)
         return RecordDigest(
             observation.ref,

@@ -78,7 +78,7 @@ class _CheckResult(msgspec.Struct, kw_only=True):
     versions: dict[Side, int | None]
     fields: list[str] = []
     key: str = ""
-    young: bool = False
+    is_recent: bool = False
     known: KnownPair | None = None
 
 
@@ -182,7 +182,7 @@ class Rechecker:
         if present:
             record = next(iter(present.values()))
             check.key = self._context.kind(suspect.kind).masked_key(_fields(record))
-            check.young = any(self._is_recent(record.observation) for record in present.values())
+            check.is_recent = any(self._is_recent(record.observation) for record in present.values())
             check.what, check.fields = await self._classify(suspect.kind, present, known_pair)
             check.what = refine_finding_type(check.what, versions, known_pair)
         return check
@@ -242,7 +242,7 @@ class Rechecker:
             )
             recent = any(self._is_recent(record.observation) for record in key_holders)
             return _CheckResult(
-                what="duplicate", refs=suspect.refs, versions={}, key=key, young=recent, known=known_pair
+                what="duplicate", refs=suspect.refs, versions={}, key=key, is_recent=recent, known=known_pair
             )
         remaining_ref = (
             key_holders[0].observation.ref
@@ -279,7 +279,7 @@ class Rechecker:
             versions=suspect.versions,
             fields=[field],
             key=kind.masked_key(_fields(record)),
-            young=self._is_recent(record.observation),
+            is_recent=self._is_recent(record.observation),
             known=known_pair,
         )
 
@@ -326,7 +326,7 @@ def _may_be_in_transit(check: _CheckResult) -> bool:
     received = known_pair is not None and all(
         version is None or known_pair.versions[side] >= version for side, version in check.versions.items()
     )
-    return check.young and not received
+    return check.is_recent and not received
 
 
 def _updated_suspect(suspect: Suspect, check: _CheckResult) -> Suspect:

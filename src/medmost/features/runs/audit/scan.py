@@ -54,12 +54,12 @@ class RecordLoader:
         self._db_lock = asyncio.Lock()
         self._read_counts: dict[Side, int] = {}
         self.totals: dict[Side, int | None] = {}
-        self.recalled = 0
+        self.cache_hits = 0
         """The number of records that were identical at the last audit and were not mapped again."""
         self.from_list = 0
         """The number of records whose details were not fetched, because the listed version is stored."""
 
-    async def fill(self, comparison: SqlComparison, digester: Digester) -> None:
+    async def load_into(self, comparison: SqlComparison, digester: Digester) -> None:
         """Read both systems into `comparison`. Transient errors are retried before they are propagated."""
         if digester.kind.releases_key:
             await self._bind_existing_pairs(comparison, digester.kind.name)
@@ -87,8 +87,8 @@ class RecordLoader:
                 PURPOSE.set("audit")  # this task's requests use the audit's share of the rate limit
                 batch: list[Observation] = []
                 batch_size = (
-                    min(CACHE_BATCH_LIMITS[1], max(CACHE_BATCH_LIMITS[0], comparison.notes // 100))
-                    if comparison.notes
+                    min(CACHE_BATCH_LIMITS[1], max(CACHE_BATCH_LIMITS[0], comparison.cached_count // 100))
+                    if comparison.cached_count
                     else 1
                 )
                 async for page in prefetch_pages(self._systems[side].everything(digester.kind.name)):
@@ -133,10 +133,12 @@ class RecordLoader:
         """Add records to the comparison. Records that are unchanged in the cache are not mapped."""
         docs = await asyncio.to_thread(_document_digests, observations, digester)
         cached: set[int] = set()
-        if comparison.notes:
+        if comparison.cached_count:
             async with self._db_lock:
-                cached = await asyncio.to_thread(comparison.recall, [doc for doc in docs if doc is not None])
-            self.recalled += sum(doc in cached for doc in docs)
+                cached = await asyncio.to_thread(
+                    comparison.retain_cached, [doc for doc in docs if doc is not None]
+                )
+            self.cache_hits += sum(doc in cached for doc in docs)
         uncached = [
             (observation, doc)
             for observation, doc in zip(observations, docs, strict=True)
@@ -167,7 +169,7 @@ class RecordLoader:
     ) -> list[RecordDigest]:
         personal, cipher = digester.kind.personal, self._context.cipher
         return [
-            digester.note(
+            digester.digest_record(
                 record.observation,
                 record.reading,
                 # A record that is still `known` has no stored document, as for any patient without consent.

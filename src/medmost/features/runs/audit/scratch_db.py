@@ -18,7 +18,7 @@ from medmost.files.access import inherit_owner
 from medmost.files.tempdir import PrivateDirectory
 
 log = structlog.get_logger()
-TEMPORARY_DB, CACHE_DB = "passing", "kept"
+TEMPORARY_DB, CACHE_DB = "scratch", "cache"
 DIGEST_CACHE_FILE = "audit-notes.db"
 ROW_BYTES = 250
 """The maximum memory that a row needs during the comparison."""
@@ -48,7 +48,7 @@ class ScratchDb:
             "autoinstall_known_extensions": "false",
             "autoload_known_extensions": "false",
         }
-        self.base = duckdb.connect(str(self.folder / f"{TEMPORARY_DB}.db"), config=config)
+        self.connection = duckdb.connect(str(self.folder / f"{TEMPORARY_DB}.db"), config=config)
         self.has_cache = path is not None and self._attach(path)
 
     def _attach(self, path: Path) -> bool:
@@ -60,7 +60,7 @@ class ScratchDb:
 
         for can_retry in (True, False):
             try:
-                self.base.execute(f"ATTACH '{str(path).replace(chr(39), 2 * chr(39))}' AS {CACHE_DB}")
+                self.connection.execute(f"ATTACH '{str(path).replace(chr(39), 2 * chr(39))}' AS {CACHE_DB}")
                 path.chmod(0o600)
                 inherit_owner(path)
             except duckdb.IOException as error:
@@ -78,12 +78,12 @@ class ScratchDb:
             path.unlink(missing_ok=True)
         return False
 
-    def home(self, *, passing: bool) -> str:
-        """Return the name of the database for a kind's digests. `passing` selects the temporary database."""
-        return TEMPORARY_DB if passing or not self.has_cache else CACHE_DB
+    def database_name(self, *, temporary: bool) -> str:
+        """Return the name of the database for a kind's digests, which is the cache unless `temporary`."""
+        return TEMPORARY_DB if temporary or not self.has_cache else CACHE_DB
 
     def run(self, query: str, values: Sequence[Any] = ()) -> Any:
-        return self.base.execute(query, list(values))
+        return self.connection.execute(query, list(values))
 
     def __enter__(self) -> ScratchDb:
         return self
@@ -91,5 +91,5 @@ class ScratchDb:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        self.base.close()
+        self.connection.close()
         self._spill.cleanup()

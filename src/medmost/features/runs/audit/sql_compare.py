@@ -79,7 +79,7 @@ CREATE TEMP VIEW present AS SELECT * FROM record
 CREATE TEMP TABLE twins AS SELECT side, key FROM present WHERE key IS NOT NULL AND NOT released
     GROUP BY side, key HAVING count(*) > 1;
 CREATE TEMP TABLE matched (g VARCHAR, e VARCHAR);
-CREATE TEMP TABLE judged (what VARCHAR, g VARCHAR, gv BIGINT, e VARCHAR, ev BIGINT, mask UHUGEINT);
+CREATE TEMP TABLE classified (what VARCHAR, g VARCHAR, gv BIGINT, e VARCHAR, ev BIGINT, mask UHUGEINT);
 CREATE TEMP VIEW taken AS SELECT 0::UTINYINT AS side, g AS ref FROM matched
     UNION ALL SELECT 1::UTINYINT, e FROM matched
 """
@@ -97,7 +97,7 @@ SELECT g.ref, e.ref FROM rest g JOIN rest e
     ON g.side = 0 AND e.side = 1 AND g.key = e.key AND g.released = e.released AND g.n = e.n
 """
 CLASSIFY_PAIRS: Final = """
-INSERT INTO judged
+INSERT INTO classified
     SELECT CASE WHEN g.account = 'invalid' OR e.account = 'invalid' THEN 'invalid'
                 WHEN g.row = e.row THEN 'level' ELSE 'differing' END,
         g.ref, g.version, e.ref, e.version, CASE WHEN g.row = e.row THEN 0 ELSE {mask} END
@@ -108,7 +108,7 @@ INSERT INTO judged
 """
 """The query that classifies matched records. Bit n of the mask is set if field n differs."""
 CLASSIFY_SINGLES: Final = """
-INSERT INTO judged
+INSERT INTO classified
     SELECT CASE WHEN account = 'invalid' THEN 'invalid' WHEN alone THEN 'rejected'
                 WHEN side = 0 THEN 'missing_at_emias' ELSE 'missing_at_gosuslugi' END,
         CASE WHEN side = 0 THEN ref END, CASE WHEN side = 0 THEN version END,
@@ -139,7 +139,7 @@ _TEMP_OBJECTS = (
     "TABLE record",
     "TABLE twins",
     "TABLE matched",
-    "TABLE judged",
+    "TABLE classified",
 )
 RESET_TEMP_TABLES: Final = (
     *(f"DROP {name.replace(' ', ' IF EXISTS temp.')}" for name in _TEMP_OBJECTS),
@@ -175,19 +175,19 @@ class SqlComparison:
     This class is not thread-safe, and only one comparison at a time can use a scratch database.
     """
 
-    def __init__(self, db: ScratchDb, digester: Digester, *, name: str = "", passing: bool = True) -> None:
+    def __init__(self, db: ScratchDb, digester: Digester, *, name: str = "", temporary: bool = True) -> None:
         """Prepare the tables for a comparison.
 
         `name` identifies the rules that produce the digests, and cached digests from other rules are dropped.
-        If `passing` is true, the digests are not cached.
+        If `temporary` is true, the digests are not cached.
         """
         self._db, self._names, self._parents = db, digester.names, digester.parents
-        self.kind, self._schema, self._now = digester.kind.name, db.home(passing=passing), 0.0
+        self.kind, self._schema, self._now = digester.kind.name, db.database_name(temporary=temporary), 0.0
         self.seen_table = f'{self._schema}."seen {self.kind} {name}"'
         self._drop_outdated_tables(name)
         db.run("BEGIN")
         self._adding = True
-        self.notes = self._create_tables()
+        self.cached_count = self._create_tables()
         for query in RESET_TEMP_TABLES:
             db.run(query)
         self._insert_query = self._build_insert_query()
@@ -235,7 +235,7 @@ class SqlComparison:
         return int(self._db.run(COUNT.format(table=table)).fetchone()[0])
 
     # ------------------------------------------------------------ loading
-    def recall(self, docs: Sequence[int]) -> set[int]:
+    def retain_cached(self, docs: Sequence[int]) -> set[int]:
         """Return the document digests that are in the cache, and retain their rows.
 
         These records do not need to be added again.
@@ -278,7 +278,7 @@ class SqlComparison:
         if not self._adding:
             return
         self._adding = False
-        for query in UPDATE_CACHE if self.notes else ():
+        for query in UPDATE_CACHE if self.cached_count else ():
             self._db.run(query.format(seen=self.seen_table, fresh=self._target, again=self._unchanged_table))
         self._db.run("COMMIT")
 
@@ -343,13 +343,13 @@ class SqlComparison:
             counts[SIDES[side], str(category)] = counts.get((SIDES[side], str(category)), 0) + count
         return counts
 
-    def count_settled(self) -> dict[str, int]:
+    def count_without_recheck(self) -> dict[str, int]:
         """Count the objects that need no recheck: those in sync, and those valid on one side only."""
         (plain,), (irregular,) = (
             self._run("SELECT count(*) FROM {seen} {once} WHERE {plain}"),
             self._run("SELECT count(*) FROM record {once} WHERE {plain}"),
         )
-        query = "SELECT what, count(*) FROM judged WHERE what IN ('level', 'rejected') GROUP BY what"
+        query = "SELECT what, count(*) FROM classified WHERE what IN ('level', 'rejected') GROUP BY what"
         counts = {str(what): int(number) for what, number in self._db.run(query).fetchall()}
         in_sync = counts.get("level", 0) + (plain[0] - irregular[0]) // 2
         return ({"level": in_sync} if in_sync else {}) | {
@@ -358,9 +358,9 @@ class SqlComparison:
 
     def mismatches(self) -> Iterator[list[ComparedObject]]:
         """Yield the objects that are not in sync, in batches."""
-        connection = self._db.base
+        connection = self._db.connection
         connection.execute(
-            "SELECT what, g, gv, e, ev, mask FROM judged WHERE what NOT IN ('level', "
+            "SELECT what, g, gv, e, ev, mask FROM classified WHERE what NOT IN ('level', "
             "'rejected') ORDER BY what, g, e"
         )
         while rows := connection.fetchmany(BATCH):
@@ -383,7 +383,7 @@ class SqlComparison:
 
     def orphans(self, field: str, parent: SqlComparison) -> Iterator[list[ComparedObject]]:
         """Yield batches of records whose `field` refers to an object that is missing from their system."""
-        connection = self._db.base
+        connection = self._db.connection
         column = f"p{self._parents.index(field)}"
         connection.execute(
             ORPHANS.format(seen=self.seen_table, field=column, parent=parent.seen_table, now=self._now)

@@ -66,7 +66,7 @@ class PageReader:
         size = system.list.pages.size
         self.page_size = size if isinstance(size, int) else settings.page_size
         self.overlap = timedelta(seconds=settings.overlap)
-        self.within = requests.within
+        self.within = requests.relative_path
         self.tombstones = (
             None
             if system.tombstones is None
@@ -128,8 +128,8 @@ class PageReader:
         """Return the rows of a page, fully decoding only the records whose version is not yet stored."""
         form = self._head_form
         rows: list[Row] = [
-            (form.moment(changed), ref, version, None)
-            for changed, ref, version, __ in map(form.head, headers)
+            (form.parse_time(changed), ref, version, None)
+            for changed, ref, version, __ in map(form.header, headers)
         ]
         versions = ListedVersions()
         for (stamp, ref, version, __), head in zip(rows, headers, strict=True):
@@ -155,7 +155,7 @@ class PageReader:
         async def read(row: Any) -> Observation:
             ref, form = self._record.ref_of(row), self._record
             if ref is not None and form.is_deleted(row):
-                return form.gone(kind, ref, row)
+                return form.tombstone(kind, ref, row)
             observation = None if ref is None else await self._read(kind, ref, until)
             if observation is None:
                 raise invalid_response_error(self.side, _("a listed record does not exist"))
@@ -184,7 +184,7 @@ class PageReader:
 
         Raises Transient MM-SYS-PAGE if a row has no modification time.
         """
-        moment = self._record.moment
+        moment = self._record.parse_time
         timed = [
             (at, ref, version, observation)
             for changed, ref, version, observation in rows

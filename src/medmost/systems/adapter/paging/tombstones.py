@@ -101,7 +101,7 @@ class TombstoneReader:
 
     def _next(self, body: Doc) -> str | None:
         link = path_reader(self._config.next)(body) if self._config.next is not None else None
-        return None if link is None else self._requests.within(link)
+        return None if link is None else self._requests.relative_path(link)
 
     def _tombstone(self, kind: str, row: Any) -> Observation:
         ref = self._requests.ref_in(path_reader(self._config.id)(row))

@@ -20,6 +20,7 @@ SERVER: Final = "recovery.server"
 PENDING: Final = "recovery.pending"
 """Set by a running process that detected a rollback. The next process to start performs the recovery."""
 GENERATION: Final = "recovery.generation"
+RECOVERED_AT: Final = "recovery.at"
 MIN_INCARNATION: Final = "recovery.min_incarnation"
 SKIPPED_IDS: Final = "recovery.skipped_ids"
 MAX_SKIPPED_RANGES: Final = 50
@@ -77,7 +78,14 @@ def renew_identifiers(tx: Transaction, now: float, after: int = 0) -> None:
     """Move pair IDs, origin IDs and idempotency keys beyond all values that lost commits may have used."""
     pairs.start_epoch(tx, now)
     settings.set_setting(tx, MIN_INCARNATION, str(start_generation(tx, now, after)))
+    settings.set_setting(tx, RECOVERED_AT, str(now))
     tx.execute("DELETE FROM setting WHERE name IN (?, ?)", (PENDING, SKIPPED_IDS))
+
+
+def recovered_at(tx: Transaction) -> float | None:
+    """Return the Unix time of the last recovery, or None if there was none."""
+    value = settings.setting(tx, RECOVERED_AT)
+    return float(value) if value else None
 
 
 def min_incarnation(tx: Transaction) -> int:

@@ -39,6 +39,8 @@ Read `poll`, `webhooks`, `ingest` and `find_pair` first. The other modules handl
 - `old_records` skips past slots and records beyond the history horizon.
 - `reassignment` moves a corrected record to the correct patient.
 - `quarantine` reads quarantined records again and releases those that were corrected.
+- `restored_records` detects a system that was restored from a backup.
+- `lost_deletes` holds a deletion that medmost may have made before its database was rolled back.
 - `patient_links` reads a patient's records when a policy is linked, and purges them when it is unlinked.
 - `policy_changes` extends a link to a patient's new policy.
 - `erased_patients` blocks the records of erased patients.

@@ -28,6 +28,7 @@ from medmost.sync.guards.held_fields import apply_field_holds
 from medmost.sync.guards.repair import reset_if_content_changed
 from medmost.sync.inbound import old_records
 from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_visit
+from medmost.sync.inbound.lost_deletes import review_possible_own_delete
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.policy_changes import match_changed_policies
 from medmost.sync.inbound.reassignment import is_correction, reassign_record
@@ -340,6 +341,8 @@ def _store_version(
         record.reading if readable else None,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
+    if observation.gone and old_presence == Presence.HERE:
+        review_possible_own_delete(work, row, observation)
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)

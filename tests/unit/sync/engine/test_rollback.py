@@ -5,19 +5,27 @@ from __future__ import annotations
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from medmost.domain.record import BOTH, Side
+from medmost.features.conflicts.schemas import ResolveConflict
+from medmost.features.conflicts.service import resolve_conflict
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.store import erasure
 from medmost.store.records import links
 from medmost.store.recovery_files import RecoveryFiles, WithdrawalEntry
 from medmost.sync.engine.recovery import check_for_rollback, recover, withdraw_durably
+from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+from support.console.conflicts import listed_conflicts
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.patients import (
     ANNA,
@@ -169,3 +177,94 @@ async def test_restore_by_operator_triggers_no_stop(machine: Machine) -> None:
         assert await env.database.write(lambda tx: recover(tx, env.context, machine.files)) == 1
     async with machine.run() as env:
         assert await stops(env) == []
+
+
+async def back_up_with_a_visit(machine: Machine) -> str:
+    """Synchronize a visit, take the backup, and return the ID of the visit's copy at Gosuslugi."""
+    machine.systems[G].now = lambda: datetime.now(UTC)
+    machine.systems[E].put("visit", visit(E, ANNA, 9))
+    await machine.prepare()
+    (copy,) = machine.systems[G].refs("visit")
+    return copy
+
+
+async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:
+    """Let medmost delete a copy as in a swap, after which the clinic moves the visit back."""
+
+    def make_way(tx) -> None:
+        work = UnitOfWork(tx, env.context, "test")
+        row = work.rows[work.alias("visit", G, copy)[0]]
+        row.pair.gosuslugi.must_recreate = True
+        replan(work, row)
+        work.commit()
+
+    (ref,) = env.emias.refs("visit")
+    env.emias.put("visit", visit(E, ANNA, 10), ref)
+    await env.engine.pollers[E].poll_once("visit")
+    await env.database.write(make_way)
+    if not recreated:
+        env.gosuslugi.reject_writes("visit", "slot_taken", when=lambda doc: "10:00" in doc["Начало приёма"])
+    await env.engine.deliverers[G].run_until_idle(0.0)
+    assert [write.op for write in env.gosuslugi.written("visit")][1] == "delete"
+    assert len(env.gosuslugi.refs("visit")) == recreated
+    env.emias.put("visit", visit(E, ANNA, 9), ref)
+
+
+@pytest.mark.parametrize("winner", BOTH)
+async def test_own_delete_that_a_rollback_lost_needs_a_decision(machine: Machine, winner: Side) -> None:
+    copy = await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        await replace_copy(env, copy, recreated=False)
+    machine.restore_file()
+    async with machine.run() as env:
+        await env.synchronize()
+        await release_stops(env)
+        await env.synchronize()
+        assert (visits(env, E), await env.states("visit")) == ([(ANNA, 9, "booked")], {"conflict": 1})
+
+        (conflict,) = await env.database.read(lambda tx: listed_conflicts(tx, env.context.cipher))
+        app: Any = SimpleNamespace(
+            context=env.context,
+            database=env.database,
+            wakeup=env.engine.wakeup,
+            engine=SimpleNamespace(running=True),
+        )
+        await resolve_conflict(app, ResolveConflict(id=conflict.id, take=winner.value))
+        await env.synchronize()
+        assert visits(env, G) == visits(env, E) == ([(ANNA, 9, "booked")] if winner is E else [])
+
+
+async def test_copy_that_was_recreated_before_a_rollback_needs_no_decision(machine: Machine) -> None:
+    copy = await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        await replace_copy(env, copy, recreated=True)
+        await env.synchronize()
+    machine.restore_file()
+    async with machine.run() as env:
+        await env.synchronize()
+        await release_stops(env)
+        await env.synchronize()
+        assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+        assert await env.states("visit") == {"level": 1}
+
+
+@pytest.mark.parametrize(
+    ("hours_later", "dated", "propagated"),
+    [(0, True, False), (1, True, True), (1, False, False), (25, False, True)],
+)
+async def test_deletion_after_a_recovery_is_propagated(
+    machine: Machine, hours_later: int, dated: bool, propagated: bool
+) -> None:
+    copy = await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        await env.database.write(lambda tx: recover(tx, env.context, machine.files))
+        env.context.clock.skipped_seconds += hours_later * 3600
+        env.gosuslugi.now = lambda: datetime.now(UTC) + timedelta(hours=hours_later)
+        env.gosuslugi.remove("visit", copy)
+        tombstone = env.gosuslugi.observation("visit", copy)
+        record = env.context.map_observation(
+            tombstone if dated else msgspec.structs.replace(tombstone, stamp=None)
+        )
+        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=WEBHOOK))
+        await env.synchronize()
+        assert visits(env, E) == ([] if propagated else [(ANNA, 9, "booked")])

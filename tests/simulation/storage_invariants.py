@@ -105,7 +105,10 @@ def _unnecessary_holds(log: EffectLog, systems: dict[str, SystemModel], snapshot
         ):
             # A clinic corrected one record before medmost had both, so only an operator can decide.
             continue
-        if state == "quarantined" and _moved_and_reassigned(systems["emias"], held[pair]):
+        if state == "quarantined" and (
+            _moved_and_reassigned(systems["emias"], held[pair])
+            or _reassigned_while_invalid(systems["emias"], held[pair], snapshot["journal_history"][pair])
+        ):
             continue
         if state == "quarantined":
             yield f"conflict: {kind} pair {pair} is quarantined although no wrong record was returned"
@@ -150,6 +153,25 @@ def _moved_and_reassigned(emias: SystemModel, row: tuple[Any, ...]) -> bool:
     return kind == "visit" and any(
         later[0] != versions[0][0] and later[1:] != versions[0][1:] for later in versions
     )
+
+
+def _reassigned_while_invalid(emias: SystemModel, row: tuple[Any, ...], history: list[str]) -> bool:
+    """Return whether a clinic changed the patient of a record whose last stored version was invalid.
+
+    medmost cannot compare the identifying fields of an invalid record, so an operator must review it.
+    """
+    _, kind, _, _, _, _, _, ref, known_version, _ = row
+    patients = {
+        patient_of("emias", effect.collection, effect.after)
+        for effect in emias.effects
+        if (effect.collection, effect.ref) == (COLLECTION[kind], ref)
+        and effect.version >= known_version
+        and effect.after
+    }
+    was_invalid = any(
+        state.startswith("invalid ") and state.endswith(f" e{known_version}") for state in history
+    )
+    return was_invalid and len(patients) > 1
 
 
 def _obsolete_holds(systems: dict[str, SystemModel], snapshot: StateDump) -> Iterator[str]:

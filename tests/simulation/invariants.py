@@ -182,7 +182,11 @@ class _Checker:
         ]
         links = {self.log.has_link(patient) for patient in patients if patient is not None}
         if state == "no_consent":
-            held = any(self._policy_held(patient) for patient in patients if patient is not None)
+            held = any(
+                self._policy_held(patient) or self._new_policy_is_unrecognizable(patient)
+                for patient in patients
+                if patient is not None
+            )
             return (
                 [f"out-of-sync: {name} has not been read although its patient has a link"]
                 if links == {True} and not held
@@ -200,6 +204,21 @@ class _Checker:
             == self.log.current_number(patient)
             for (collection, side, ref), pair in self.pair_of.items()
             if collection == "policies"
+        )
+
+    def _new_policy_is_unrecognizable(self, number: str) -> bool:
+        """Return whether `number` is a new policy whose holder cannot be identified from the linked one.
+
+        That is the case if the linked policy has lost its SNILS and has a different last name.
+        """
+        emias = self.systems["emias"]
+        policies = [emias.doc("policies", ref) for ref in emias.live_refs("policies")]
+        old = [doc for doc in policies if self.log.renamed.get(doc["policyNumber"]) == number]
+        new = [doc for doc in policies if doc["policyNumber"] == number]
+        return any(
+            not previous.get("snils") and previous["lastName"].casefold() != current["lastName"].casefold()
+            for previous in old
+            for current in new
         )
 
     def _check_missing_side(

@@ -15,9 +15,10 @@ from typing import Any
 
 import aiohttp
 import orjson
+from tools.ports import free_port
 
 from benchmarks.measure import Row, Size, Wanted
-from benchmarks.simulator import START_SECONDS, Simulator, free_ports, run_simulator, wait_for_port
+from benchmarks.simulator import START_SECONDS, Simulator, run_simulator, wait_for_port
 from medmost.domain.record import Side
 
 CHANGES_PER_SECOND = 100
@@ -32,7 +33,7 @@ def latency(size: Size, wanted: Wanted) -> Iterator[Row]:
     """Yield `visible`: the seconds from a Gosuslugi edit to the EMIAS write, from their write logs."""
     if not wanted("visible"):
         return
-    (port,) = free_ports(1)
+    port = free_port()
     with (
         tempfile.TemporaryDirectory(prefix="medmost-bench-") as folder,
         run_simulator(

@@ -15,6 +15,7 @@ from typing import Any
 import aiohttp
 import msgspec
 import orjson
+from tools.ports import free_port
 
 from benchmarks.measure import PROGRAMS
 from medmost.config import Config, load_config
@@ -58,7 +59,7 @@ def run_simulator(
     `people` is the number of patients, `flags` are additional arguments for `medmost-stand`, and `programs`
     is the directory that contains it.
     """
-    ports = dict(zip(Side, free_ports(2), strict=True))
+    ports = {side: free_port() for side in Side}
     urls = {side: f"http://127.0.0.1:{port}" for side, port in ports.items()}
     command = [str(programs / "medmost-stand"), "--people", str(people), "--limit", str(10**9)]
     for side, port in ports.items():
@@ -72,15 +73,6 @@ def run_simulator(
     finally:
         process.terminate()
         process.wait()
-
-
-def free_ports(count: int) -> list[int]:
-    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    try:
-        return [int(listener.getsockname()[1]) for listener in listeners]
-    finally:
-        for listener in listeners:
-            listener.close()
 
 
 def wait_for_port(port: int, process: subprocess.Popen[bytes]) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import pwd
-import secrets
 import shutil
 import socket
 import subprocess
@@ -14,6 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
+import ports
 from processes import is_running, launch
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -37,16 +37,8 @@ def execute(command: list[str], description: str, timeout: float = 120.0, **opti
 
 
 def free_port() -> int:
-    """Return a free port below the ephemeral range.
-
-    An outgoing connection could take an ephemeral port before the server starts. So could a test, which
-    chooses its ports from 20,000 upward.
-    """
-    while True:
-        port = secrets.choice(range(10_000, 20_000))
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)):
-                return port
+    """Reserve a port for a service and return its number."""
+    return ports.free_port(ports.SERVICE_PORT_RANGE)
 
 
 def program_path(name: str, service: str, *folders: str) -> str:

@@ -14,11 +14,11 @@ from typing import Any, Final
 
 import orjson
 from aiohttp import web
+from tools.ports import free_port
 
 from benchmarks.city.population import Population
 from benchmarks.city.systems import System
 from benchmarks.measure import PROGRAMS
-from benchmarks.simulator import free_ports
 from medmost.domain.record import Side
 from medmost_stand.auth.credentials import generate_credentials
 from medmost_stand.write_config import Addresses, locked, write_config
@@ -66,7 +66,7 @@ class Installation:
 
     def choose_console_port(self) -> None:
         """Choose the port immediately before the service starts, because a free port does not stay free."""
-        port, metrics_port = free_ports(2)
+        port, metrics_port = free_port(), free_port()
         # Without its own port, a worker that starts first serves its metrics on the console's port.
         self.environ["MEDMOST_METRICS__PORT"] = str(metrics_port)
         self.environ["MEDMOST_CONSOLE__PORT"], self.console = str(port), f"http://127.0.0.1:{port}"
@@ -123,7 +123,7 @@ class Installation:
 async def installed(folder: Path, population: Population, database_url: str) -> AsyncIterator[Installation]:
     """Generate and serve both systems, and configure medmost to synchronize them without a rate limit."""
     systems = {side: System(folder, side, population) for side in Side}
-    credentials, ports = generate_credentials(), free_ports(2)
+    credentials, ports = generate_credentials(), (free_port(), free_port())
     addresses = Addresses(*(f"http://127.0.0.1:{port}" for port in (*ports, 0)))  # see `choose_console_port`
     with locked(folder):
         write_config(folder, credentials, addresses, limit=UNLIMITED)

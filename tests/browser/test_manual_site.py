@@ -11,11 +11,11 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 from playwright.async_api import expect
+from tools.ports import free_port
 
 from browser.watched import MARKS, MonitoredBrowser, chromium
 from support.manual_searches import SEARCHES
 from support.paths import ROOT
-from support.ports import free_port
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 TIMEOUT_MS = 60_000

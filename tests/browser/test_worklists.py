@@ -8,6 +8,7 @@ from dataclasses import dataclass
 import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
+from tools.ports import free_port
 
 from browser.watched import (
     MARKS,
@@ -22,7 +23,6 @@ from medmost.config.settings import NotificationSettings
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 from support.documents.unsigned import CLINICS, three_documents
-from support.ports import free_port
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),

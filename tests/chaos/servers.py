@@ -17,10 +17,10 @@ from urllib.parse import urlsplit
 import aio_pika
 import psycopg
 from aiokafka.admin import AIOKafkaAdminClient
+from tools.ports import free_port
 
 from chaos.proxy import Proxy
 from support.paths import ROOT
-from support.ports import free_port
 
 TOOL = ROOT / "tools" / "services.py"
 RESTART_SECONDS = 180.0

@@ -12,7 +12,7 @@ import msgspec
 import orjson
 import pytest
 import structlog
-from aiohttp.test_utils import unused_port
+from tools.ports import free_port
 
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
@@ -482,7 +482,7 @@ async def test_logs_contain_route_but_no_request_data(side, caplog: pytest.LogCa
 async def test_refused_connection_did_not_arrive() -> None:
     transport = AiohttpTransport(connections=2, connect=3)
     request = HttpRequest(
-        method="PUT", url=f"http://127.0.0.1:{unused_port()}/x", headers={}, body=b"{}", timeout=5
+        method="PUT", url=f"http://127.0.0.1:{free_port()}/x", headers={}, body=b"{}", timeout=5
     )
     with pytest.raises(NoResponse) as caught:
         await transport(request)
@@ -498,7 +498,7 @@ async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.Monk
 
     runner = aiohttp.web.ServerRunner(aiohttp.web.Server(serve))
     await runner.setup()
-    port = unused_port()
+    port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
     transport, clock = AiohttpTransport(connections=1, connect=3), HandClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
@@ -528,7 +528,7 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, expected: str 
 
     runner = aiohttp.web.ServerRunner(aiohttp.web.Server(serve))
     await runner.setup()
-    port = unused_port()
+    port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
     transport, clock = AiohttpTransport(connections=1, connect=3), HandClock()
     gate = CallLimits(Side.EMIAS, clock, per_minute=10, in_flight=1)
@@ -561,7 +561,7 @@ async def test_request_on_dropped_keepalive_connection_is_not_repeated() -> None
     app.router.add_route("*", "/x", serve)
     runner = aiohttp.web.AppRunner(app)
     await runner.setup()
-    port = unused_port()
+    port = free_port()
     await aiohttp.web.TCPSite(runner, "127.0.0.1", port).start()
     transport = AiohttpTransport(connections=1, connect=3)
     requests = [

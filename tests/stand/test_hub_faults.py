@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 from aiohttp import web
 from lxml import etree
+from tools.ports import free_port
 
 from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
 from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
 from stand.running import Client, running_simulator
-from support.ports import free_port
 
 ANNA, BORIS = "7756410834100001", "7756410834100019"
 

@@ -16,8 +16,7 @@ from typing import Any
 
 import psycopg
 import pytest
-
-from support.ports import free_port
+from tools.ports import free_port
 
 PRIMARY, STANDBY = "primary", "standby"
 

@@ -11,9 +11,9 @@ import time
 from pathlib import Path
 
 import pytest
+from tools.ports import free_port
 
 from stand.visiting import Visitor, new_session
-from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 STARTUP_TIMEOUT_SECONDS = 120.0

@@ -10,11 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from tools.ports import free_port
 
 from support.e2e.guides import read_guide, run_shell, shell_blocks
 from support.e2e.processes import until
 from support.paths import ROOT
-from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

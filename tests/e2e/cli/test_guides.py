@@ -15,10 +15,10 @@ from urllib.parse import urlsplit
 
 import psycopg
 import pytest
+from tools.ports import free_port
 
 from support.e2e.guides import read_guide, run_shell, shell_blocks
 from support.e2e.processes import simulator_process
-from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 SYSTEMD = """

@@ -16,9 +16,9 @@ from pathlib import Path
 import aiohttp
 import orjson
 import pytest
+from tools.ports import free_port
 
 from support.e2e.processes import SYSTEMS, Systems, command, until
-from support.ports import free_port
 
 PREVIOUS_BIN = os.environ.get("MEDMOST_FORMER")
 pytestmark = [

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import email
 import email.policy
-import socket
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -13,6 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 from structlog.testing import capture_logs
+from tools.ports import free_port
 
 from medmost.config import ContactSettings, Recipient
 from medmost.config.settings import EnvironmentSettings, NotificationSettings
@@ -624,9 +624,7 @@ async def test_outage_is_delivered_by_smtp() -> None:
 
 
 async def test_notification_is_retained_if_smtp_server_is_down() -> None:
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        port = closed.getsockname()[1]
+    port = free_port()
     url = mailbox(port)
     harness = NotifierHarness(ContactSettings(people=(Recipient(name="Дежурный", urls=(url,)),)))
     notifier = Notifier(harness.contacts, lambda: harness.now, harness.load, harness.save)

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tools.ports import free_port
 
 from medmost.config import write_defaults
 from medmost.domain.errors import MedmostError
@@ -26,7 +27,6 @@ from stand.running import Running as InProcess
 from stand.running import running_simulator
 from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_simulator
 from support.e2e.processes import KINDS, Systems, command, until
-from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 

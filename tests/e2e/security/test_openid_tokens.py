@@ -15,12 +15,12 @@ from aiohttp import web
 from joserfc import jwt
 from joserfc.jwk import KeySet, OctKey, RSAKey
 from structlog.testing import capture_logs
+from tools.ports import free_port
 
 from medmost.auth.oidc import LoginAttempt, Provider
 from medmost.config.settings import OpenIdSettings
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import MedmostError
-from support.ports import free_port
 
 NOW = 1_800_000_000
 PROVIDER_KEY, UNKNOWN_KEY = (RSAKey.generate_key(2048, {"use": "sig", "kid": "one"}) for _ in range(2))

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+from tools.ports import free_port
 
 from support.e2e.comparing import Differences, compare_all
 from support.e2e.processes import (
@@ -26,7 +27,6 @@ from support.e2e.processes import (
     link_all_citizens,
     simulator_process,
 )
-from support.ports import free_port
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 PERSONAL = {"visits": "Номер полиса", "results": "Номер полиса", "vaccinations": "Номер полиса"}

@@ -11,12 +11,12 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
+from tools.ports import free_port
 
 from chaos.proxy import Proxy
 from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
 from support.e2e.hub_workers import StatusReceiver
 from support.e2e.processes import Body, Systems, medmost, simulator_process, until
-from support.ports import free_port
 
 pytestmark = pytest.mark.slow
 WITHIN, SLACK = 2.0, 0.5

@@ -12,13 +12,13 @@ from typing import Any
 
 import aiohttp
 import pytest
+from tools.ports import free_port
 
 from medmost.domain.record import Side
 from medmost.mapping.load import load_mappings
 from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
 from services.brokers import broker, exclusive_server
 from support.e2e.fhir_kills import play
-from support.ports import free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 KILLS, POPULATION, SEED = 10, 30, 5

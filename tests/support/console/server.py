@@ -19,6 +19,7 @@ from typing import Any
 import aiohttp
 import msgspec
 from litestar import Litestar
+from tools.ports import free_port
 
 from medmost.app import App
 from medmost.config.settings import Config, ConsoleSettings, EnvironmentSettings, StateSettings, Systems
@@ -37,7 +38,6 @@ from support.console.shared_routes import share_routes
 from support.console.users import add_accounts, csrf, sign_in
 from support.memory.app import MASTER_KEY, MemoryEnv, memory_env
 from support.memory.systems import MemorySystem
-from support.ports import free_port
 
 share_routes()
 

@@ -23,11 +23,11 @@ from typing import Literal
 
 from aiohttp import web
 from lxml import etree
+from tools.ports import free_port
 
 from services import brokers
 from support.databases import databases
 from support.e2e.processes import Body, Process, Systems, simulator_process, until, wait_until_ready
-from support.ports import free_port
 
 V2 = "http://www.rt-eu.ru/med/er/v2_0"
 CHANNELS = {

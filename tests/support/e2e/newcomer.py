@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import aiohttp
+from tools.ports import free_port
 
 from support.e2e.processes import SYSTEMS, Process, Systems, command, wait_until_ready
-from support.ports import free_port
 
 ORGANIZATION = {"name": "ГБУЗ «Городская поликлиника № 5 ДЗМ»", "ogrn": "1027700132195", "inn": "7707083893"}
 OPERATOR = "ГБУЗ «Городская поликлиника № 5 ДЗМ», Москва, ул. Примерная, д. 1"

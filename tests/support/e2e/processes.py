@@ -29,12 +29,12 @@ from typing import Any, TypeVar
 
 import aiohttp
 import orjson
+from tools.ports import free_port
 
 from medmost.terminal import control_client
 from support.decrypted_state import traces_after_erasure
 from support.e2e import prefork
 from support.leak_check import PersonalData
-from support.ports import free_port
 
 SYSTEMS = ("gosuslugi", "emias")
 COLLECTIONS = (

@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from tools.ports import free_port
 
 from services.brokers import TOOL
 from support.e2e.assert_in_sync import duplicate_writes, sync_differences
 from support.e2e.kills import TrackedChange, lost_changes, make_tracked_changes
 from support.e2e.processes import Process, Systems, command, link_all_citizens, until
-from support.ports import free_port
 
 FAST = {"MEDMOST_POLL__MIN": "2", "MEDMOST_POLL__MAX": "2", "MEDMOST_DELIVER__DEADLINE": "3"}
 CONSOLE_ROLES = "poll,receive,relay,deliver,schedule,audit,notify,console"

@@ -9,8 +9,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from aiosmtpd.controller import Controller
-
-from support.ports import free_port
+from tools.ports import free_port
 
 
 class MailHandler:

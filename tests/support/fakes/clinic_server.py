@@ -15,8 +15,7 @@ from zoneinfo import ZoneInfo
 
 import orjson
 from aiohttp import web
-
-from support.ports import free_port
+from tools.ports import free_port
 
 NAME, PASSWORD = "medmost", "clinic-password"
 

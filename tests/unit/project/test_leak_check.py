@@ -10,11 +10,11 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from tools.ports import free_port
 
 from chaos.proxy import Proxy
 from medmost.queue.contract import SCHEMA_VERSION, _Envelope
 from support.leak_check import PersonalData, Stream
-from support.ports import free_port
 
 ANNA = {
     "policy_number": "7756410834123459",

@@ -10,7 +10,7 @@ from typing import Any
 
 import aiohttp
 import pytest
-from aiohttp.test_utils import unused_port
+from tools.ports import free_port
 
 from medmost.bootstrap import poll_metrics_callback
 from medmost.config import load_config, write_defaults
@@ -136,7 +136,7 @@ def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any
 async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker without its own metrics port uses the console port until the console starts."""
     monkeypatch.setattr("medmost.server.worker_metrics.YIELDS_SECONDS", 0.05)
-    port, stop = unused_port(), asyncio.Event()
+    port, stop = free_port(), asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})
@@ -171,7 +171,7 @@ async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch
 async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A port that is in use neither stops the worker nor disturbs the process that holds it."""
     monkeypatch.setattr("medmost.server.worker_metrics.AGAIN_SECONDS", 0.02)
-    port, stop, other = unused_port(), asyncio.Event(), asyncio.Event()
+    port, stop, other = free_port(), asyncio.Event(), asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": []})

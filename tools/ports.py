@@ -1,4 +1,8 @@
-"""Allocation of free local ports for test servers."""
+"""Allocation of local ports for the servers that tests, benchmarks and tools start.
+
+Both ranges are below the ephemeral range. An ephemeral port that is chosen in advance can be taken by any
+outgoing connection before the server starts, even by the one that checks whether it has started.
+"""
 
 from __future__ import annotations
 
@@ -8,22 +12,23 @@ import socket
 from collections import deque
 
 PORT_RANGE = range(20_000, 32_000)
-"""Ports below the ephemeral range, so that an outgoing connection cannot take one before a server starts."""
+SERVICE_PORT_RANGE = range(10_000, 20_000)
+"""A separate range for services, because they outlive the process that reserves their ports."""
 MAX_RESERVATIONS = 200
 
 _RANDOM = random.SystemRandom()  # a seeded generator would choose the same port in every process
 _RESERVATIONS: deque[socket.socket] = deque()
 """UDP sockets that are bound to the recently allocated port numbers, oldest first.
 
-They do not block a TCP server, but every other test process skips these numbers. A port therefore stays
+They do not block a TCP server, but every other process skips these numbers. A port therefore stays
 reserved while its server has not started yet, or has been stopped to simulate an outage.
 """
 
 
-def free_port() -> int:
+def free_port(candidates: range = PORT_RANGE) -> int:
     """Reserve a port for this process and return its number."""
     while True:
-        port = _RANDOM.choice(PORT_RANGE)
+        port = _RANDOM.choice(candidates)
         if _is_free(port) and _reserve(port):
             return port
 

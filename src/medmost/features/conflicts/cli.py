@@ -85,6 +85,13 @@ def print_conflict(row: dict[str, Any]) -> None:
         by = f", {decider(row['decided_by'], lang())}, {at(row['decided_at'])}" if row["decided_by"] else ""
         out.print(f"{CONFLICT_STATE_LABELS[lang()][row['state']]}{how}{by}")
         return
+    if row["before_rollback"]:
+        print_localized(
+            _(
+                "The copy at Gosuslugi was deleted before medmost's database was restored, possibly by "
+                "medmost itself. Keep the EMIAS record unless the citizen confirms the deletion."
+            )
+        )
     command = f"medmost conflicts resolve {row['id']} --take emias"
     print_localized(_("To resolve: {command} (or gosuslugi)").format(command=command))
     if row["alike"] > 1:

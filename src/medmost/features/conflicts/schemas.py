@@ -145,6 +145,8 @@ class Conflict(ConflictLine, kw_only=True):
 
     Attributes:
         asked_anew: The ID of the conflict that replaced this one, if the record has changed.
+        before_rollback: The conflict is about a deletion that medmost may have made itself before its
+            database was rolled back.
         former: The systems whose value was replaced by the decision and can be restored.
         undo_until: Until this time, nothing is sent and the decision can be undone.
         reason: The reason for the decision. Included only if values were requested.
@@ -152,6 +154,7 @@ class Conflict(ConflictLine, kw_only=True):
     """
 
     asked_anew: int | None
+    before_rollback: bool = False
     former: list[str] = []
     undo_until: float | None = None
     reason: str | UnsetType | None = UNSET

@@ -48,6 +48,7 @@ from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.lost_deletes import may_be_own_delete
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
@@ -149,6 +150,8 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
         line = conflict_line(app, conflict, row, request.values)
         successor = _superseding_conflict(tx, app, conflict)
         result = Conflict(**structs.asdict(line), asked_anew=successor.id if successor else None)
+        if row is not None and conflict.state == "open" and conflict.field == WHOLE_RECORD:
+            result.before_rollback = may_be_own_delete(tx, app.context, row)
         if row is not None and conflict.state in DECIDED:
             open_conflict = conflicts.get_open(tx, app.context.cipher, conflict.pair, conflict.field)
             result.former = [] if open_conflict else restorable_sides(app, row.pair, conflict)

@@ -71,6 +71,12 @@ def of_pairs(tx: Transaction, pairs: Iterable[int]) -> dict[tuple[int, str], Del
     return query_by_pairs(tx, pairs)()
 
 
+def pair_ids(tx: Transaction, side: str, kinds: Sequence[str]) -> list[int]:
+    """Return the IDs of the pairs of these kinds that have a delivery to `side`."""
+    query = "SELECT pair FROM delivery WHERE side = ? AND kind IN (?…)"
+    return [pair for (pair,) in query_in(tx, query, (side,), kinds)]
+
+
 def list_dead(
     tx: Transaction,
     after: int = 0,

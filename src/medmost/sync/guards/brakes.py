@@ -70,16 +70,18 @@ def hold(work: UnitOfWork, verdict: BrakeVerdict, side: Side | None, kind: str) 
         work.journal_fields["brake"] = f"{verdict.code} {system} {kind} {verdict.why}".strip()
 
 
-def check_unknown_origin(work: UnitOfWork, pair_id: int) -> None:
+def check_unknown_origin(work: UnitOfWork, pair_id: int) -> bool:
     """Stop all sending if a remote record was created for a pair that only a lost commit can have contained.
 
     This detects a rollback that left no other evidence, such as a restored snapshot of the whole machine
-    (rule: rollback-stops-sending).
+    (rule: rollback-stops-sending). Return whether it was detected.
     """
-    if rollback.was_skipped(work.tx, pair_id):
-        rollback.renew_identifiers(work.tx, work.now)
-        cursors.rewind_all(work.tx)
-        hold(work, BrakeVerdict(ROLLBACK, "origin:unknown"), None, brakes.ALL)
+    if not rollback.was_skipped(work.tx, pair_id):
+        return False
+    rollback.renew_identifiers(work.tx, work.now)
+    cursors.rewind_all(work.tx)
+    hold(work, BrakeVerdict(ROLLBACK, "origin:unknown"), None, brakes.ALL)
+    return True
 
 
 def trigger_brake(

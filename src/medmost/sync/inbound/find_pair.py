@@ -10,6 +10,7 @@ from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.guards import brakes, patient
 from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
+from medmost.sync.inbound.lost_deletes import review_pending_deletes
 from medmost.sync.pairs import swaps
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import merge_halves, release_key_duplicates, replan
@@ -83,8 +84,8 @@ def _by_origin(work: UnitOfWork, observation: Observation) -> PairRow | None:
         return None
     work.load([origin[0]])
     row = work.rows.get(origin[0])
-    if row is None:
-        brakes.check_unknown_origin(work, origin[0])
+    if row is None and brakes.check_unknown_origin(work, origin[0]):
+        review_pending_deletes(work)
     if row is None or row.pair.kind != observation.kind or row.pair.closed:
         return None
     if work.alias(observation.kind, observation.side, observation.ref)[0] not in (None, row.pair.id):

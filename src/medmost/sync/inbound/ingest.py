@@ -341,12 +341,12 @@ def _store_version(
         record.reading if readable else None,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
-    if observation.gone and old_presence == Presence.HERE:
-        review_possible_own_delete(work, row, observation)
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)
     row.observed_at[observation.side.value] = work.now
+    if observation.gone and old_presence == Presence.HERE:
+        review_possible_own_delete(work, row)
     if row.key_index is None:
         work.index_key(row, record.key_index, live=not row.pair.hold)
     if record.reading is not None and kind.key_released(record.reading.fields):

@@ -9,32 +9,58 @@ from __future__ import annotations
 
 from typing import Final
 
-from medmost.domain.record import Observation, Side
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store import rollback
+from medmost.store.records import deliveries
 from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 UNDATED_REVIEW_SECONDS: Final = 24 * 3600.0
 """How long after a recovery a tombstone without a time is assumed to be older than the recovery."""
 
 
-def review_possible_own_delete(work: UnitOfWork, row: PairRow, tombstone: Observation) -> None:
-    """Turn a deletion at Gosuslugi into a conflict if it happened before the last recovery.
-
-    The conflict ends automatically if the record is also deleted at EMIAS, or if its new copy is read.
-    """
-    kind, pair = work.context.kind(row.pair.kind), row.pair
-    if tombstone.side is not Side.GOSUSLUGI or kind.source is not None or not kind.is_remote(tombstone.side):
-        return
-    if pair.gosuslugi.presence != Presence.GONE or pair.emias.presence != Presence.HERE:
-        return
-    recovered_at = rollback.recovered_at(work.tx)
+def may_be_own_delete(tx: Transaction, context: Context, row: PairRow) -> bool:
+    """Return whether a two-way record was deleted only at Gosuslugi, and before the last recovery."""
+    copy = row.pair.gosuslugi
+    if copy.presence != Presence.GONE or row.pair.emias.presence != Presence.HERE:
+        return False
+    recovered_at = rollback.recovered_at(tx) if _is_two_way(context.kind(row.pair.kind)) else None
     if recovered_at is None:
-        return
-    if tombstone.stamp is None:
-        may_be_own = work.now < recovered_at + UNDATED_REVIEW_SECONDS
-    else:  # a request that was in flight can be applied until its lease expires
-        may_be_own = tombstone.stamp.timestamp() <= recovered_at + work.context.lease
-    if may_be_own:
-        pair.emias.baseline = None  # a deletion is propagated only to a record that is known to be unchanged
+        return False
+    if copy.stamp is None:
+        return row.observed_at.get(Side.GOSUSLUGI.value, 0.0) < recovered_at + UNDATED_REVIEW_SECONDS
+    # A request that was in flight can be applied until its lease expires.
+    return copy.stamp.timestamp() <= recovered_at + context.lease
+
+
+def review_possible_own_delete(work: UnitOfWork, row: PairRow) -> bool:
+    """Make the next merge report a conflict if medmost may have made the deletion. Return whether it may.
+
+    A deletion is propagated only to a record that is known to be unchanged, so this discards the baseline.
+    The conflict ends automatically if the record is also deleted at EMIAS, or if its new copy is read. That
+    copy may be outdated, so it is then merged as on a first comparison.
+    """
+    if not may_be_own_delete(work.tx, work.context, row):
+        return False
+    row.pair.emias.baseline = None
+    return True
+
+
+def review_pending_deletes(work: UnitOfWork) -> None:
+    """Review the deletions that were read before a rollback was detected and have not been sent yet."""
+    kinds = [name for name in work.context.mappings if _is_two_way(work.context.kind(name))]
+    work.load(deliveries.pair_ids(work.tx, Side.EMIAS.value, kinds))
+    for row in list(work.rows.values()):
+        pair = row.pair
+        is_pending = work.delivery(pair.id, Side.EMIAS) is not None and pair.emias.sent is None
+        if is_pending and review_possible_own_delete(work, row):
+            replan(work, row)
+
+
+def _is_two_way(kind: Kind) -> bool:
+    return kind.source is None and kind.is_remote(Side.GOSUSLUGI)

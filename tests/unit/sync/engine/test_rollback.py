@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from medmost.domain.record import BOTH, Side
-from medmost.features.conflicts.schemas import ResolveConflict
-from medmost.features.conflicts.service import resolve_conflict
+from medmost.domain.record import BOTH, Observation, Side
+from medmost.features.conflicts.schemas import ResolveConflict, ShowConflict
+from medmost.features.conflicts.service import resolve_conflict, show_conflict
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.store import erasure
@@ -188,6 +188,11 @@ async def back_up_with_a_visit(machine: Machine) -> str:
     return copy
 
 
+async def ingest(env: MemoryEnv, observations: list[Observation]) -> None:
+    records = [env.context.map_observation(observation) for observation in observations]
+    await env.database.write(lambda tx: ingest_mapped(tx, env.context, records, action=WEBHOOK))
+
+
 async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:
     """Let medmost delete a copy as in a swap, after which the clinic moves the visit back."""
 
@@ -229,9 +234,50 @@ async def test_own_delete_that_a_rollback_lost_needs_a_decision(machine: Machine
             wakeup=env.engine.wakeup,
             engine=SimpleNamespace(running=True),
         )
+        assert (await show_conflict(app, ShowConflict(id=conflict.id))).before_rollback
         await resolve_conflict(app, ResolveConflict(id=conflict.id, take=winner.value))
         await env.synchronize()
         assert visits(env, G) == visits(env, E) == ([(ANNA, 9, "booked")] if winner is E else [])
+
+
+@pytest.mark.parametrize("same_page", [True, False])
+async def test_pending_own_delete_needs_a_decision_once_a_restored_snapshot_is_detected(
+    machine: Machine, same_page: bool
+) -> None:
+    copy = await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        await replace_copy(env, copy, recreated=False)
+        other = env.emias.put("visit", visit(E, BORIS, 12))
+        await ingest(env, [env.emias.observation("visit", other)])
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        (evidence,) = env.gosuslugi.refs("visit")
+    machine.restore_snapshot()
+    async with machine.run() as env:
+        pages = [[copy, evidence]] if same_page else [[copy], [evidence]]
+        for page in pages:
+            assert await stops(env) == []
+            await ingest(env, [env.gosuslugi.observation("visit", ref) for ref in page])
+        assert await stops(env) == [("MM-BRAKE-ROLLBACK", "origin:unknown")]
+        await release_stops(env)
+        await env.synchronize()
+        assert visits(env, E) == [(ANNA, 9, "booked"), (BORIS, 12, "booked")]
+        assert await env.states("visit") == {"conflict": 1, "level": 1}
+
+
+async def test_cancellation_of_a_recreated_copy_is_propagated_after_a_rollback(machine: Machine) -> None:
+    copy = await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        await replace_copy(env, copy, recreated=True)
+        await env.synchronize()
+    machine.restore_file()
+    async with machine.run() as env:
+        await ingest(env, [env.gosuslugi.observation("visit", copy)])
+        assert await env.states("visit") == {"conflict": 1}
+        (new_copy,) = env.gosuslugi.refs("visit")
+        env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled"), new_copy)
+        await release_stops(env)
+        await env.synchronize()
+        assert visits(env, G) == visits(env, E) == [(ANNA, 9, "cancelled")]
 
 
 async def test_copy_that_was_recreated_before_a_rollback_needs_no_decision(machine: Machine) -> None:
@@ -262,9 +308,6 @@ async def test_deletion_after_a_recovery_is_propagated(
         env.gosuslugi.now = lambda: datetime.now(UTC) + timedelta(hours=hours_later)
         env.gosuslugi.remove("visit", copy)
         tombstone = env.gosuslugi.observation("visit", copy)
-        record = env.context.map_observation(
-            tombstone if dated else msgspec.structs.replace(tombstone, stamp=None)
-        )
-        await env.database.write(lambda tx: ingest_mapped(tx, env.context, [record], action=WEBHOOK))
+        await ingest(env, [tombstone if dated else msgspec.structs.replace(tombstone, stamp=None)])
         await env.synchronize()
         assert visits(env, E) == ([] if propagated else [(ANNA, 9, "booked")])

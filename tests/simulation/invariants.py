@@ -209,12 +209,16 @@ class _Checker:
     def _new_policy_is_unrecognizable(self, number: str) -> bool:
         """Return whether `number` is a new policy whose holder cannot be identified from the linked one.
 
-        That is the case if the linked policy has lost its SNILS and has a different last name.
+        That is the case if the linked policy has another last name and an operator removed its SNILS.
         """
         emias = self.systems["emias"]
-        policies = [emias.doc("policies", ref) for ref in emias.live_refs("policies")]
-        old = [doc for doc in policies if self.log.renamed.get(doc["policyNumber"]) == number]
-        new = [doc for doc in policies if doc["policyNumber"] == number]
+        policies = {ref: emias.doc("policies", ref) for ref in emias.live_refs("policies")}
+        old = [
+            doc
+            for ref, doc in policies.items()
+            if self.log.renamed.get(doc["policyNumber"]) == number and self.log.exempt[ref, "snils"]
+        ]
+        new = [doc for doc in policies.values() if doc["policyNumber"] == number]
         return any(
             not previous.get("snils") and previous["lastName"].casefold() != current["lastName"].casefold()
             for previous in old

@@ -597,7 +597,6 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
             "counters": counters.totals(tx),
             "journal": journal.verify(tx, CIPHER),
             "journal_states": {pair: states[-1] for pair, states in states_by_pair.items()},
-            "journal_history": states_by_pair,
             "first_versions": _first_versions(states_by_pair),
             "misbound_bodies": _misbound_bodies(tx),
             "entries": tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0],

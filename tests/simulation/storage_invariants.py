@@ -107,7 +107,7 @@ def _unnecessary_holds(log: EffectLog, systems: dict[str, SystemModel], snapshot
             continue
         if state == "quarantined" and (
             _moved_and_reassigned(systems["emias"], held[pair])
-            or _reassigned_while_invalid(systems["emias"], held[pair], snapshot["journal_history"][pair])
+            or _reassigned_while_invalid(systems["emias"], held[pair])
         ):
             continue
         if state == "quarantined":
@@ -155,23 +155,24 @@ def _moved_and_reassigned(emias: SystemModel, row: tuple[Any, ...]) -> bool:
     )
 
 
-def _reassigned_while_invalid(emias: SystemModel, row: tuple[Any, ...], history: list[str]) -> bool:
-    """Return whether a clinic changed the patient of a record whose last stored version was invalid.
+def _reassigned_while_invalid(emias: SystemModel, row: tuple[Any, ...]) -> bool:
+    """Return whether a version after the stored one has both a different patient and an invalid code.
 
     medmost cannot compare the identifying fields of an invalid record, so an operator must review it.
     """
     _, kind, _, _, _, _, _, ref, known_version, _ = row
-    patients = {
-        patient_of("emias", effect.collection, effect.after)
+    collection = COLLECTION[kind]
+    docs = [
+        effect.after
         for effect in emias.effects
-        if (effect.collection, effect.ref) == (COLLECTION[kind], ref)
+        if (effect.collection, effect.ref) == (collection, ref)
         and effect.version >= known_version
         and effect.after
-    }
-    was_invalid = any(
-        state.startswith("invalid ") and state.endswith(f" e{known_version}") for state in history
+    ]
+    patients = [patient_of("emias", collection, doc) for doc in docs]
+    return any(
+        patient != patients[0] and "?" in doc.values() for patient, doc in zip(patients, docs, strict=True)
     )
-    return was_invalid and len(patients) > 1
 
 
 def _obsolete_holds(systems: dict[str, SystemModel], snapshot: StateDump) -> Iterator[str]:

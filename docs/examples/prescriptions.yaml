@@ -1,5 +1,5 @@
-# Рецепты: коллекция, которой стенд не знает из кода. FHIR R4: MedicationRequest; договора нет, это наша модель.
-# Prescriptions: a collection that no code of the stand knows. FHIR R4: MedicationRequest; our model.
+# Рецепты: дополнительная коллекция для стенда. Это пример по образцу FHIR R4 MedicationRequest, а не спецификация.
+# Prescriptions: a custom collection for the simulator. It is an example based on FHIR R4 MedicationRequest, not a specification.
 collection: prescriptions
 kind: prescription
 title: Рецепты

@@ -32,11 +32,11 @@ import org.springframework.context.annotation.Primary;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 
-/** Serves FHIR R4 by HAPI's JPA server, over H2 in memory, on the loopback address only. Takes the port. */
+/** A HAPI FHIR R4 server with an in-memory H2 database. It listens on the loopback port given as its argument. */
 public class ServeHapi {
   private static final int CONNECTIONS = 20;
 
-  /** What HAPI's own configurations leave to the program that takes them in. */
+  /** The beans that HAPI's configurations expect the application to provide. */
   @Configuration
   @Import({
     JpaR4Config.class,

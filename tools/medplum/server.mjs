@@ -1,8 +1,8 @@
-// Serves FHIR R4 by Medplum's router over its repository in memory, on the loopback address only. Takes the port.
-// The router leaves status codes, ETag and Location to the program around it.
+// A FHIR R4 server based on Medplum's router and in-memory repository. It listens on the loopback port given as its argument.
+// The router does not set the status code, ETag or Location, so this script does.
 import { createServer } from 'node:http';
 
-globalThis.WebSocket ??= class {}; // @medplum/core names it when loaded; Node.js has it from 22 on
+globalThis.WebSocket ??= class {}; // @medplum/core refers to it on import, but Node.js before 22 does not have it
 const { indexSearchParameterBundle, indexStructureDefinitionBundle } = await import('@medplum/core');
 const { readJson, SEARCH_PARAMETER_BUNDLE_FILES } = await import('@medplum/definitions');
 const { FhirRouter, MemoryRepository } = await import('@medplum/fhir-router');
@@ -32,7 +32,7 @@ function statusOf(outcome) {
   return STATUSES[outcome.id] ?? (outcome.issue?.[0]?.code === 'informational' ? 200 : 400);
 }
 
-async function answer(request) {
+async function handle(request) {
   const url = request.url.replace(/^\/fhir/, '') || '/';
   try {
     const body = await readBody(request);
@@ -47,7 +47,7 @@ async function answer(request) {
 }
 
 createServer(async (request, response) => {
-  const [status, resource] = await answer(request);
+  const [status, resource] = await handle(request);
   const headers = { 'Content-Type': 'application/fhir+json' };
   if (resource.meta?.versionId) {
     headers.ETag = `W/"${resource.meta.versionId}"`;

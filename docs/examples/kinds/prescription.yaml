@@ -1,5 +1,5 @@
-# Рецепт: вид, которого medmost не знает из кода. Положите файл в kinds/ папки настроек; стенду нужна prescriptions.yaml.
-# A prescription: a kind that no code of medmost knows. Put the file into kinds/; the stand needs prescriptions.yaml.
+# Рецепт: пример собственного типа данных. Скопируйте файл в kinds/ каталога настроек. Стенду нужен prescriptions.yaml.
+# A prescription: an example of a custom data type. Copy this file to kinds/. The simulator needs prescriptions.yaml.
 kind: prescription
 collection: prescriptions
 title: {ru: Рецепт, en: Prescription}

@@ -1,4 +1,4 @@
-# How EMIAS speaks. Codes that begin with SIM_ are the stand's: EMIAS' own belong beside them.
+# The EMIAS API. Error codes that start with SIM_ are the simulator's. Add the real EMIAS codes to the same lists.
 system: emias
 title: {ru: ЕМИАС, en: EMIAS}
 login: {by: client credentials, at: /oauth/token}
@@ -20,7 +20,7 @@ list:
   clock: serverTime
 
 read: {missing: [404]}
-document: {at: "{records}/{id}/document"} # our model: nothing is known of the real one
+document: {at: "{records}/{id}/document"} # assumed, because the real endpoint is unknown
 create:
   headers: {Idempotency-Key: "{key}"}
   later: [202]
@@ -41,7 +41,7 @@ find:
   key: {method: POST, at: "{records}:search", body: key}
 
 errors:
-  code: [error.code, error] # the first that is shown
+  code: [error.code, error] # the first path that is present is used
   reason: error.description
   field: error.field
   means:
@@ -51,5 +51,5 @@ errors:
     duplicate: [SIM_DUPLICATE]
     this_record: [SIM_ACCESS_DENIED]
     page_expired: [SIM_BAD_PAGE_TOKEN]
-    busy: [409] # with a code of its own it is what that code says
+    busy: [409] # a known error code takes precedence over the status
 webhooks: {subscribe: /api/v1/subscriptions}

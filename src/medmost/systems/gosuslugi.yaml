@@ -1,4 +1,4 @@
-# How Gosuslugi speaks: its exchange and the API of orders.
+# The Gosuslugi exchange API and order API.
 system: gosuslugi
 title: {ru: Госуслуги, en: Gosuslugi}
 login: {by: esia, at: "/esia-rs/api/public/v1/orgs/ext-app/{api_key}/tkn"}

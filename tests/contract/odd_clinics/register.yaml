@@ -1,4 +1,4 @@
-# JSON-RPC: one address, the method's name in the body, errors with status 200.
+# JSON-RPC: there is one endpoint, the method name is in the body, and errors have status 200.
 system: register
 title: {ru: Регистр, en: Register}
 login:

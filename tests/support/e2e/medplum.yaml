@@ -1,4 +1,4 @@
-# Medplum, whose versions are random ids: the change time orders them, the id conditions a write.
+# Medplum. Its version IDs are random, so versions are ordered by time and the ID is used only for conditional writes.
 system: fhir-r4
 title: {ru: Medplum, en: Medplum}
 login: {by: none}

@@ -1,4 +1,4 @@
-# Medical organizations and their subdivisions (a subdivision names its organization). EMIAS rules.
+# A medical organization, or a subdivision that refers to its parent organization. EMIAS is authoritative.
 kind: organization
 collection: organizations
 title: {ru: Организация, en: Organization}
@@ -118,7 +118,7 @@ fields:
     emias: {at: longitude, as: number}
     example: "37.5459"
 
-  - name: active # EMIAS shows the date of closing; nothing of ours ever invents one
+  - name: active # EMIAS stores a closing date, which cannot be derived from this flag
     title: {ru: Действует, en: Active}
     fhir: Organization.active
     data: none

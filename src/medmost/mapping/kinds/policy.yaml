@@ -1,4 +1,4 @@
-# The OMS policy with its owner. Both systems keep it; each corrects what it knows first.
+# An OMS policy and its holder. Both systems can change it, and each field has its own owner.
 kind: policy
 collection: policies
 title: {ru: Полис, en: Policy}
@@ -7,7 +7,7 @@ key: [policy_number]
 clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
-  - name: policy_number # ЕНП; old Moscow numbers 7700… fail its check digit, which is a warning only
+  - name: policy_number # the ENP; old Moscow numbers (7700…) fail its check digit, so a mismatch is only a warning
     title: {ru: Номер полиса, en: Policy number}
     fhir: Coverage.identifier
     data: identity
@@ -17,13 +17,13 @@ fields:
     emias: {at: policyNumber, or: [omsNumber, unitedNumber], as: policy number}
     example: "7756410834123459"
     examples:
-      - value: "7700123456150385" # an old Moscow number: no ENP, and right
+      - value: "7700123456150385" # an old Moscow number, which is valid although it is not an ENP
         gosuslugi: "7700123456150385"
         emias: "7700123456150385"
         reads: {gosuslugi: [7700 1234 5615 0385], emias: [7700-1234-5615-0385]}
       - {value: "012345678", gosuslugi: "012345678", emias: "012345678"} # a temporary certificate
 
-  - name: policy_type # НСИ 1.2.643.5.1.13.13.99.2.245
+  - name: policy_type # NSI dictionary 1.2.643.5.1.13.13.99.2.245
     title: {ru: Вид полиса, en: Policy type}
     fhir: Coverage.type
     data: administrative
@@ -220,7 +220,7 @@ sample:
     Действует до: 31.12.2030
     Поликлиника прикрепления: 1.2.643.5.1.13.13.12.2.77.10425
     Статус: Действует
-    Примечание портала: проверено # a field of its own, kept
+    Примечание портала: проверено # an unmapped field, which is preserved
   emias:
     policyNumber: "7756410834123459"
     policyType: "3"

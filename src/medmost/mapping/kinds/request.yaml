@@ -1,5 +1,5 @@
-# An order of the portal (заявление) with its history. Gosuslugi rules what was submitted, EMIAS what became of it.
-# At Gosuslugi the order API is an applicant's: nothing but a new row of the history can be written there.
+# A portal order (заявление) and its history. Gosuslugi is authoritative for the submitted data, and EMIAS for the status.
+# The Gosuslugi order API is designed for applicants, so medmost can only append rows to the history there.
 kind: request
 collection: requests
 title: {ru: Заявление, en: Request}
@@ -40,7 +40,7 @@ fields:
     emias: {at: serviceName, as: text}
     example: Прикрепление к поликлинике
 
-  - name: policy_number # our model: the order's attributes name the patient
+  - name: policy_number # assumption: an attribute of the order identifies the patient
     title: {ru: Номер полиса, en: Policy number}
     fhir: Task.for
     data: identity
@@ -64,7 +64,7 @@ fields:
     emias: {at: submittedAt, as: instant ISO}
     example: "2026-11-20T14:23:02+03:00"
 
-  - name: comment # the applicant's own words; those of a status stand in its row
+  - name: comment # written by the applicant; the comment on a status is in its history row
     title: {ru: Комментарий заявителя, en: Applicant's comment}
     fhir: Task.note
     data: health
@@ -105,7 +105,7 @@ fields:
         emias: {at: mimeType, as: text}
         example: application/pdf
 
-  - name: history # EMIAS repeats the last row by time at the head of the record
+  - name: history # EMIAS repeats the latest row at the top level of the record
     title: {ru: История, en: History}
     fhir: Task.status
     data: administrative
@@ -113,7 +113,7 @@ fields:
     owner: emias
     style: grow
     row_key: [status_id, at]
-    ends: [3, 4, 5, 22, 24] # statuses of the portal after which an order changes no more
+    ends: [3, 4, 5, 22, 24] # the portal's final statuses
     gosuslugi: {at: order.statuses}
     emias:
       at: history

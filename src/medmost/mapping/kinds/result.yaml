@@ -1,4 +1,4 @@
-# An analysis or a diagnostic study with what was measured. EMIAS rules.
+# A laboratory test or a diagnostic study, with its observations. EMIAS is authoritative.
 kind: result
 collection: results
 title: {ru: Результат исследования, en: Result}
@@ -57,7 +57,7 @@ fields:
     emias: {at: title, as: text}
     example: Общий (клинический) анализ крови
 
-  - name: code # НСИ 1.2.643.5.1.13.13.11.1070
+  - name: code # NSI dictionary 1.2.643.5.1.13.13.11.1070
     title: {ru: Код услуги, en: Service code}
     fhir: DiagnosticReport.code
     data: health
@@ -139,7 +139,7 @@ fields:
     emias: {at: observations}
     row_key: [code, name]
     rows:
-      - name: code # ФСЛИ, НСИ 1.2.643.5.1.13.13.11.1080
+      - name: code # the federal list of laboratory tests (ФСЛИ), NSI dictionary 1.2.643.5.1.13.13.11.1080
         title: {ru: Код, en: Code}
         fhir: Observation.code
         data: health
@@ -202,7 +202,7 @@ fields:
         gosuslugi: {at: Отклонение}
         emias: {at: interpretation}
         codes:
-          # analysers and HL7 have signs of their own; LL and HH are critical
+          # Analyzers and HL7 use their own flags. LL and HH mark critical values.
           normal: {gosuslugi: Нет, emias: {writes: N, reads: [норма, "="]}}
           low: {gosuslugi: Ниже, emias: {writes: L, reads: [LL, "↓", "↓↓", "<", "-", ниже нормы]}}
           high: {gosuslugi: Выше, emias: {writes: H, reads: [HH, "↑", "↑↑", ">", "+", выше нормы]}}
@@ -213,7 +213,7 @@ fields:
           - {value: high, gosuslugi: Выше, emias: H, reads: {emias: [HH, "↑"]}}
           - {value: abnormal, gosuslugi: Есть, emias: A, reads: {emias: ["*"]}}
 
-  # What a signed document says besides; Gosuslugi's exchange has no place for it.
+  # Additional data for signed documents. The Gosuslugi exchange API has no fields for it.
   - name: doctor_snils
     title: {ru: СНИЛС врача, en: Doctor's SNILS}
     fhir: DiagnosticReport.resultsInterpreter

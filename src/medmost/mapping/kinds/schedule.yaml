@@ -1,4 +1,4 @@
-# A doctor's schedule: who receives, where and until when. EMIAS rules.
+# A doctor's schedule, with its location and end date. EMIAS is authoritative.
 kind: schedule
 collection: schedules
 title: {ru: Расписание, en: Schedule}
@@ -55,7 +55,7 @@ fields:
     emias: {at: doctor.secondName, as: name}
     example: Дмитриевич
 
-  - name: speciality_code # EMIAS' own list, not НСИ
+  - name: speciality_code # an EMIAS code, not an NSI code
     title: {ru: Код специальности, en: Speciality code}
     fhir: PractitionerRole.specialty
     data: none

@@ -1,4 +1,4 @@
-# One time in a schedule. Many and short-lived; forgotten when past. EMIAS rules.
+# A time slot in a schedule. Slots are numerous and are purged after they expire. EMIAS is authoritative.
 kind: slot
 collection: slots
 title: {ru: Талон, en: Slot}

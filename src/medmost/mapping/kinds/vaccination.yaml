@@ -1,4 +1,4 @@
-# A vaccination that was given. EMIAS rules; it has no id of its own there.
+# An administered vaccination. EMIAS is authoritative, but has no natural identifier for it.
 kind: vaccination
 collection: vaccinations
 title: {ru: Прививка, en: Vaccination}
@@ -52,7 +52,7 @@ fields:
     words: true
     example: 1
     examples:
-      - {value: V1, gosuslugi: V1, emias: V1} # a first dose of a course, RV1 a first booster
+      - {value: V1, gosuslugi: V1, emias: V1} # V1 is the first dose of a course, and RV1 is the first booster
 
   - name: vaccine
     title: {ru: Вакцина, en: Vaccine}
@@ -87,7 +87,7 @@ fields:
     emias: {at: reactionKind, as: text}
     example: Без реакции
 
-  # What a signed document says besides; Gosuslugi's exchange has no place for it.
+  # Additional data for signed documents. The Gosuslugi exchange API has no fields for it.
   - name: doctor_snils
     title: {ru: СНИЛС врача, en: Doctor's SNILS}
     fhir: Immunization.performer

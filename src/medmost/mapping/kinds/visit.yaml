@@ -1,4 +1,4 @@
-# A visit to a doctor. Booked and cancelled at both systems; what happens at the clinic is EMIAS'.
+# A visit to a doctor. Both systems can book and cancel it. EMIAS owns the data that the clinic records.
 kind: visit
 collection: visits
 title: {ru: Запись на приём, en: Visit}
@@ -10,10 +10,10 @@ clinical: true
 parents: {policy_number: policy, organization_oid: organization, schedule_id: schedule}
 releases_key: {status: [cancelled, rejected]}
 final: {status: [fulfilled, noshow, cancelled, rejected]}
-moved_from: movedFrom # EMIAS moves a visit by making a new record; the old one stays cancelled
+moved_from: movedFrom # EMIAS reschedules a visit by canceling it and creating a new record
 moved_to: movedTo
 on_refused:
-  slot_taken: {at: emias, status: rejected, cancel_reason: null} # null: the reason in the refusal's own words
+  slot_taken: {at: emias, status: rejected, cancel_reason: null} # null is replaced with the rejection's message
 clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:
@@ -72,7 +72,7 @@ fields:
     emias: {at: endTime, as: time ISO}
     example: "2026-11-23T10:12:00+03:00"
 
-  - name: schedule_id # absent where a visit was booked outside the grid
+  - name: schedule_id # absent if the visit was booked outside a schedule
     title: {ru: Расписание, en: Schedule}
     fhir: Appointment.slot
     data: health

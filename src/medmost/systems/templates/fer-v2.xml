@@ -29,7 +29,7 @@
 {% if one.days %}
 <Available_Dates>{% for day in one.days %}<Available_Date>{{ day }}T00:00:00+03:00</Available_Date>{% endfor %}</Available_Dates>
 {% else %}
-{# The second name has a Cyrillic С, which a client of a live service reads. #}
+{# The second name contains a Cyrillic С, because a client of a live service expects it. #}
 <No_Schedule_Reason><No_Schedule_Reason_Code>NO_FREE_SLOTS</No_Schedule_Reason_Code><No_Schedule_Reason_Сode>NO_FREE_SLOTS</No_Schedule_Reason_Сode></No_Schedule_Reason>
 {% endif %}
 </Resource>

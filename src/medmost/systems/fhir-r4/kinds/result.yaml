@@ -1,4 +1,4 @@
-# A result as a DiagnosticReport with its Observations inside.
+# A result as a DiagnosticReport with contained Observations.
 extends: result
 constants:
   - {side: emias, at: resourceType, value: DiagnosticReport, reason: {ru: ресурс FHIR, en: FHIR resource}}

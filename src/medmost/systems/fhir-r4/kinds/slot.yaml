@@ -1,4 +1,4 @@
-# An hour of a doctor as a FHIR Slot.
+# A time slot in a doctor's schedule as a FHIR Slot.
 extends: slot
 constants:
   - {side: emias, at: resourceType, value: Slot, reason: {ru: ресурс FHIR, en: FHIR resource}}

@@ -1,4 +1,4 @@
-# A visit as a FHIR Appointment; each participant is known by its type.
+# A visit as a FHIR Appointment. Participants are identified by their type.
 extends: visit
 constants:
   - {side: emias, at: resourceType, value: Appointment, reason: {ru: ресурс FHIR, en: FHIR resource}}

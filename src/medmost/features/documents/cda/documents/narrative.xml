@@ -1,4 +1,4 @@
-{# The readable part of a document. It shows only what the record says. #}
+{# The narrative part of a document. It contains only data from the record. #}
 {% macro reference_range(test) -%}
   {%- if test.low and test.high -%}{{ test.low }}–{{ test.high }}
   {%- elif test.low -%}от {{ test.low }}

@@ -31,7 +31,7 @@
       <entryRelationship typeCode="COMP">{% call header.fact("10000") %}<value xsi:type="ST">{{ record.reaction }}</value>{% endcall %}</entryRelationship>
       {% endif %}
       <entryRelationship typeCode="COMP">{% call header.fact("9025") %}<value xsi:type="ST" nullFlavor="NAV"/>{% endcall %}</entryRelationship>
-      {# Only the letter of a dose says whether it is a booster: V1 is not, RV1 is, and a bare number does not say. #}
+      {# Only the prefix of a dose identifies a booster: RV1 is one and V1 is not. A bare number is ambiguous. #}
       {% set booster = {"R": "true", "V": "false"}.get((record.dose | string)[:1]) %}
       <entryRelationship typeCode="COMP">{% call header.fact("9026") %}<value xsi:type="BL" {% if booster %}value="{{ booster }}"{% else %}nullFlavor="NI"{% endif %}/>{% endcall %}</entryRelationship>
       {% if record.series %}

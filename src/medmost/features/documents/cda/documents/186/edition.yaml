@@ -6,4 +6,4 @@ ready: {status: final} # a preliminary result is not signed
 type: "7"
 template_id: 1.2.643.5.1.13.13.14.7.9.5
 at: issued_at
-cancelled: true # the template says so of a study that was called off
+cancelled: true # the template can report that a study was canceled

@@ -29,7 +29,7 @@ from medmost_stand.emias.portal.sessions import PortalSessions
 from medmost_stand.emias.registry import Registry
 from medmost_stand.emias.registry_actions import RegistryActions
 from medmost_stand.emias.routes import auth_routes, exchange_routes, subscription_routes
-from medmost_stand.emias.staff_auth import LOGIN, PAGES, StaffAuth
+from medmost_stand.emias.staff_auth import LOGIN, TEMPLATES, StaffAuth
 from medmost_stand.emias.staff_routes import integration_routes, login_routes, registry_routes
 from medmost_stand.emias.wire import error_response
 from medmost_stand.server.admin import Admin
@@ -71,7 +71,7 @@ def build_emias(
     subscription_api = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "items")
     integration_api = IntegrationApi(points, core.subscriptions, core.storage, core.clock)
     secret = f"emias:{credentials.token_secret}".encode()
-    screens = PageRenderer(PAGES, ScreenSessions("staff", LOGIN, secret, core.clock))
+    screens = PageRenderer(TEMPLATES, ScreenSessions("staff", LOGIN, secret, core.clock))
     staff_auth = StaffAuth(screens)
     routes = [
         *auth_routes(auth),

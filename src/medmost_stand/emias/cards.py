@@ -100,5 +100,7 @@ def upcoming_slots(system: System, schedule_id: str, *, free: bool = False) -> l
     ):
         body = record.fields()
         status = SLOTS.get(str(body["status"]), str(body["status"]))
-        by_day[format_day(start)].append(body | {"id": record.id, "time": f"{start:%H:%M}", "words": status})
+        by_day[format_day(start)].append(
+            body | {"id": record.id, "time": f"{start:%H:%M}", "status_label": status}
+        )
     return list(by_day.items())

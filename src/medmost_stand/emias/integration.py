@@ -65,7 +65,7 @@ class IntegrationPage:
             await self._storage.committed()
         except RequestRejected as rejection:
             return self._render(call, 422, problem=rejection.text, values=fields)
-        return self._render(call, made=credentials | {"client_id": client_id})
+        return self._render(call, credentials=credentials | {"client_id": client_id})
 
     async def secret(self, call: Call) -> web.Response:
         """Generate a client secret and invalidate the previous one."""
@@ -75,7 +75,7 @@ class IntegrationPage:
             await self._storage.committed()
         except RequestRejected as rejection:
             return self._render(call, 422, problem=rejection.text)
-        return self._render(call, made={"client_id": call.id, "client_secret": plain})
+        return self._render(call, credentials={"client_id": call.id, "client_secret": plain})
 
     async def key(self, call: Call) -> web.Response:
         """Add an API key. The existing keys remain valid."""
@@ -85,13 +85,13 @@ class IntegrationPage:
             await self._storage.committed()
         except RequestRejected as rejection:
             return self._render(call, 422, problem=rejection.text)
-        return self._render(call, made={"client_id": call.id, "api_key": plain})
+        return self._render(call, credentials={"client_id": call.id, "api_key": plain})
 
     async def drop_key(self, call: Call, fields: Form) -> web.Response:
         """Revoke an API key."""
         self._points.drop_key(call.client, call.id, fields.get("key", ""))
         await self._storage.committed()
-        return self._screens.done(call, "/integration", "Ключ отозван")
+        return self._screens.redirect_with_message(call, "/integration", "Ключ отозван")
 
     async def hook(self, call: Call, fields: Form) -> web.Response:
         """Subscribe a URL to change notifications."""
@@ -99,16 +99,16 @@ class IntegrationPage:
         body = {name: fields.get(name, "") for name in HOOK_FIELDS} | {"collections": list(COLLECTIONS)}
         self._subscriptions.put(point.client_id, body, self._clock.seconds())
         await self._storage.committed()
-        return self._screens.done(call, "/integration", "Уведомления подключены")
+        return self._screens.redirect_with_message(call, "/integration", "Уведомления подключены")
 
     async def drop_hook(self, call: Call, fields: Form) -> web.Response:
         """Delete a webhook subscription."""
         point = self._points.own(call.client, call.id)
         self._subscriptions.remove(point.client_id, fields.get("hook", ""))
         await self._storage.committed()
-        return self._screens.done(call, "/integration", "Уведомления отключены")
+        return self._screens.redirect_with_message(call, "/integration", "Уведомления отключены")
 
     def _render(self, call: Call, status: int = 200, **values: object) -> web.Response:
-        values = {"made": None, "values": {}, "problem": None} | values
-        person, points = self._staff_auth.person(call), self._api.describe_points(call.client)
-        return self._screens.render(call, "integration.html", status, person=person, points=points, **values)
+        values = {"credentials": None, "values": {}, "problem": None} | values
+        user, points = self._staff_auth.current_user(call), self._api.describe_points(call.client)
+        return self._screens.render(call, "integration.html", status, user=user, points=points, **values)

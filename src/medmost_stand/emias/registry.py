@@ -32,7 +32,7 @@ class Registry:
 
     async def home(self, call: Call) -> web.Response:
         """Render the search form."""
-        return self._render(call, "search.html", found=None, wanted="")
+        return self._render(call, "search.html", patients=None, query="")
 
     async def search(self, call: Call) -> web.Response:
         """Find patients by policy number or by last name prefix."""
@@ -53,7 +53,7 @@ class Registry:
             for policy_id, body in patients
         ]
         return self._render(
-            call, "search.html", found=rows, wanted=query, more=len(records) > _MAX_SEARCH_RESULTS
+            call, "search.html", patients=rows, query=query, truncated=len(records) > _MAX_SEARCH_RESULTS
         )
 
     async def policy(self, call: Call) -> web.Response:
@@ -69,16 +69,16 @@ class Registry:
             results=cards.patient_records(self._system, "results", number, "issuedAt"),
             vaccinations=cards.patient_records(self._system, "vaccinations", number, "dateVaccination"),
             clinics=cards.clinic_names(self._system),
-            onward={
-                status: sorted(next_statuses - {"REJECTED", "CANCELLED"})
-                for status, next_statuses in VISIT.transitions.items()
+            next_statuses={
+                status: sorted(targets - {"REJECTED", "CANCELLED"})
+                for status, targets in VISIT.transitions.items()
             },
             reasons=CANCEL_REASONS,
         )
 
     async def schedules(self, call: Call) -> web.Response:
         """Render the list of all doctors' schedules."""
-        return self._render(call, "schedules.html", rows=self._doctors(), patient=None)
+        return self._render(call, "schedules.html", doctors=self._doctors(), patient=None)
 
     async def schedule(self, call: Call) -> web.Response:
         """Render a schedule and its upcoming slots."""
@@ -90,7 +90,7 @@ class Registry:
     async def booking(self, call: Call) -> web.Response:
         """Render the doctors with free slots, to book a visit for a patient."""
         policy = self.record("policies", call.id)
-        return self._render(call, "schedules.html", rows=self._doctors(free=True), patient=policy)
+        return self._render(call, "schedules.html", doctors=self._doctors(free=True), patient=policy)
 
     async def times(self, call: Call) -> web.Response:
         """Render a doctor's free slots, to book a visit for a patient."""
@@ -157,7 +157,7 @@ class Registry:
             "days": days,
             "action": action,
         }
-        return self._render(call, "times.html", schedule=schedule, **values)
+        return self._render(call, "slots.html", schedule=schedule, **values)
 
     def _doctors(self, *, free: bool = False) -> list[dict[str, Any]]:
         names = cards.clinic_names(self._system)
@@ -174,15 +174,19 @@ class Registry:
                     | {
                         "name": cards.doctor_name(body),
                         "clinic": names.get(body["lpuOid"], ""),
-                        "free": free_count,
+                        "free_slots": free_count,
                     }
                 )
         return sorted(doctors, key=lambda doctor: (doctor["clinic"], doctor["name"]))
 
     def _render(self, call: Call, page: str, status: int = 200, **values: Any) -> web.Response:
-        helpers = {"statuses": cards.STATUSES, "result_statuses": cards.RESULTS, "when": cards.format_time}
+        helpers = {
+            "statuses": cards.STATUSES,
+            "result_statuses": cards.RESULTS,
+            "format_time": cards.format_time,
+        }
         return self._screens.render(
-            call, page, status, person=self._staff_auth.person(call), **helpers, **values
+            call, page, status, user=self._staff_auth.current_user(call), **helpers, **values
         )
 
 

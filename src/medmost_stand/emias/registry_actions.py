@@ -214,7 +214,7 @@ class RegistryActions:
         self._user_writer.do(method, collection, record_id, body, None)
         self._reserved_patients.add(body.get("policyNumber"))
         await self._system.storage.committed()
-        return self._screens.done(call, url, message)
+        return self._screens.redirect_with_message(call, url, message)
 
 
 def patient_url(policy_id: str) -> str:

@@ -13,7 +13,7 @@ from medmost_stand.server.call import Call
 from medmost_stand.server.screens import Form, PageRenderer, read_form, see_other
 from medmost_stand.server.sessions import own_path
 
-PAGES = Path(__file__).with_name("templates")
+TEMPLATES = Path(__file__).with_name("templates")
 LOGIN, REGISTRY, INTEGRATION = "/staff/login", "/registry", "/integration"
 HOMES = {"clerk": REGISTRY, "integrator": INTEGRATION}
 
@@ -31,7 +31,7 @@ class StaffAuth:
         """
         account = find_staff_account(self._screens.sessions.login(request) or "")
         if account is None or not request.path.startswith((HOMES[account.role], "/staff")):
-            raise self._screens.sessions.sent_to_login(request)
+            raise self._screens.sessions.login_redirect(request)
         return account.login
 
     async def login_page(self, call: Call) -> web.Response:
@@ -58,16 +58,16 @@ class StaffAuth:
         """End the session."""
         return self._screens.sessions.end(see_other(LOGIN))
 
-    def person(self, call: Call) -> SimulatorAccount:
+    def current_user(self, call: Call) -> SimulatorAccount:
         """Return the current user's account. The session must already have been validated."""
         account = find_staff_account(call.client)
         if account is None:
-            raise self._screens.sessions.sent_to_login(call.request)
+            raise self._screens.sessions.login_redirect(call.request)
         return account
 
     def _render_login(
         self, call: Call, next_path: str, status: int = 200, problem: str | None = None
     ) -> web.Response:
         return self._screens.render(
-            call, "login.html", status, accounts=STAFF, wanted=next_path, problem=problem
+            call, "login.html", status, accounts=STAFF, next_path=next_path, problem=problem
         )

@@ -33,7 +33,7 @@ from medmost_stand.gosuslugi.orders.build import build_orders
 from medmost_stand.gosuslugi.orders.routes import order_routes
 from medmost_stand.gosuslugi.orders.rules import Orders
 from medmost_stand.gosuslugi.partners import InformationSystem, Partners
-from medmost_stand.gosuslugi.portal.account import PAGES, Cabinet
+from medmost_stand.gosuslugi.portal.account import TEMPLATES, Cabinet
 from medmost_stand.gosuslugi.portal.login import CALLBACK, LOGIN, PortalAuth
 from medmost_stand.gosuslugi.portal.routes import cabinet_routes
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
@@ -97,7 +97,7 @@ def build_gosuslugi(
     sessions = Sessions(
         "citizen", LOGIN, secret, core.clock, lambda: f"{state.population.people}/{state.population.seed}"
     )
-    screens, authority = PageRenderer(PAGES, sessions), CertificateAuthority(core.storage)
+    screens, authority = PageRenderer(TEMPLATES, sessions), CertificateAuthority(core.storage)
     portal_auth = PortalAuth(state, screens, PortalLogin(esia.parts, esia.token, core.tokens, CALLBACK))
     subscriptions = SubscriptionCalls(core.subscriptions, core.storage, core.clock, "content")
     register = DocumentRegister(core.storage, core.clock, core.faults, document_rules)

@@ -57,7 +57,7 @@ class DeveloperPage:
 
     async def _organization(self, call: Call, fields: Form) -> dict[str, Any]:
         self._partners.put_organization(call.client, dict(fields))
-        return {"told": "Организация зарегистрирована"}
+        return {"message": "Организация зарегистрирована"}
 
     async def _issue(self, call: Call, fields: Form) -> dict[str, Any]:
         ogrn = self._partners.require_organization(call.client).ogrn
@@ -68,20 +68,20 @@ class DeveloperPage:
         body = {"name": fields.get("title") or mnemonic}
         body |= {name: fields[name] for name in ("redirect_uris", "scopes") if fields.get(name)}
         self._partners.put_system(call.client, mnemonic, body)
-        return {"told": f"Система {mnemonic} зарегистрирована"}
+        return {"message": f"Система {mnemonic} зарегистрирована"}
 
     async def _certificate(self, call: Call, fields: Form) -> dict[str, Any]:
         ogrn = self._partners.require_organization(call.client).ogrn
         pem = validate_certificate(fields.get("certificate", ""), ogrn)
         self._partners.put_certificate(call.client, _mnemonic(call), pem)
-        return {"told": "Сертификат сохранён"}
+        return {"message": "Сертификат сохранён"}
 
     async def _key(self, call: Call, _: Form) -> dict[str, Any]:
         return {"api_key": self._partners.new_key(call.client, _mnemonic(call))[1]}
 
     async def _drop_key(self, call: Call, fields: Form) -> dict[str, Any]:
         self._partners.drop_key(call.client, _mnemonic(call), fields.get("key", ""))
-        return {"told": "Ключ отозван"}
+        return {"message": "Ключ отозван"}
 
     def _form_route(self, path: str, action: FormAction, summary: str) -> Route:
         async def handle(call: Call) -> web.Response:
@@ -93,7 +93,7 @@ class DeveloperPage:
                 await self._state.system.storage.committed()
             except RequestRejected as rejection:
                 return self._render(call, 422, problem=rejection.text, values=fields)
-            return self._render(call, made=result)
+            return self._render(call, result=result)
 
         return self._screens.form_route(path, handle, summary)
 
@@ -105,11 +105,11 @@ class DeveloperPage:
         return citizen
 
     def _render(self, call: Call, status: int = 200, **values: Any) -> web.Response:
-        defaults = {"told": None, "certificate": None, "api_key": None}
-        values = {"values": {}, "problem": None} | values | {"made": defaults | values.get("made", {})}
-        citizen, registered = self._representative(call), registration_of(self._partners, call.client)
+        defaults = {"message": None, "certificate": None, "api_key": None}
+        values = {"values": {}, "problem": None} | values | {"result": defaults | values.get("result", {})}
+        citizen, registration = self._representative(call), registration_of(self._partners, call.client)
         return self._screens.render(
-            call, "developer.html", status, citizen=citizen, registered=registered, **values
+            call, "developer.html", status, citizen=citizen, registration=registration, **values
         )
 
 

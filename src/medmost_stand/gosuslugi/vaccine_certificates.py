@@ -95,7 +95,7 @@ class VaccineCertificates:
             Route(
                 "GET",
                 page,
-                self._screens.reading(self.page),
+                self._screens.with_error_page(self.page),
                 summary,
                 "open",
                 parameters=check,
@@ -169,7 +169,7 @@ class VaccineCertificates:
         """Render the page that opens when the QR code is scanned."""
         certificate = self._find("unrz", call)
         return self._screens.render(
-            call, "certificate.html", certificate=certificate, good=self._status_code(certificate) == "1"
+            call, "certificate.html", certificate=certificate, is_valid=self._status_code(certificate) == "1"
         )
 
     def _status_code(self, certificate: Certificate) -> str:

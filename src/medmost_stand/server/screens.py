@@ -19,7 +19,7 @@ from medmost_stand.server.api import Handler, Route
 from medmost_stand.server.call import Call
 from medmost_stand.server.sessions import Sessions
 
-_SHARED = Path(__file__).parents[1] / "templates"
+_SHARED_TEMPLATES = Path(__file__).parents[1] / "templates"
 _HEADERS = {
     "Cache-Control": "no-store",
     "X-Content-Type-Options": "nosniff",
@@ -28,8 +28,8 @@ _HEADERS = {
     "base-uri 'none'; frame-ancestors 'none'",
 }
 PAGE = {200: "Страница"}
-REDIRECT = {303: "Сделано, дальше на страницу"}
-MISSING = {400: "Страница с тем, что не так", 403: "Не ваша страница", 404: "Такой записи нет"}
+REDIRECT = {303: "Действие выполнено, перенаправление на страницу"}
+MISSING = {400: "Страница с описанием ошибки", 403: "Доступ запрещён", 404: "Такой записи нет"}
 HTML, FORM = "text/html", "application/x-www-form-urlencoded"
 FIELDS = {"type": "object", "additionalProperties": {"type": "string"}}
 Form = dict[str, str]
@@ -40,7 +40,7 @@ class PageRenderer:
 
     def __init__(self, template_directory: Path, sessions: Sessions) -> None:
         self.sessions = sessions
-        loader = ChoiceLoader([FileSystemLoader(template_directory), FileSystemLoader(_SHARED)])
+        loader = ChoiceLoader([FileSystemLoader(template_directory), FileSystemLoader(_SHARED_TEMPLATES)])
         self._templates = Environment(
             loader=loader,
             autoescape=select_autoescape(),
@@ -52,12 +52,12 @@ class PageRenderer:
     def render(self, call: Call, page: str, status: int = 200, **values: object) -> web.Response:
         """Render a page. If `values` contains `problem`, it is displayed as an error above the content."""
         flash = self.sessions.pop_flash(call.request)
-        values = {"problem": None, "citizen": None, "person": None} | values
+        values = {"problem": None, "citizen": None, "user": None} | values
         if flash is not None and values["problem"] is None and flash[1]:
             values["problem"] = flash[0]
         text = self._templates.get_template(page).render(
-            mark=self.sessions.csrf_token(call.request),
-            said=flash[0] if flash is not None and not flash[1] else None,
+            csrf_token=self.sessions.csrf_token(call.request),
+            message=flash[0] if flash is not None and not flash[1] else None,
             path=call.request.path,
             **values,
         )
@@ -73,10 +73,16 @@ class PageRenderer:
         self.sessions.check_form(call.request, fields.pop("mark", ""))
         return fields
 
-    def page_route(self, path: str, read: Handler, summary: str) -> Route:
+    def page_route(self, path: str, handler: Handler, summary: str) -> Route:
         """Return a route for a page that requires a session."""
         return Route(
-            "GET", path, self.reading(read), summary, "session", answers=PAGE | MISSING, response_type=HTML
+            "GET",
+            path,
+            self.with_error_page(handler),
+            summary,
+            "session",
+            answers=PAGE | MISSING,
+            response_type=HTML,
         )
 
     def form_route(self, path: str, handler: Handler, summary: str) -> Route:
@@ -85,9 +91,9 @@ class PageRenderer:
             REDIRECT
             | PAGE
             | MISSING
-            | {409: "Форма ещё раз: уже занято", 422: "Форма ещё раз, с тем, что не так"}
+            | {409: "Форма с сообщением о конфликте", 422: "Форма с сообщением об ошибке"}
         )
-        wrapped = self.reading(handler)
+        wrapped = self.with_error_page(handler)
         return Route("POST", path, wrapped, summary, "session", "", (), FIELDS, responses, FORM, HTML)
 
     def action_route(
@@ -126,24 +132,24 @@ class PageRenderer:
             try:
                 url = back(call)
             except RequestRejected:  # the originating page no longer exists either
-                return self.render(call, "refused.html", problem.status or 400, problem=problem.text)
+                return self.render(call, "error.html", problem.status or 400, problem=problem.text)
             self.sessions.flash(call.request, problem.text, is_error=True)
             return see_other(url)
 
         return handle
 
-    def reading(self, read: Handler) -> Handler:
+    def with_error_page(self, handler: Handler) -> Handler:
         """Wrap a page handler so that an error is rendered as HTML instead of JSON."""
 
         async def handle(call: Call) -> web.StreamResponse:
             try:
-                return await read(call)
+                return await handler(call)
             except RequestRejected as rejection:
-                return self.render(call, "refused.html", rejection.status or 400, problem=rejection.text)
+                return self.render(call, "error.html", rejection.status or 400, problem=rejection.text)
 
         return handle
 
-    def done(self, call: Call, url: str, text: str) -> web.Response:
+    def redirect_with_message(self, call: Call, url: str, text: str) -> web.Response:
         """Redirect to a page and display a confirmation message there."""
         self.sessions.flash(call.request, text)
         return see_other(url)
@@ -186,4 +192,4 @@ def style_route() -> Route:
 
 @cache
 def _style() -> str:
-    return (_SHARED / "screens.css").read_text(encoding="utf-8")
+    return (_SHARED_TEMPLATES / "screens.css").read_text(encoding="utf-8")

@@ -64,7 +64,7 @@ class Sessions:
             return None
         return base64.urlsafe_b64decode(encoded_login + "=" * (-len(encoded_login) % 4)).decode()
 
-    def sent_to_login(self, request: web.Request) -> web.HTTPException:
+    def login_redirect(self, request: web.Request) -> web.HTTPException:
         """Return a redirect to the login page. After a GET request, logging in leads back to that page."""
         query = f"?next={quote(request.path)}" if request.method == "GET" else ""
         return web.HTTPSeeOther(self._login_path + query)

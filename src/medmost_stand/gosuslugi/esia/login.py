@@ -133,7 +133,7 @@ class LoginHandlers:
             }
             for grant in self._parts.grants.consents_of(session.oid)
         ]
-        return self._parts.pages.render("consents.html", consents=consents, mark=_csrf_token(call))
+        return self._parts.pages.render("consents.html", consents=consents, csrf_token=_csrf_token(call))
 
     async def withdraw(self, call: Call) -> web.Response:
         """Withdraw a consent, which also revokes the client's refresh tokens for this user."""
@@ -167,14 +167,20 @@ class LoginHandlers:
         auth_request = self._pending_request(call, request_id)
         citizens = self._parts.state.population.citizens
         today = self._parts.state.clock.now().date()
-        people = [citizen for citizen in citizens if is_verified(citizen, today)][: _MAX_LISTED_USERS - 1]
-        people += [citizen for citizen in citizens if not citizen["trusted"]][
-            : _MAX_LISTED_USERS - len(people)
+        accounts = [citizen for citizen in citizens if is_verified(citizen, today)][: _MAX_LISTED_USERS - 1]
+        accounts += [citizen for citizen in citizens if not citizen["trusted"]][
+            : _MAX_LISTED_USERS - len(accounts)
         ]
         system = "" if auth_request is None else self._client_name(auth_request.client)
         status = 401 if failed else 200
         return self._parts.pages.render(
-            "login.html", status, request=request_id, system=system, failed=failed, login=login, people=people
+            "login.html",
+            status,
+            request=request_id,
+            system=system,
+            failed=failed,
+            login=login,
+            accounts=accounts,
         )
 
     def _authenticate(self, selected_login: str, login: str, password: str) -> dict[str, Any] | None:

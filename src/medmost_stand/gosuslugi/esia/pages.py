@@ -13,14 +13,14 @@ from jinja2 import Environment, FileSystemLoader, select_autoescape
 
 from medmost_stand.gosuslugi.esia.errors import EsiaError
 
-_HTML = Path(__file__).with_name("html")
+_TEMPLATES = Path(__file__).with_name("templates")
 
 
 class EsiaPages:
     """A template renderer with no business logic."""
 
     def __init__(self) -> None:
-        self._templates = Environment(loader=FileSystemLoader(_HTML), autoescape=select_autoescape())
+        self._templates = Environment(loader=FileSystemLoader(_TEMPLATES), autoescape=select_autoescape())
 
     def render(self, page: str, status: int = 200, **values: object) -> web.Response:
         """Render a page with headers that forbid caching and framing."""
@@ -37,16 +37,14 @@ class EsiaPages:
     def render_error(self, rejection: EsiaError) -> web.Response:
         """Render an error that must not be sent to an unregistered redirect URI."""
         detail = rejection.detail
-        return self.render(
-            "refused.html", 400, code=rejection.code, text=rejection.info.russian, detail=detail
-        )
+        return self.render("error.html", 400, code=rejection.code, text=rejection.info.russian, detail=detail)
 
     def render_message(self, title: str, text: str, status: int = 200) -> web.Response:
         """Render a page with a short message."""
-        return self.render("said.html", status, title=title, text=text)
+        return self.render("message.html", status, title=title, text=text)
 
 
 @cache
 def style() -> str:
     """Return the stylesheet of the ESIA pages."""
-    return (_HTML / "style.css").read_text(encoding="utf-8")
+    return (_TEMPLATES / "style.css").read_text(encoding="utf-8")

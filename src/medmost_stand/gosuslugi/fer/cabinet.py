@@ -141,7 +141,9 @@ class HubCabinet(Cabinet):
         }
         self._state.system.put_external("visits", text_of(response, "Book_Id_Mis"), visit, Actor(PERSON))
         await self._state.system.storage.committed()
-        return self._screens.done(call, f"{HOME}/health", f"Вы записаны: {starts}, {visit['Врач']}")
+        return self._screens.redirect_with_message(
+            call, f"{HOME}/health", f"Вы записаны: {starts}, {visit['Врач']}"
+        )
 
     async def cancel(self, call: Call, fields: Form) -> web.Response:
         """Cancel an upcoming visit through the hub."""
@@ -153,7 +155,7 @@ class HubCabinet(Cabinet):
         canceled = visit | {"Статус записи": "Отменена", "Причина отмены": reason}
         self._state.system.put_unchecked("visits", call.id, canceled, Actor(PERSON))
         await self._state.system.storage.committed()
-        return self._screens.done(
+        return self._screens.redirect_with_message(
             call, f"{HOME}/health", f"Запись отменена: {visit.get('Начало приёма', '')}"
         )
 

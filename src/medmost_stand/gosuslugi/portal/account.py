@@ -25,7 +25,7 @@ from medmost_stand.server.screens import Form, PageRenderer, see_other
 from medmost_stand.world.actions.base import CANCEL_REASONS
 from medmost_stand.world.orders import SERVICES
 
-PAGES = Path(__file__).parents[1] / "pages"
+TEMPLATES = Path(__file__).parents[1] / "templates"
 HOME = "/cabinet"
 
 
@@ -131,7 +131,7 @@ class Cabinet:
             f"Вы записаны: {visit['Начало приёма']}, {visit['Врач']}, "
             f"{self._booking.clinic(visit['OID организации'])}"
         )
-        return self._screens.done(call, f"{HOME}/health", text)
+        return self._screens.redirect_with_message(call, f"{HOME}/health", text)
 
     async def cancel(self, call: Call, fields: Form) -> web.Response:
         """Cancel one of the citizen's upcoming visits."""
@@ -140,7 +140,7 @@ class Cabinet:
         await self._write(
             "PUT", "visits", call.id, visit | {"Статус записи": "Отменена", "Причина отмены": reason}
         )
-        return self._screens.done(
+        return self._screens.redirect_with_message(
             call, f"{HOME}/health", f"Запись отменена: {visit.get('Начало приёма', '')}"
         )
 
@@ -150,7 +150,7 @@ class Cabinet:
         changed = {"Телефон": fields.get("phone", ""), "Электронная почта": fields.get("email", "")}
         updated = {name: value for name, value in (policy | changed).items() if value != ""}
         await self._write("PUT", "policies", call.id, updated)
-        return self._screens.done(call, HOME, "Контакты сохранены")
+        return self._screens.redirect_with_message(call, HOME, "Контакты сохранены")
 
     async def submit(self, call: Call, fields: Form) -> web.Response:
         """Create an order for the citizen's policy."""
@@ -162,7 +162,9 @@ class Cabinet:
         if fields.get("comment"):
             order["comment"] = fields["comment"][:500]
         await self._write("POST", "requests", None, order)
-        return self._screens.done(call, f"{HOME}/orders", f"Заявление подано: {services[code]}")
+        return self._screens.redirect_with_message(
+            call, f"{HOME}/orders", f"Заявление подано: {services[code]}"
+        )
 
     async def withdraw(self, call: Call, _: Form) -> web.Response:
         """Withdraw one of the citizen's orders if its status allows that."""
@@ -170,7 +172,7 @@ class Cabinet:
         if call.id not in {str(order["id"]) for order in own_orders}:
             raise RequestRejected(RejectionReason.NOT_FOUND, "Такого заявления у вас нет")
         await self._write("PUT", "requests", call.id, {"cancel": True})
-        return self._screens.done(call, f"{HOME}/orders", "Заявление отозвано")
+        return self._screens.redirect_with_message(call, f"{HOME}/orders", "Заявление отозвано")
 
     async def home(self, _: Call) -> web.Response:
         """Redirect from the portal's root URL to the account."""
@@ -182,7 +184,7 @@ class Cabinet:
         await self._state.system.storage.committed()
 
     def _citizen_record(self, call: Call, collection: str) -> Body:
-        """Return the record in the URL. Raise Refusal (NOT_FOUND) unless it belongs to the citizen."""
+        """Return the record in the URL, or raise `RequestRejected` (NOT_FOUND) if it is not the citizen's."""
         record = self._state.system.collections[collection].records.get(call.id)
         body = {} if record is None or record.deleted else record.fields()
         if body.get("Номер полиса") != self._current_citizen(call)["policy_number"]:

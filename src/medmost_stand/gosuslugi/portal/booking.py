@@ -20,8 +20,8 @@ class Choice:
 
     value: str
     name: str
-    more: str
-    own: bool = False
+    details: str
+    is_attached: bool = False
 
 
 class BookingQueries:
@@ -39,7 +39,7 @@ class BookingQueries:
             Choice(oid, self.clinic(oid), f"врачей: {count}", oid == attached)
             for oid, count in schedule_counts.items()
         ]
-        return sorted(choices, key=lambda choice: (not choice.own, choice.name))
+        return sorted(choices, key=lambda choice: (not choice.is_attached, choice.name))
 
     def clinic(self, oid: str) -> str:
         """Return the name of a clinic, or its OID if the portal has no record of it."""

@@ -94,7 +94,9 @@ def orders_of(system: System, policy_number: str) -> list[Body]:
     for order in matching:
         order.setdefault("currentStatusHistory", {})
         rows = sorted(order.get("statuses", []), key=lambda row: str(row.get("date")))
-        order["rows"] = [{"comment": ""} | row | {"shown": _format_date(row.get("date"))} for row in rows]
+        order["rows"] = [
+            {"comment": ""} | row | {"formatted_date": _format_date(row.get("date"))} for row in rows
+        ]
         order["submitted"] = _format_date(order.get("orderDate"))
     return sorted(matching, key=lambda order: str(order.get("orderDate")), reverse=True)
 

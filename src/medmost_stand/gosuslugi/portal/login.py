@@ -33,7 +33,7 @@ class PortalAuth:
         """Return the login of the session's user, or raise a redirect to the login page."""
         login = self._screens.sessions.login(request)
         if login is None or self._state.population.by_login(login) is None:
-            raise self._screens.sessions.sent_to_login(request)
+            raise self._screens.sessions.login_redirect(request)
         return login
 
     async def login(self, call: Call) -> web.Response:
@@ -70,7 +70,7 @@ class PortalAuth:
 
     async def logged_out(self, call: Call) -> web.Response:
         """Render the page that follows a logout."""
-        return self._screens.render(call, "outside.html", title="Вы вышли")
+        return self._screens.render(call, "signed_out.html", title="Вы вышли")
 
     def _render_failure(self, call: Call, problem: str) -> web.Response:
-        return self._screens.render(call, "outside.html", title="Вход не выполнен", problem=problem)
+        return self._screens.render(call, "signed_out.html", title="Вход не выполнен", problem=problem)

@@ -25,7 +25,7 @@ for package in ("medmost", "medmost_stand"):
     folder = pathlib.Path(importlib.util.find_spec(package).origin).parent
     for path in sorted(folder.rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
-        # those within functions, too: heavy modules are imported when their command runs
+        # Include imports inside functions, because commands import slow modules only when they run.
         for node in ast.walk(tree):
             wanted = isinstance(node, ast.Import | ast.ImportFrom)
             if wanted and getattr(node, "module", None) != "__future__":

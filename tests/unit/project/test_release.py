@@ -84,9 +84,7 @@ def test_release_is_reproducible(tmp_path: Path) -> None:
         assert hashlib.sha256(package.read_bytes()).hexdigest() == sums[package.name]
     components = json.loads((tree / "dist/medmost-7.8.9.cdx.json").read_text())
     assert components["metadata"]["component"]["name"] == "medmost"
-    assert {"aiohttp", "litestar", "medmost"} <= {
-        component["name"] for component in components["components"]
-    } | {"medmost"}
+    assert {"aiohttp", "litestar"} <= {component["name"] for component in components["components"]}
     licences = (tree / "dist/medmost-7.8.9-licences.md").read_text()
     assert "| litestar |" in licences
     assert licences.count("not stated") <= 3

@@ -1,126 +1,146 @@
-// What pages do by themselves: the counts in the menu, the keyboard, filters that send themselves.
+// Behavior shared by all console pages: menu counts, banners, filter forms and keyboard shortcuts.
 "use strict";
 (() => {
-  const COUNTS_EVERY = 15000;
-  let over = false; // the session
+  const COUNTS_INTERVAL_MS = 15000;
+  let sessionExpired = false;
 
-  // An outage, a stop or a pause is seen on every page, and in a tab behind others.
-  const title = document.title, icon = document.querySelector("link[rel=icon]"), usual = icon.href;
-  function show({ tone, word, banners }) {
-    const area = document.getElementById("banners"), fresh = document.createElement("template");
-    fresh.innerHTML = banners;
+  // Display outages, safety stops and pauses as banners. The title and the icon show them in a background tab too.
+  const pageTitle = document.title;
+  const icon = document.querySelector("link[rel=icon]");
+  const defaultIconUrl = icon.href;
+  function showSyncStatus({ tone, word: titlePrefix, banners }) {
+    const container = document.getElementById("banners");
+    const updated = document.createElement("template");
+    updated.innerHTML = banners;
     // Replacing unchanged banners would make a screen reader announce them again.
-    if (fresh.content.textContent.trim() !== area.textContent.trim()) area.replaceChildren(fresh.content);
-    document.title = word ? `${word} · ${title}` : title;
-    icon.href = tone ? `/static/icon-${tone}.svg` : usual;
+    if (updated.content.textContent.trim() !== container.textContent.trim()) container.replaceChildren(updated.content);
+    document.title = titlePrefix ? `${titlePrefix} · ${pageTitle}` : pageTitle;
+    icon.href = tone ? `/static/icon-${tone}.svg` : defaultIconUrl;
   }
 
-  async function count() {
-    if (document.hidden || over) return;
+  async function refreshCounts() {
+    if (document.hidden || sessionExpired) return;
     try {
-      const answer = await fetch("/counts", { headers: { accept: "application/json" } });
-      over = answer.status === 401; // asked again once somebody has signed in
-      if (!answer.ok) return;
-      const counts = await answer.json();
-      for (const place of document.querySelectorAll("[data-count]")) {
-        const found = counts[place.dataset.count];
-        place.textContent = found ? String(found) : "";
+      const response = await fetch("/counts", { headers: { accept: "application/json" } });
+      sessionExpired = response.status === 401; // polling resumes after the user signs in again
+      if (!response.ok) return;
+      const counts = await response.json();
+      for (const badge of document.querySelectorAll("[data-count]")) {
+        const count = counts[badge.dataset.count];
+        badge.textContent = count ? String(count) : "";
       }
-      show(counts.exchange);
+      showSyncStatus(counts.exchange);
     } catch {
-      // the console is away: the overview says so, a menu need not
+      // The server is unreachable. The menu keeps its previous counts, and live.js displays the warning.
     }
   }
   if (document.getElementById("menu")) {
-    count();
-    setInterval(count, COUNTS_EVERY);
-    document.addEventListener("counts-changed", count);
-    document.addEventListener("visibilitychange", count);
-    document.addEventListener("session-back", () => { over = false; count(); });
+    refreshCounts();
+    setInterval(refreshCounts, COUNTS_INTERVAL_MS);
+    document.addEventListener("counts-changed", refreshCounts);
+    document.addEventListener("visibilitychange", refreshCounts);
+    document.addEventListener("session-restored", () => { sessionExpired = false; refreshCounts(); });
   }
 
+  // Submit a filter form when one of its values changes, and handle the "Select all" checkbox.
   document.addEventListener("change", (event) => {
     const form = event.target.closest("form.filters[data-live]");
     if (form) form.requestSubmit();
-    const all = event.target.closest("[data-all]");
-    if (all) for (const one of all.closest("form, table").querySelectorAll("input[name=id]")) one.checked = all.checked;
+    const selectAll = event.target.closest("[data-all]");
+    if (!selectAll) return;
+    for (const checkbox of selectAll.closest("form, table").querySelectorAll("input[name=id]")) {
+      checkbox.checked = selectAll.checked;
+    }
   });
 
-  // An address names what was chosen, so that it is short enough to be sent.
+  // Omit empty filters from the URL, so that it is short enough to share.
   document.addEventListener("formdata", (event) => {
     if (!event.target.matches("form.filters[method=get]")) return;
     for (const [name, value] of [...event.formData]) if (!value) event.formData.delete(name);
   });
 
-  // Who types a value of his own means that answer.
+  // Typing a custom value for a conflict selects the option "Enter another value".
   document.addEventListener("input", (event) => {
-    const own = event.target.matches("form.decide [name=value]") && event.target.form.querySelector("[name=answer][value=set]");
-    if (own) own.checked = true;
+    if (!event.target.matches("form.decide [name=value]")) return;
+    const customValueOption = event.target.form.querySelector("[name=answer][value=set]");
+    if (customValueOption) customValueOption.checked = true;
   });
 
-  // Keyboard: rows by j and k, a place by g and a letter, an answer by its number.
-  const PLACES = { o: "/", c: "/conflicts", w: "/waiting", d: "/dead", s: "/stages", j: "/journal" };
-  let going = false;
-
-  const ROW = "tbody tr, article.entry";
-
-  function links() {
-    return [...document.querySelectorAll("main tbody th a, main article.entry h2 a")];
+  // Remove a temporary element, such as an undo button, when it expires.
+  for (const element of document.querySelectorAll("[data-lasts]")) {
+    setTimeout(() => element.remove(), element.dataset.lasts * 1000);
   }
-
-  function row(step) {
-    const all = links();
-    const at = all.findIndex((link) => link.closest(ROW) === document.activeElement?.closest?.(ROW));
-    all[Math.min(Math.max(at + step, 0), all.length - 1)]?.focus();
-  }
-
-  // The answer with this number in the row that has the focus, or in the first; the focus goes on to the next row.
-  function answer(number) {
-    const buttons = (place) => [...(place?.querySelectorAll("button[name=answer], button[name=verdict]") ?? [])];
-    const here = document.activeElement?.closest?.(ROW) ?? links().map((link) => link.closest(ROW)).find((one) => buttons(one).length);
-    const button = buttons(here)[number - 1];
-    if (!button) return false;
-    const all = links(), at = all.findIndex((link) => link.closest(ROW) === here);
-    button.click();
-    (all[at + 1] ?? all[at]).focus();
-    return true;
-  }
-
-  // The sign that an English keyboard has at this key: people type in Russian, or with Caps Lock on.
-  function keyOf({ key = "", code = "" }) {
-    if (/^[^\x00-\x7f]$/.test(key) && code.startsWith("Key")) return code[3].toLowerCase();
-    if (code === "Slash" && ".,".includes(key)) return key === "." ? "/" : "?";
-    return key.length === 1 ? key.toLowerCase() : key;
-  }
-  // What is offered for some seconds goes when they are over.
-  for (const offer of document.querySelectorAll("[data-lasts]")) setTimeout(() => offer.remove(), offer.dataset.lasts * 1000);
 
   document.addEventListener("click", (event) => {
     if (event.target.closest?.("[data-print]")) print();
   });
 
+  // Keyboard shortcuts: j and k move between rows, g followed by a letter opens a page, and a digit chooses an option.
+  const PAGE_SHORTCUTS = { o: "/", c: "/conflicts", w: "/waiting", d: "/dead", s: "/stages", j: "/journal" };
+  const ROW_SELECTOR = "tbody tr, article.entry";
+  let awaitingPageKey = false; // true after g is pressed
+
+  function rowLinks() {
+    return [...document.querySelectorAll("main tbody th a, main article.entry h2 a")];
+  }
+
+  function focusedRow() {
+    return document.activeElement?.closest?.(ROW_SELECTOR);
+  }
+
+  function moveFocus(step) {
+    const links = rowLinks();
+    const index = links.findIndex((link) => link.closest(ROW_SELECTOR) === focusedRow());
+    links[Math.min(Math.max(index + step, 0), links.length - 1)]?.focus();
+  }
+
+  function decisionButtons(row) {
+    return [...(row?.querySelectorAll("button[name=answer], button[name=verdict]") ?? [])];
+  }
+
+  // Click a decision button by its 1-based number, and move the focus to the next row. Use the focused row, or the
+  // first row with such buttons if no row has the focus. Return false if the button does not exist.
+  function clickDecision(number) {
+    const links = rowLinks();
+    const rows = links.map((link) => link.closest(ROW_SELECTOR));
+    const row = focusedRow() ?? rows.find((candidate) => decisionButtons(candidate).length);
+    const button = decisionButtons(row)[number - 1];
+    if (!button) return false;
+    const index = rows.indexOf(row);
+    button.click();
+    (links[index + 1] ?? links[index]).focus();
+    return true;
+  }
+
+  // Return the key's character in the English layout, so that shortcuts work with a Russian layout or Caps Lock.
+  function normalizeKey({ key = "", code = "" }) {
+    if (/^[^\x00-\x7f]$/.test(key) && code.startsWith("Key")) return code[3].toLowerCase();
+    if (code === "Slash" && ".,".includes(key)) return key === "." ? "/" : "?";
+    return key.length === 1 ? key.toLowerCase() : key;
+  }
+
   document.addEventListener("keydown", (event) => {
-    const typing = event.target.closest?.("input:not([type=radio], [type=checkbox]), textarea, select, dialog[open]");
+    const isTyping = event.target.closest?.("input:not([type=radio], [type=checkbox]), textarea, select, dialog[open]");
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
       (event.target.closest("form") || document.querySelector("form.decide"))?.requestSubmit();
       return;
     }
-    if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
-    const key = keyOf(event);
-    if (going) {
-      going = false;
-      const place = PLACES[key];
-      if (place && document.querySelector(`.menu a[href="${place}"]`)) location.assign(place);
+    if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
+    const key = normalizeKey(event);
+    if (awaitingPageKey) {
+      awaitingPageKey = false;
+      const path = PAGE_SHORTCUTS[key];
+      if (path && document.querySelector(`.menu a[href="${path}"]`)) location.assign(path);
       return;
     }
-    const choice = document.querySelectorAll("form.decide input[type=radio]")[Number(key) - 1];
-    if (key === "g") going = true;
-    else if (key === "j") row(1);
-    else if (key === "k") row(-1);
+    const radio = document.querySelectorAll("form.decide input[type=radio]")[Number(key) - 1];
+    if (key === "g") awaitingPageKey = true;
+    else if (key === "j") moveFocus(1);
+    else if (key === "k") moveFocus(-1);
     else if (key === "?") document.getElementById("keys")?.showModal();
     else if (key === "/" && document.getElementById("find")) document.getElementById("find").focus();
-    else if (choice) { choice.checked = true; choice.focus(); }
-    else if (!answer(Number(key))) return;
+    else if (radio) { radio.checked = true; radio.focus(); }
+    else if (!clickDecision(Number(key))) return;
     event.preventDefault();
   });
 })();

@@ -1,82 +1,105 @@
-// Pages that follow the exchange by themselves: the overview, the lists that people work through, an open record.
-// Only the tab in front listens: browsers allow six connections to one console, and somebody may open ten records.
+// Live updates through server-sent events, for the overview, the work lists and the record page.
+//
+// The overview's stream contains HTML fragments. The other streams contain a fingerprint of the page's data, and the
+// page is fetched again when the fingerprint changes. Only a visible tab stays connected, because browsers allow six
+// connections to one host and a user may open more tabs than that.
 "use strict";
 (() => {
-  const LIMIT = 6500; // milliseconds without a word: three looks in a row were missed
-  const place = document.querySelector("[data-follows]");
-  const notice = document.getElementById("stale");
-  const AGAIN = 3000; // until a stream that was refused is asked for again
-  let source, mark = place.dataset.mark, heard = Date.now();
+  const STALE_AFTER_MS = 6500; // the server sends an event every two seconds, so three events were missed
+  const RECONNECT_DELAY_MS = 3000;
+  const main = document.querySelector("[data-follows]");
+  const staleWarning = document.getElementById("stale");
+  let source;
+  let fingerprint = main.dataset.mark;
+  let lastEventAt = Date.now();
 
-  function listen() {
-    if (document.hidden || source || document.querySelector("dialog.signs-in")) return;
-    source = new EventSource(place.dataset.follows);
-    source.addEventListener("error", (event) => { if (event.target.readyState === EventSource.CLOSED) refused(); });
+  function isSignInDialogOpen() {
+    return Boolean(document.querySelector("dialog.signs-in"));
+  }
+
+  function currentHealth() {
+    return document.querySelector("[data-health]")?.dataset.health;
+  }
+
+  function connect() {
+    if (document.hidden || source || isSignInDialogOpen()) return;
+    source = new EventSource(main.dataset.follows);
+    source.addEventListener("error", (event) => {
+      if (event.target.readyState === EventSource.CLOSED) handleRejection();
+    });
     source.addEventListener("mark", (event) => {
-      heard = Date.now();
-      if (event.data !== mark) { mark = event.data; refresh(); }
+      lastEventAt = Date.now();
+      if (event.data !== fingerprint) { fingerprint = event.data; refresh(); }
     });
     for (const part of document.querySelectorAll("[data-part]")) {
       source.addEventListener(part.dataset.part, (event) => {
-        const health = () => document.querySelector("[data-health]")?.dataset.health, before = health();
-        heard = Date.now();
+        const previousHealth = currentHealth();
+        lastEventAt = Date.now();
         morph(part, event.data, "innerHTML");
-        if (health() !== before) document.dispatchEvent(new Event("counts-changed")); // update the banners too
+        // The banners depend on the health, and they are fetched together with the counts.
+        if (currentHealth() !== previousHealth) document.dispatchEvent(new Event("counts-changed"));
       });
     }
   }
 
-  function rest() {
+  function disconnect() {
     source?.close();
     source = undefined;
   }
 
-  // The stream is answered no more: the session has ended, or something between us is away for a while.
-  function refused() {
-    rest();
-    document.dispatchEvent(new Event("session-asked"));
-    setTimeout(listen, AGAIN);
+  // A request was rejected because the session has expired or a proxy cannot reach the server. EventSource does not
+  // reconnect after an error response, so have session.js check the session, and then reconnect.
+  function handleRejection() {
+    disconnect();
+    document.dispatchEvent(new Event("session-check"));
+    setTimeout(connect, RECONNECT_DELAY_MS);
   }
 
-  function morph(old, fresh, morphStyle) {
-    Idiomorph.morph(old, fresh, { morphStyle, ignoreActiveValue: true });
-    htmx.process(old);
+  function morph(element, replacement, morphStyle) {
+    Idiomorph.morph(element, replacement, { morphStyle, ignoreActiveValue: true });
+    htmx.process(element);
   }
 
-  // The page as it is now; whatever somebody is busy with stays as it is.
+  // Fetch the page again and update its parts, preserving the user's focus, selection and input.
   async function refresh() {
     try {
-      const answer = await fetch(location.href, { headers: { accept: "text/html", "x-by-itself": "1" } });
-      if (answer.redirected) { refused(); return; }
+      const response = await fetch(location.href, { headers: { accept: "text/html", "x-by-itself": "1" } });
+      if (response.redirected) { handleRejection(); return; }
       document.dispatchEvent(new Event("counts-changed"));
-      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      const newPage = new DOMParser().parseFromString(await response.text(), "text/html");
       for (const part of document.querySelectorAll("[data-part]")) {
-        const fresh = page.querySelector(`[data-part="${part.dataset.part}"]`);
-        if (fresh && part.matches("tbody")) merge(part, fresh);
-        else if (fresh) morph(part, fresh, "outerHTML");
+        const newPart = newPage.querySelector(`[data-part="${part.dataset.part}"]`);
+        if (newPart && part.matches("tbody")) mergeRows(part, newPart);
+        else if (newPart) morph(part, newPart, "outerHTML");
       }
-      // How many are the same question changes with each answer, also in the row that somebody is at.
+      // Each decision changes the number of similar conflicts, so update it even in the rows that mergeRows skips.
       for (const count of document.querySelectorAll("[data-alike]")) {
-        const fresh = page.querySelector(`[data-alike="${count.dataset.alike}"]`);
-        if (fresh) count.textContent = fresh.textContent;
+        const newCount = newPage.querySelector(`[data-alike="${count.dataset.alike}"]`);
+        if (newCount) count.textContent = newCount.textContent;
         else count.closest("form").remove();
       }
-      if (page.querySelector("tbody[data-part]") && !document.querySelector("tbody[data-part]")) location.reload(); // the list was empty
+      // An empty list has no table to merge the new rows into.
+      if (newPage.querySelector("tbody[data-part]") && !document.querySelector("tbody[data-part]")) location.reload();
     } catch {
-      // said below: what is shown may be old
+      // The server is unreachable. The timer below warns that the page may be out of date.
     }
   }
 
-  // Nothing moves under somebody's hand: what is new comes last, what is over stays in its place and says so.
-  function merge(rows, fresh) {
-    const here = new Map([...rows.rows].map((row) => [row.id, row]));
-    for (const row of [...fresh.rows]) {
-      const old = here.get(row.id);
-      here.delete(row.id);
-      if (!old) { rows.append(row); htmx.process(row); }
-      else if (!old.contains(document.activeElement) && !old.querySelector("input:checked")) morph(old, row, "outerHTML");
+  // Update a table without moving its rows, so that the user does not click the wrong one. New rows are appended, and
+  // a row that has left the list stays in position and is marked. Focused and selected rows are not updated.
+  function mergeRows(tbody, newTbody) {
+    const unmatchedRows = new Map([...tbody.rows].map((row) => [row.id, row]));
+    for (const newRow of [...newTbody.rows]) {
+      const row = unmatchedRows.get(newRow.id);
+      unmatchedRows.delete(newRow.id);
+      if (!row) {
+        tbody.append(newRow);
+        htmx.process(newRow);
+      } else if (!row.contains(document.activeElement) && !row.querySelector("input:checked")) {
+        morph(row, newRow, "outerHTML");
+      }
     }
-    for (const row of here.values()) {
+    for (const row of unmatchedRows.values()) {
       if (row.matches(".done, .late, .gone")) continue;
       if (row.dataset.self) { htmx.ajax("GET", row.dataset.self, { target: row, swap: "outerHTML" }); continue; }
       row.classList.add("gone");
@@ -89,15 +112,15 @@
   });
 
   setInterval(() => {
-    const stale = !document.hidden && !document.querySelector("dialog.signs-in") && Date.now() - heard > LIMIT;
-    notice.hidden = !stale;
-    document.body.classList.toggle("is-stale", stale);
+    const isStale = !document.hidden && !isSignInDialogOpen() && Date.now() - lastEventAt > STALE_AFTER_MS;
+    staleWarning.hidden = !isStale;
+    document.body.classList.toggle("is-stale", isStale);
   }, 500);
   document.addEventListener("visibilitychange", () => {
-    if (document.hidden) { rest(); return; }
-    heard = Date.now();
-    listen();
+    if (document.hidden) { disconnect(); return; }
+    lastEventAt = Date.now();
+    connect();
   });
-  document.addEventListener("session-back", () => { heard = Date.now(); listen(); });
-  listen();
+  document.addEventListener("session-restored", () => { lastEventAt = Date.now(); connect(); });
+  connect();
 })();

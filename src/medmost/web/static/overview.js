@@ -9,7 +9,7 @@
   const clock = new Intl.DateTimeFormat("ru", { timeZone: MOSCOW, hour: "2-digit", minute: "2-digit" });
   const day = new Intl.DateTimeFormat(english ? "en-GB" : "ru", { timeZone: MOSCOW, day: "numeric", month: "short" });
   const SIDES = [["gosuslugi", "g"], ["emias", "e"]];
-  const WHOLE_STEPS = [0, 1, 2, 3, 4, 5, 6, 7, 8].flatMap((power) => [1, 2, 5].map((step) => step * 10 ** power));
+  const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7, 8].flatMap((power) => [1, 2, 5].map((step) => step * 10 ** power));
   const charts = [...document.querySelectorAll("[data-chart]")].map((element) => ({ element, plot: null }));
   const spans = document.querySelectorAll("[data-span]");
   let span = "hour";
@@ -17,9 +17,9 @@
   // Show the figures for the whole period, or for the step under the pointer.
   function updateLegend(chart, index) {
     const name = chart.element.dataset.chart;
-    for (const [side, mark] of SIDES) {
+    for (const [side, legendClass] of SIDES) {
       const value = index == null ? chart.data[side].whole[name] : chart.data[side][name][index];
-      chart.element.querySelector(`.${mark} b`).textContent =
+      chart.element.querySelector(`.${legendClass} b`).textContent =
         value == null ? "–" : number.format(value) + (chart.element.dataset.unit || "");
     }
   }
@@ -55,7 +55,7 @@
       scales: { y: { range: (_, low, high) => [0, Math.max(high || 0, 1) * 1.1] } },
       axes: [
         { ...axis, grid: { show: false }, size: 24, space: 70, values: (_, ticks) => ticks.map((at) => (data.step < 3600 ? clock : day).format(at * 1000)) },
-        { ...axis, size: 44, space: 26, ...(isLatency ? {} : { incrs: WHOLE_STEPS }), values: (_, ticks) => ticks.map((tick) => compact.format(tick)) },
+        { ...axis, size: 44, space: 26, ...(isLatency ? {} : { incrs: INTEGER_STEPS }), values: (_, ticks) => ticks.map((tick) => compact.format(tick)) },
       ],
       series: [{}, ...SIDES.map(([side]) => ({
         stroke: color(`--${side}-chart`), width: 1.75, spanGaps: true,

@@ -1,22 +1,23 @@
-// A passkey in place of a typed code: what it answers goes where the code would stand.
+// WebAuthn passkeys. The credential is submitted as JSON in a form field. At sign-in, it replaces the one-time code.
 "use strict";
 (() => {
-  // An old browser shows no button that it could not serve.
+  // The stylesheet hides the passkey buttons if the browser does not support this API.
   if (!window.PublicKeyCredential?.parseRequestOptionsFromJSON) document.documentElement.dataset.passkeys = "none";
 
-  async function options(path) {
-    const answer = await fetch(path, { headers: { accept: "application/json" } });
-    if (!answer.ok) throw new Error(`${answer.status}`);
-    return (await answer.json()).publicKey;
+  async function fetchOptions(path) {
+    const response = await fetch(path, { headers: { accept: "application/json" } });
+    if (!response.ok) throw new Error(`${response.status}`);
+    return (await response.json()).publicKey;
   }
 
-  const ACTS = {
+  // The WebAuthn ceremonies, by the value of the button's data-passkey attribute.
+  const CEREMONIES = {
     async sign() {
-      const publicKey = PublicKeyCredential.parseRequestOptionsFromJSON(await options("/sign-in/passkey"));
+      const publicKey = PublicKeyCredential.parseRequestOptionsFromJSON(await fetchOptions("/sign-in/passkey"));
       return navigator.credentials.get({ publicKey });
     },
     async make() {
-      const publicKey = PublicKeyCredential.parseCreationOptionsFromJSON(await options("/own/passkey"));
+      const publicKey = PublicKeyCredential.parseCreationOptionsFromJSON(await fetchOptions("/own/passkey"));
       return navigator.credentials.create({ publicKey });
     },
   };
@@ -24,14 +25,15 @@
   document.addEventListener("click", async (event) => {
     const button = event.target.closest?.("button[data-passkey]");
     if (!button) return;
-    const { form, dataset } = button, field = form.elements[dataset.field];
+    const { form, dataset } = button;
+    const credentialField = form.elements[dataset.field];
     for (const name of ["password", "new", "name"]) if (form.elements[name]?.reportValidity() === false) return;
     button.disabled = true;
     try {
-      field.value = JSON.stringify(await ACTS[dataset.passkey]());
+      credentialField.value = JSON.stringify(await CEREMONIES[dataset.passkey]());
       form.requestSubmit();
     } catch {
-      // the person has closed the browser's question, or has no key at hand: a code still does
+      // The user canceled the browser's prompt or has no passkey available. A one-time code can still be entered.
     } finally {
       button.disabled = false;
     }

@@ -1,120 +1,127 @@
-// A session that has ended loses nothing: its person signs in over the page, then what was typed is sent.
+// Preserves form input when the session expires. Every POST form is intercepted and the session is checked first.
+// If necessary, the user signs in again in a dialog, and then the form is submitted.
 "use strict";
 (() => {
-  const SESSION = "/sign-in/session";
-  const template = document.getElementById("signs-in");
-  const texts = template.dataset;
-  let dialog, waiting; // the box and the promise that it keeps, while it is open
-  let checked = null; // the form that may go now
+  const SESSION_URL = "/sign-in/session";
+  const dialogTemplate = document.getElementById("signs-in");
+  const { name: username, away: offlineMessage } = dialogTemplate.dataset;
+  let pendingSignIn; // the result of the sign-in dialog while it is open
+  let approvedForm = null; // the form that has passed the session check and must not be intercepted again
 
-  // A word about an act that did not get through; what was typed stays where it is.
-  function say(text) {
-    const notice = document.getElementById("unsent") ?? document.createElement("p");
-    Object.assign(notice, { id: "unsent", className: "warning", textContent: text });
-    notice.setAttribute("role", "alert");
-    document.getElementById("content").prepend(notice);
-    notice.scrollIntoView({ block: "nearest" });
+  // Report that a form could not be submitted. Its input stays on the page.
+  function showSubmitError(message) {
+    const warning = document.getElementById("unsent") ?? document.createElement("p");
+    Object.assign(warning, { id: "unsent", className: "warning", textContent: message });
+    warning.setAttribute("role", "alert");
+    document.getElementById("content").prepend(warning);
+    warning.scrollIntoView({ block: "nearest" });
   }
 
-  function renew(session) {
+  function updateCsrfTokens(session) {
     for (const field of document.querySelectorAll("input[name=_csrf]")) field.value = session.csrf;
   }
 
-  // The session of this page's person, or null.
-  async function present() {
-    const answer = await fetch(SESSION, { headers: { accept: "application/json", "x-by-itself": "1" } });
-    if (answer.status === 401) return null;
-    if (!answer.ok) throw new Error(`${answer.status}`);
-    const session = await answer.json();
-    return session.name === texts.name ? session : null;
+  // Return the current session, or null if it has expired or belongs to a different user than the page does.
+  async function fetchSession() {
+    const response = await fetch(SESSION_URL, { headers: { accept: "application/json", "x-by-itself": "1" } });
+    if (response.status === 401) return null;
+    if (!response.ok) throw new Error(`${response.status}`);
+    const session = await response.json();
+    return session.name === username ? session : null;
   }
 
-  // True once this page's person may act; false where the box was closed.
-  async function admitted(grave) {
-    const session = await present();
-    if (session && (session.fresh || !grave)) { renew(session); return true; }
-    return (waiting ??= signsIn(session));
+  // Return true as soon as the user has a valid session, or false if the user closes the sign-in dialog.
+  async function ensureSession(requireRecentSignIn) {
+    const session = await fetchSession();
+    if (session && (session.fresh || !requireRecentSignIn)) { updateCsrfTokens(session); return true; }
+    return (pendingSignIn ??= showSignInDialog(session));
   }
 
-  function signsIn(session) {
-    dialog = template.content.firstElementChild.cloneNode(true);
-    const form = dialog.querySelector("form"), errorText = dialog.querySelector("[role=alert]");
-    for (const part of dialog.querySelectorAll("[data-when]")) part.hidden = part.dataset.when !== (session ? "again" : "over");
+  // Prompt the user to sign in, or to reauthenticate if `session` is still valid. Resolve to true on success.
+  function showSignInDialog(session) {
+    const dialog = dialogTemplate.content.firstElementChild.cloneNode(true);
+    const form = dialog.querySelector("form");
+    const errorText = dialog.querySelector("[role=alert]");
+    const mode = session ? "again" : "over";
+    for (const element of dialog.querySelectorAll("[data-when]")) element.hidden = element.dataset.when !== mode;
     document.body.append(dialog);
     dialog.showModal();
-    return new Promise((done) => {
-      const end = (fresh) => {
-        removeEventListener("focus", look);
+    return new Promise((resolve) => {
+      const finish = (newSession) => {
+        removeEventListener("focus", checkForSignInElsewhere);
         dialog.remove();
-        waiting = undefined;
-        if (fresh) { renew(fresh); document.dispatchEvent(new Event("session-back")); }
-        done(Boolean(fresh));
+        pendingSignIn = undefined;
+        if (newSession) { updateCsrfTokens(newSession); document.dispatchEvent(new Event("session-restored")); }
+        resolve(Boolean(newSession));
       };
-      // Somebody may sign in by another tab, through the organisation's provider for one.
-      const look = async () => {
-        const other = await present().catch(() => null);
-        if (other && (!session || other.fresh)) end(other);
+      // The user may sign in from another tab, for example through the organization's identity provider.
+      const checkForSignInElsewhere = async () => {
+        const newSession = await fetchSession().catch(() => null);
+        if (newSession && (!session || newSession.fresh)) finish(newSession);
       };
-      addEventListener("focus", look);
-      dialog.addEventListener("close", () => end(null));
+      addEventListener("focus", checkForSignInElsewhere);
+      dialog.addEventListener("close", () => finish(null));
       form.addEventListener("submit", async (event) => {
         event.preventDefault();
         const body = new URLSearchParams(new FormData(form));
         if (session) body.set("_csrf", session.csrf);
         try {
-          const answer = await fetch(session ? "/sign-in/again" : "/sign-in", { method: "POST", body, headers: { accept: "text/html" } });
-          if (answer.ok) { end(await answer.json()); return; }
-          const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-          errorText.textContent = page.querySelector("main [role=alert]")?.textContent ?? texts.away;
+          const url = session ? "/sign-in/again" : "/sign-in";
+          const response = await fetch(url, { method: "POST", body, headers: { accept: "text/html" } });
+          if (response.ok) { finish(await response.json()); return; } // the form redirects to SESSION_URL
+          const errorPage = new DOMParser().parseFromString(await response.text(), "text/html");
+          errorText.textContent = errorPage.querySelector("main [role=alert]")?.textContent ?? offlineMessage;
         } catch {
-          errorText.textContent = texts.away;
+          errorText.textContent = offlineMessage;
         }
         errorText.hidden = false;
-        if (form.elements.code) form.elements.code.value = ""; // each is good once
+        if (form.elements.code) form.elements.code.value = ""; // a one-time code cannot be used again
         form.elements.password.select();
       });
     });
   }
 
-  // Asks first, then presses the same button again. What is pressed twice meanwhile is sent once.
-  async function ask(form, submitter) {
-    if (form.dataset.asked) return;
-    form.dataset.asked = "1";
+  // Check the session, and then submit the form with the same button. Repeated clicks during the check are ignored.
+  async function submitWithSession(form, submitter) {
+    if (form.dataset.pending) return;
+    form.dataset.pending = "1";
     try {
-      if (form.getAttribute("action") === "/sign-out" && !(await present())) { location.assign("/sign-in"); return; }
-      if (!(await admitted("grave" in form.dataset))) return;
-      checked = form;
-      if (submitter) submitter.click(); // htmx takes the button's answer from the click
+      if (form.getAttribute("action") === "/sign-out" && !(await fetchSession())) { location.assign("/sign-in"); return; }
+      if (!(await ensureSession("grave" in form.dataset))) return;
+      approvedForm = form;
+      if (submitter) submitter.click(); // htmx reads the button's name and value from the click event
       else form.requestSubmit();
     } catch {
-      say(texts.away);
+      showSubmitError(offlineMessage);
     } finally {
-      checked = null;
-      delete form.dataset.asked;
+      approvedForm = null;
+      delete form.dataset.pending;
     }
   }
 
   document.addEventListener("submit", (event) => {
     const form = event.target;
-    if (event.defaultPrevented || form.method !== "post" || form === checked) return;
+    if (event.defaultPrevented || form.method !== "post" || form === approvedForm) return;
     event.preventDefault();
-    ask(form, event.submitter);
+    submitWithSession(form, event.submitter);
   });
   document.addEventListener("htmx:confirm", (event) => {
-    const { elt, triggeringEvent } = event.detail;
-    if (!elt.matches("form") || elt === checked) return;
+    const { elt: element, triggeringEvent } = event.detail;
+    if (!element.matches("form") || element === approvedForm) return;
     event.preventDefault();
-    ask(elt, triggeringEvent.submitter);
+    submitWithSession(element, triggeringEvent.submitter);
   });
   document.addEventListener("htmx:beforeSwap", (event) => {
     const { xhr } = event.detail;
     if (!xhr.getResponseHeader("content-type")?.includes("json")) return;
-    event.detail.shouldSwap = false; // an answer for programs has no place in a page
-    if (xhr.status === 401) admitted(false).catch(() => say(texts.away));
-    else say(JSON.parse(xhr.responseText).detail ?? texts.away);
+    event.detail.shouldSwap = false; // a JSON error response must not be inserted into the page
+    if (xhr.status === 401) ensureSession(false).catch(() => showSubmitError(offlineMessage));
+    else showSubmitError(JSON.parse(xhr.responseText).detail ?? offlineMessage);
   });
-  for (const name of ["htmx:sendError", "htmx:timeout"]) document.addEventListener(name, () => say(texts.away));
+  for (const eventName of ["htmx:sendError", "htmx:timeout"]) {
+    document.addEventListener(eventName, () => showSubmitError(offlineMessage));
+  }
 
-  // A page that follows the exchange has lost its stream: is it the session?
-  document.addEventListener("session-asked", () => admitted(false).catch(() => {}));
+  // live.js dispatches this event when its stream is rejected, which may mean that the session has expired.
+  document.addEventListener("session-check", () => ensureSession(false).catch(() => {}));
 })();

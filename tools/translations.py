@@ -52,7 +52,7 @@ RUSSIAN_DATA = {
     """,
     "documents in Russian, and texts that show both languages at once": """
         config/defaults features/access/forms features/access/registration features/erasure/certificate
-        features/mappings/propose_overlay mapping/checks/examples server/recovering web/rendering
+        features/mappings/propose_overlay server/recovering web/rendering
     """,
     "test records, and the demo's data": """
         features/acceptance/requirements features/acceptance/sample_records channel_activity demo fhir_data

@@ -153,7 +153,9 @@ async def test_invalid_value_stays_in_its_field(console: Console) -> None:
     await page.get_by_label("Основание").fill("по паспорту")
     await page.get_by_role("button", name="Применить", exact=True).click()
     await expect(page.locator("[aria-invalid=true]")).to_have_value("31.02.1979")
-    await expect(page.get_by_role("alert")).to_have_text("«Дата рождения»: такого дня или времени нет")
+    await expect(page.get_by_role("alert")).to_have_text(
+        "«Дата рождения»: такой даты или времени не существует"
+    )
     await expect(page.get_by_label("Основание")).to_have_value("по паспорту")
     await expect(page.get_by_label("Ввести другое значение")).to_be_checked()
     assert await axe_violations(page) == []

@@ -77,9 +77,9 @@ class Source:
             hint = invalid_character_hint(
                 "".join(text.splitlines()[int(position[1]) - 1 : int(position[1])]) if position else ""
             )
-            message = _("not TOML ({detail}); put strings in quotes and sections in [brackets]{hint}").format(
-                detail=detail, hint=hint
-            )
+            message = _(
+                "invalid TOML ({detail}); put strings in quotes and sections in [brackets]{hint}"
+            ).format(detail=detail, hint=hint)
             errors.add("MM-CFG-SYNTAX", verbatim(location), message)
         except UnicodeDecodeError:
             message = _("the file must be encoded in UTF-8")

@@ -65,7 +65,7 @@ def validate_limits(config: Config, group: str, values: Mapping[str, Any]) -> ms
     """
     if group not in LIMIT_GROUPS:
         names = ", ".join(LIMIT_GROUPS)
-        raise _invalid_limit(_("valid names: {names}").format(names=names))
+        raise _invalid_limit(_("unknown group of limits; valid names: {names}").format(names=names))
     try:
         limits = msgspec.convert(dict(values), LIMIT_GROUPS[group], strict=False)
     except msgspec.ValidationError as error:
@@ -96,7 +96,9 @@ def _check_brakes(brakes: BrakeSettings) -> None:
     for name in brakes.__struct_fields__:
         maximum = 100 if name.endswith("percent") else MAX_RECORDS
         if not 0 <= getattr(brakes, name) <= maximum:
-            raise _invalid_limit(_("brakes.{name} must be 0 to {maximum}").format(name=name, maximum=maximum))
+            raise _invalid_limit(
+                _("brakes.{name} must be between 0 and {maximum}").format(name=name, maximum=maximum)
+            )
     if brakes.deletes_most < brakes.deletes_least:
         raise _invalid_limit(_("the upper limit for deletions is below the lower limit"))
 
@@ -122,7 +124,9 @@ def _check_system(system: SystemRateLimits, configured: int) -> None:
                 )
             )
     if len(system.maintenance) > MAX_WINDOWS:
-        raise _invalid_limit(_("at most {max_windows} windows").format(max_windows=MAX_WINDOWS))
+        raise _invalid_limit(
+            _("at most {max_windows} maintenance windows are allowed").format(max_windows=MAX_WINDOWS)
+        )
 
 
 def apply_overrides(config: Config, changes: Mapping[str, msgspec.Struct]) -> Config:

@@ -174,7 +174,7 @@ class ReferenceResolver:
             return str(process.stdout.decode()).strip()
         # do not report the output, which may contain the secret
         except subprocess.CalledProcessError as error:
-            detail = _("code {returncode}").format(returncode=error.returncode)
+            detail = _("exit code {returncode}").format(returncode=error.returncode)
         except (OSError, ValueError, subprocess.SubprocessError) as error:
             detail = verbatim(type(error).__name__)
         self._report(key, _("the command failed ({reason})").format(reason=detail))
@@ -412,7 +412,7 @@ def _vault_key(folder: Path, environ: Mapping[str, str], rest: str) -> VaultKey:
         raise _invalid_reference(VAULT_EXAMPLE)
     ca = folder / options["ca"].removeprefix("file:") if "ca" in options else None
     if ca is not None and not ca.is_file():
-        raise Fatal("MM-CFG-SECRET", _("there is no file {ca}").format(ca=ca))
+        raise Fatal("MM-CFG-SECRET", _("the file {ca} does not exist").format(ca=ca))
     address = VaultAddress(
         f"{parts.scheme}://{parts.netloc}", mount, key, options.get("namespace", ""), str(ca or "")
     )

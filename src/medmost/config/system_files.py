@@ -114,15 +114,15 @@ def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[s
         declared = [other.collections for other in systems.values() if other.collections is not None]
         for kind in system.collections or ():
             if kind not in mappings and all(kind in collections for collections in declared):
-                message = _('collections: there is no data type "{kind}"').format(kind=kind)
+                message = _('collections: unknown data type "{kind}"').format(kind=kind)
                 errors.append(_definition_error(system, message))
         key = system.find.key
         for kind, mapping in mappings.items():
             created_here = side in mapping.rule.creates and mapping.rule.source is not side
             if created_here and (key is None or not key.finds(kind)):
                 message = _(
-                    'find.key: medmost creates "{kind}" in this system and cannot find it by its key; '
-                    "if it is not needed here, set creates: [{other}] in the data type's file"
+                    'find.key: medmost creates "{kind}" records in this system but cannot search for them by '
+                    "key; define the search, or set creates: [{other}] in the data type's file"
                 ).format(kind=kind, other=side.other)
                 errors.append(_definition_error(system, message))
         for mapping in mappings.values() if not system.python else ():
@@ -152,9 +152,9 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
         names = (*system.ids, *system.times, *system.signs)
         if prefix == ADDED and name not in names:
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
-            yield _('{at}: the field {field} of "{kind}" reads it, but there are only {available}').format(
-                at=path.at, field=field.name, kind=kind, available=available
-            )
+            yield _(
+                '{at} is not defined, but the field {field} of "{kind}" reads it; defined: {available}'
+            ).format(at=path.at, field=field.name, kind=kind, available=available)
 
 
 def with_channels(
@@ -181,7 +181,8 @@ def _login_errors(side: Side, system: SystemFile) -> Iterator[Message]:
     login = system.login.by
     if side is Side.EMIAS and login == "esia":
         yield _(
-            "login: only Gosuslugi has `esia`; allowed: none, client credentials, basic, fixed token, session"
+            "login: `esia` is supported only for Gosuslugi; allowed: none, client credentials, basic, fixed "
+            "token, session"
         )
     if side is Side.GOSUSLUGI and login not in ("esia", "none"):
         yield _("login: `{login}` is not supported for Gosuslugi; allowed: esia, none").format(login=login)

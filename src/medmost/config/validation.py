@@ -87,7 +87,7 @@ class ConfigValidator:
                     "MM-CFG-SECRET",
                 )
         elif not url.startswith("sqlite:///") or url == "sqlite:///":
-            self._report(("state", "url"), _("allowed: sqlite:///FILE or postgresql://USER@HOST/DATABASE"))
+            self._report(("state", "url"), _("expected sqlite:///FILE or postgresql://USER@HOST/DATABASE"))
         for key in KEYS:
             self._check_key_service(key)
         self._check_journal()
@@ -96,7 +96,7 @@ class ConfigValidator:
     def _check_journal(self) -> None:
         journal = self.config.journal
         if not journal.every >= 60:
-            self._report(("journal", "every"), _("seconds, 60 or more"))
+            self._report(("journal", "every"), _("must be at least 60 seconds"))
         for name in ("file", "stamps"):
             if getattr(journal, name) and "journal.key" not in self.config.references:
                 self._report(("journal", name), _("a signing key is required: set journal.key"))
@@ -131,49 +131,56 @@ class ConfigValidator:
                 allowed = "embedded:, amqp://, amqps://, kafka://, kafkas://"
                 self._report(
                     ("queue", "url"),
-                    _("allowed: {allowed} (name@host:port); put the password in queue.password").format(
-                        allowed=allowed
-                    ),
+                    _(
+                        "expected one of {allowed} (name@host:port); put the password in queue.password"
+                    ).format(allowed=allowed),
                 )
         if not _PREFIX.fullmatch(queue.prefix):
-            self._report(("queue", "prefix"), _("Latin letters, digits, dots, hyphens, up to 60"))
+            self._report(
+                ("queue", "prefix"),
+                _("must be 1 to 60 Latin letters, digits, dots or hyphens, starting with a letter or digit"),
+            )
 
     def _check_numbers(self) -> None:
         config = self.config
         if not 0 <= config.console.port <= 65535:
-            self._report(("console", "port"), _("a port is a number from 0 to 65535"))
+            self._report(("console", "port"), _("must be a port number from 0 to 65535"))
         if config.console.public_url and not is_web_url(config.console.public_url):
             self._report(("console", "public_url"), WEB_URL_MESSAGE)
         elif has_path(config.console.public_url or ""):
             self._report(("console", "public_url"), NO_PATH_MESSAGE)
         if config.metrics.port is not None and not 0 < config.metrics.port <= 65535:
-            self._report(("metrics", "port"), _("a port is a number from 1 to 65535"))
+            self._report(("metrics", "port"), _("must be a port number from 1 to 65535"))
         self._check_trusted_proxies()
         if not 0 <= config.console.undo_seconds <= MAX_UNDO_SECONDS:
             self._report(
                 ("console", "undo_seconds"),
-                _("seconds, from 0 to {max_undo_seconds:g}").format(max_undo_seconds=MAX_UNDO_SECONDS),
+                _("must be between 0 and {max_undo_seconds:g} seconds").format(
+                    max_undo_seconds=MAX_UNDO_SECONDS
+                ),
             )
         if not config.poll.min > 0:
-            self._report(("poll", "min"), _("seconds, more than zero"))
+            self._report(("poll", "min"), _("must be a positive number of seconds"))
         elif config.poll.max < config.poll.min:
             self._report(
-                ("poll", "max"), _("seconds, not less than poll.min ({min:g})").format(min=config.poll.min)
+                ("poll", "max"), _("must be at least poll.min ({min:g} seconds)").format(min=config.poll.min)
             )
         if config.secrets.days < 0:
-            self._report(("secrets", "days"), _("days, zero or more"))
+            self._report(("secrets", "days"), _("the number of days must not be negative"))
         if config.notices.quiet < 0:
-            self._report(("notices", "quiet"), _("seconds, zero or more"))
+            self._report(("notices", "quiet"), _("the number of seconds must not be negative"))
         if config.deliver.in_flight < 1:
-            self._report(("deliver", "in_flight"), _("an integer, 1 or more"))
+            self._report(("deliver", "in_flight"), _("must be a positive integer"))
         if not config.deliver.deadline > 0:
-            self._report(("deliver", "deadline"), _("seconds, more than zero"))
+            self._report(("deliver", "deadline"), _("must be a positive number of seconds"))
 
         brakes = self.config.brakes
         for name in brakes.__struct_fields__:
             maximum = 100 if name.endswith("percent") else 1_000_000
             if not 0 <= getattr(brakes, name) <= maximum:
-                self._report(("brakes", name), _("an integer from 0 to {maximum}").format(maximum=maximum))
+                self._report(
+                    ("brakes", name), _("must be an integer from 0 to {maximum}").format(maximum=maximum)
+                )
 
     def _check_stages(self) -> None:
         kinds = known_kinds(self.config.folder)
@@ -191,7 +198,7 @@ class ConfigValidator:
                 )
             elif stage not in stages_of(kind):
                 names = ", ".join(stages_of(kind))
-                self._report(("stages", kind), _("no such stage: {names}").format(names=names))
+                self._report(("stages", kind), _("no such stage; valid names: {names}").format(names=names))
 
     def _check_channels(self) -> None:
         """Validate the channel of each kind, and check that the canary record can still be read."""
@@ -208,19 +215,22 @@ class ConfigValidator:
                 self._report(
                     ("systems", "gosuslugi", "canary"),
                     _(
-                        "{kind} does not use the exchange (channels): choose a record of another data type"
+                        "{kind} does not use the exchange channel (see channels): choose a record of another "
+                        "data type"
                     ).format(kind=kind),
                 )
             elif channel == "remd" and kind not in ("result", "vaccination", *settings.remd.editions):
                 self._report(
                     ("systems", "gosuslugi", "channels", kind),
                     _(
-                        "there are no documents for {kind}: list its editions in gosuslugi.remd.editions"
+                        "no document edition is configured for {kind}: list its editions in "
+                        "gosuslugi.remd.editions"
                     ).format(kind=kind),
                 )
             elif channel == "smev3" and kind != "request":
                 self._report(
-                    ("systems", "gosuslugi", "channels", kind), _("only requests (request) can use smev3")
+                    ("systems", "gosuslugi", "channels", kind),
+                    _("only the data type `request` can use smev3"),
                 )
         if settings.remd.url:
             self._check_remd()
@@ -235,15 +245,17 @@ class ConfigValidator:
         key: Key = ("systems", "gosuslugi", "remd")
         for name in ("client_entity_id", "reply_to"):
             if not getattr(remd, name):
-                self._report((*key, name), _("required if the РЭМД url is set"), "MM-CFG-MISSING")
+                self._report(
+                    (*key, name), _("this setting is required if the РЭМД url is set"), "MM-CFG-MISSING"
+                )
         self._check_callers(key, remd.allow, "РЭМД")
         self._check_service_url((*key, "url"), remd.url)
         if remd.patience < 1:
-            self._report((*key, "patience"), _("at least one second"))
+            self._report((*key, "patience"), _("must be at least 1 second"))
         if remd.per_minute < 1:
-            self._report((*key, "per_minute"), _("at least one request"))
+            self._report((*key, "per_minute"), _("must be at least 1 request per minute"))
         if remd.search_days < 1:
-            self._report((*key, "search_days"), _("at least one day"))
+            self._report((*key, "search_days"), _("must be at least 1 day"))
 
     def _check_smev3(self) -> None:
         """Validate the settings for sending events through СМЭВ 3."""
@@ -251,7 +263,9 @@ class ConfigValidator:
         key: Key = ("systems", "gosuslugi", "smev3")
         for name in ("url", "env"):
             if not getattr(smev3, name):
-                self._report((*key, name), _("required for the smev3 channel"), "MM-CFG-MISSING")
+                self._report(
+                    (*key, name), _("this setting is required for the smev3 channel"), "MM-CFG-MISSING"
+                )
         if smev3.url:
             self._check_service_url((*key, "url"), smev3.url)
 
@@ -268,9 +282,9 @@ class ConfigValidator:
                 )
         self._check_callers(key, fer.allow, "КУ ФЭР")
         if not fer.path.startswith("/") or len(fer.path) < 2:
-            self._report((*key, "path"), _("a path like /fer/ErWebService"))
+            self._report((*key, "path"), _("expected a path like /fer/ErWebService"))
         if not 1 <= fer.answer_within <= 60:
-            self._report((*key, "answer_within"), _("seconds from 1 to 60"))
+            self._report((*key, "answer_within"), _("must be between 1 and 60 seconds"))
         for name in ("hub_url", "forward"):
             if url := getattr(fer, name):
                 self._check_service_url((*key, name), url)
@@ -282,18 +296,20 @@ class ConfigValidator:
         if ferzl.url:
             self._check_service_url((*key, "url"), ferzl.url)
         if not ferzl.namespace:
-            self._report((*key, "namespace"), _("a non-empty string"))
+            self._report((*key, "namespace"), _("must not be empty"))
         if not 1 <= ferzl.per_minute <= 6000:
-            self._report((*key, "per_minute"), _("an integer from 1 to 6000"))
+            self._report((*key, "per_minute"), _("must be an integer from 1 to 6000"))
         if ferzl.every < 86_400:
-            self._report((*key, "every"), _("seconds, at least one day (86400)"))
+            self._report((*key, "every"), _("must be at least 86400 seconds (one day)"))
 
     def _check_trusted_proxies(self) -> None:
         for network in self.config.console.trusted_proxies:
             try:
                 ipaddress.ip_network(network)
             except ValueError:
-                self._report(("console", "trusted_proxies"), _("addresses, or networks like 10.1.2.0/24"))
+                self._report(
+                    ("console", "trusted_proxies"), _("expected IP addresses, or networks like 10.1.2.0/24")
+                )
 
     def _check_callers(self, key: Key, networks: Collection[str], service: str) -> None:
         """Validate the networks from which a government service may send requests."""
@@ -301,7 +317,7 @@ class ConfigValidator:
             try:
                 ipaddress.ip_network(network)
             except ValueError:
-                self._report((*key, "allow"), _("networks like 10.1.2.0/24"))
+                self._report((*key, "allow"), _("expected networks like 10.1.2.0/24"))
         if self.config.environment.name == "production" and not networks:
             self._report(
                 (*key, "allow"),
@@ -314,36 +330,39 @@ class ConfigValidator:
     def _check_service_url(self, key: Key, url: str) -> None:
         """Validate the URL of an external service. The simulator environment allows only loopback URLs."""
         if split_url(url).scheme not in ("http", "https"):
-            self._report(key, _("an http:// or https:// URL"))
+            self._report(key, _("expected an http:// or https:// URL"))
         elif self.config.environment.name == "stand" and not is_loopback(urlsplit(url).hostname or ""):
             self._report(key, LOOPBACK_ONLY_MESSAGE, "MM-CFG-STAND")
 
     def _check_gate(self) -> None:
         gate = self.config.gate
         if gate.people not in (1, 2):
-            self._report(("gate", "people"), _("1 or 2"))
+            self._report(("gate", "people"), _("must be 1 or 2"))
         for name in ("grace", "patience", "sample", "sample_every"):
             if getattr(gate, name) < 0:
-                self._report(("gate", name), _("not less than zero"))
+                self._report(("gate", name), _("must not be negative"))
         for name in set(gate.thresholds) - set(THRESHOLDS):
             names = ", ".join(THRESHOLDS)
             self._report(
                 ("gate", "thresholds", name),
-                pgettext("validation", "valid names: {names}").format(names=names),
+                pgettext("validation", "no such criterion; valid names: {names}").format(names=names),
             )
 
     def _check_contacts(self) -> None:
         for index, person in enumerate(self.config.contacts.people):
             key: Key = ("contacts", "people", index)
             if not (person.urls or any(getattr(person, method) for method in CONTACT_METHODS)):
-                self._report((*key, "urls"), _("at least one address is needed"))
+                self._report((*key, "urls"), _("at least one address is required"))
             for method in CONTACT_METHODS:
                 self._check_contact_address(key, method, getattr(person, method))
             for url in person.urls:
                 if "://" not in url:
                     self._report(
                         (*key, "urls"),
-                        _("a URL needs a scheme, as in mailto://mail-server?to=…, or file:/env:"),
+                        _(
+                            "expected a URL with a scheme, such as mailto://mail-server?to=…, or a file: or "
+                            "env: reference"
+                        ),
                     )
             for window in person.duty:
                 if parse(window) is None:
@@ -351,12 +370,12 @@ class ConfigValidator:
                         (*key, "duty"), _("expected a duty window like `daily 08:00-20:00`, in Moscow time")
                     )
             if person.after < 0:
-                self._report((*key, "after"), _("minutes, not less than zero"))
+                self._report((*key, "after"), _("the number of minutes must not be negative"))
             for event in set(person.events or ()) - set(EVENTS):
                 names = ", ".join(EVENTS)
                 self._report(
                     (*key, "events"),
-                    _("there is no event `{event}`; valid names: {names}").format(event=event, names=names),
+                    _("unknown event `{event}`; valid names: {names}").format(event=event, names=names),
                 )
 
     def _check_contact_address(self, person: Key, method: ContactMethod, text: str) -> None:
@@ -379,32 +398,34 @@ class ConfigValidator:
                 self._report(
                     ("notices", method),
                     _(
-                        "an Apprise URL with {to} for the recipient, as in "
+                        "expected an Apprise URL with {to} for the recipient, such as "
                         "mailtos://name:password@host?to={to}"
                     ),
                 )
         night, heartbeat = self.config.notices.night, self.config.notices.heartbeat
         if night and parse(night) is None:
-            self._report(("notices", "night"), _("a window like `daily 23:00-07:00`"))
+            self._report(("notices", "night"), _("expected a time window like `daily 23:00-07:00`"))
         for host in self.config.notices.hosts or ():
             if not _HOST.fullmatch(host):
                 self._report(
                     ("notices", "hosts"),
                     _(
-                        "a host name or IP address, with an optional port: "
-                        "mail.example.ru or mail.example.ru:465"
+                        "expected a host name or IP address with an optional port, such as mail.example.ru "
+                        "or mail.example.ru:465"
                     ),
                 )
         audit = self.config.audit
         if audit.at and parse(audit.at) is None:
-            self._report(("audit", "at"), _("a window like `daily 03:00-05:00`"))
+            self._report(("audit", "at"), _("expected a time window like `daily 03:00-05:00`"))
         if audit.memory < MIN_AUDIT_MEMORY_MB:
             self._report(
                 ("audit", "memory"),
-                _("at least {min_audit_memory_mb} megabytes").format(min_audit_memory_mb=MIN_AUDIT_MEMORY_MB),
+                _("must be at least {min_audit_memory_mb} megabytes").format(
+                    min_audit_memory_mb=MIN_AUDIT_MEMORY_MB
+                ),
             )
         if heartbeat and not heartbeat.startswith(("http://", "https://")):
-            self._report(("notices", "heartbeat"), _("an http:// or https:// URL"))
+            self._report(("notices", "heartbeat"), _("expected an http:// or https:// URL"))
 
     def _check_openid(self) -> None:
         settings = self.config.openid
@@ -412,17 +433,19 @@ class ConfigValidator:
             return
         parts = split_url(settings.issuer)
         if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(parts.hostname or "")):
-            self._report(("openid", "issuer"), _("a URL like https://…"))
+            self._report(("openid", "issuer"), _("expected an https:// URL"))
         self._check_proxy(("openid", "proxy"), settings.proxy)
         for name in ("client_id", "roles"):
             if not getattr(settings, name):
                 self._report(
-                    ("openid", name), _("sign-in through OpenID needs this setting"), "MM-CFG-MISSING"
+                    ("openid", name), _("this setting is required for OpenID sign-in"), "MM-CFG-MISSING"
                 )
 
     def _check_proxy(self, key: Key, address: str) -> None:
         if address and not is_proxy(address):
-            self._report(key, _("a URL like http://[name@]host:port; put the password in proxy_password"))
+            self._report(
+                key, _("expected a URL like http://[name@]host:port; put the password in proxy_password")
+            )
 
     def _check_systems(self) -> None:
         is_simulator = self.config.environment.name == "stand"
@@ -445,7 +468,9 @@ class ConfigValidator:
                     )
             kind, __, ref = settings.canary.partition("/")
             if settings.canary and not (kind and ref):
-                self._report(("systems", side, "canary"), _("the data type and ID of a record: policy/ID"))
+                self._report(
+                    ("systems", side, "canary"), _("expected a data type and a record ID, such as policy/ID")
+                )
             self._check_base_url(("systems", side, "base_url"), settings.base_url, is_simulator)
             if token_url := getattr(settings, "token_url", ""):
                 self._check_base_url(("systems", side, "token_url"), token_url, is_simulator)
@@ -454,7 +479,8 @@ class ConfigValidator:
                 settings.user_agent.isascii() and settings.user_agent.isprintable() and settings.user_agent
             ):
                 self._report(
-                    ("systems", side, "user_agent"), _("a non-empty string of printable ASCII characters")
+                    ("systems", side, "user_agent"),
+                    _("must be a non-empty string of printable ASCII characters"),
                 )
             prefix_missing = not settings.webhook_secret.startswith("whsec_") and self._is_new_installation()
             if prefix_missing or not _webhook_key(settings.webhook_secret):
@@ -482,7 +508,7 @@ class ConfigValidator:
             if setting not in explicit_settings:
                 self._report(
                     ("systems", EMIAS, setting),
-                    _('the system "{name}" needs this setting').format(name=name),
+                    _('this setting is required for the system "{name}"').format(name=name),
                     "MM-CFG-MISSING",
                 )
 
@@ -501,7 +527,7 @@ class ConfigValidator:
         if missing:
             self._report(
                 ("systems", "gosuslugi", missing),
-                _('signer = "{signer}" needs this setting').format(signer=settings.signer),
+                _('this setting is required if signer = "{signer}"').format(signer=settings.signer),
                 "MM-CFG-MISSING",
             )
 

@@ -71,9 +71,9 @@ def invalid_character_hint(text: str, *, tabs: bool = False) -> Message:
     if any(space in text for space in "\u00a0\u2007\u202f"):
         return _("; the line has a no-break space, probably pasted from a web page: retype the spaces")
     if tabs and any(line.lstrip(" ").startswith("\t") for line in text.splitlines()):
-        return _("; the line is indented by a tab, use spaces")
+        return _("; the line is indented with a tab: use spaces")
     if any(quote in text for quote in "“”„‘’"):
-        return _('; the line has typographic quotes, use straight ones: "')
+        return _('; the line contains typographic quotes: use straight quotes (")')
     return EMPTY
 
 

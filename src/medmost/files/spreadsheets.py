@@ -127,7 +127,7 @@ def stream_table(file: Path, name_of: NameOf, needed: Sequence[str], remark: str
     sheets = [sheet for sheet in sheets if sheet.lines]
     visible = [sheet for sheet in sheets if not sheet.hidden]
     if not visible:
-        raise TableError(_("the table is empty: no line of column names"), 1)
+        raise TableError(_("the table is empty: the header row is missing"), 1)
     best = max(visible, key=lambda sheet: _head(sheet.lines, name_of)[1])
     others = [sheet for sheet in sheets if workbook and sheet is not best]
     return msgspec.structs.replace(table_of(best, name_of, needed), other_sheets=others)
@@ -220,7 +220,9 @@ def _table(head: SheetRow, lines: Iterable[SheetRow], name_of: NameOf, needed: S
     for name in needed:
         if name not in names:
             others = f" ({', '.join(unknown)[:200]}?)" if unknown else ""
-            raise TableError(_("no column {name}{others}").format(name=name, others=others), head.number)
+            raise TableError(
+                _("the column {name} is missing{others}").format(name=name, others=others), head.number
+            )
     return Table(
         head=head,
         columns={name: index for index, name in enumerate(names) if name is not None},

@@ -30,7 +30,7 @@ _TYPE_NAMES: dict[Any, Message] = {
     bool: verbatim("true / false"),
     list: _("a list"),
     dict: _("a mapping"),
-    NoneType: _("nothing"),
+    NoneType: _("an empty value"),
 }
 
 
@@ -128,7 +128,7 @@ def unwrap_type(kind: Any, value: Any = None) -> Any:
 def suggest_spelling(keyword: str, allowed: Iterable[str]) -> Message:
     """Return a spelling suggestion in both languages, or empty strings if no allowed value is similar."""
     matches = get_close_matches(keyword, list(allowed), 1)
-    return _(', perhaps "{suggestion}"?').format(suggestion=matches[0]) if matches else EMPTY
+    return _(' (did you mean "{suggestion}"?)').format(suggestion=matches[0]) if matches else EMPTY
 
 
 def values_of(kind: Any) -> list[str]:
@@ -173,7 +173,7 @@ def _to_error(located: YamlSource, violation: SchemaViolation) -> Fatal:
             ),
         )
     if violation.what == "missing":
-        message = _('the keyword "{key}" is missing').format(key=key)
+        message = _('the required keyword "{key}" is missing').format(key=key)
         return located.error(located.codes.rule, located.line(_format_path(parent_path)), field, message)
     message = _explain_value(violation)
     return located.error(located.codes.rule, located.line(_format_path(violation.path)), field, message)
@@ -183,7 +183,9 @@ def _explain_value(violation: SchemaViolation) -> Message:
     """Explain why a value is invalid, in Russian and English."""
     kind, value = unwrap_type(violation.kind), violation.value
     if isinstance(value, list) and violation.path[-3:-2] == ("codes",):
-        return _("several values of one code: declare the one that is written, e.g. {writes: A, reads: [B]}")
+        return _(
+            "the code has several values: specify which one to write, for example {writes: A, reads: [B]}"
+        )
     if isinstance(value, str) and (allowed := values_of(kind)):
         message = suggest_spelling(value, allowed)
         choices = ", ".join(allowed)
@@ -194,7 +196,7 @@ def _explain_value(violation: SchemaViolation) -> Message:
     actual = _TYPE_NAMES[type(value)]
     if actual not in expected:
         message = join(_(" or "), expected)
-        return _("allowed: {reason}, found: {actual}").format(reason=message, actual=actual)
+        return _("expected {reason}, found {actual}").format(reason=message, actual=actual)
     if value == "":
         return _("the text must not be empty")
     try:

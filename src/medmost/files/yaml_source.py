@@ -49,7 +49,7 @@ class FileCodes(NamedTuple):
     subject: Message
 
 
-KIND_FILE = FileCodes("MM-MAP-SYNTAX", "MM-MAP-WORD", "MM-MAP-RULE", _("kind"))
+KIND_FILE = FileCodes("MM-MAP-SYNTAX", "MM-MAP-WORD", "MM-MAP-RULE", _("data type"))
 SYSTEM_FILE = FileCodes(
     "MM-SYSTEM-SYNTAX", "MM-SYSTEM-WORD", "MM-SYSTEM-RULE", pgettext("yaml source", "system")
 )
@@ -138,7 +138,7 @@ class YamlSource:
                 self.codes.syntax,
                 line,
                 "",
-                _("this is not YAML: {problem}{reason}").format(problem=error.problem, reason=message),
+                _("invalid YAML: {problem}{reason}").format(problem=error.problem, reason=message),
             ) from None
         except OSError as error:
             raise self.error(self.codes.syntax, 1, "", reason(path, error, internal=True)) from None
@@ -150,7 +150,7 @@ class YamlSource:
         if not isinstance(node, MappingNode):
             message = self.codes.subject
             raise self.error(
-                self.codes.syntax, 1, "", _("the file describes no {reason}").format(reason=message)
+                self.codes.syntax, 1, "", _("the file contains no {reason} definition").format(reason=message)
             )
         return node
 
@@ -177,8 +177,8 @@ class YamlSource:
             raise self._error_at(
                 node,
                 _(
-                    "the file has more than {max_yaml_values} values: "
-                    "a long table of codes belongs in kinds/crosswalks/"
+                    "the file has more than {max_yaml_values} values: move long code tables to "
+                    "kinds/crosswalks/"
                 ).format(max_yaml_values=MAX_YAML_VALUES),
             )
 
@@ -227,7 +227,10 @@ class YamlSource:
         if tag == "float" and _FLOAT.fullmatch(text):
             return float(text)
         if tag in {"int", "float"}:  # conversion would change the spelling of 007, 1e3 or 0x1F
-            raise self._error_at(node, _('the number "{text}": put it in quotes').format(text=text[:100]))
+            raise self._error_at(
+                node,
+                _('the number "{text}" must be quoted to preserve its exact form').format(text=text[:100]),
+            )
         return text
 
     def _error_at(self, node: Node | yaml.Event, message: Message) -> Fatal:

@@ -14,7 +14,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.i18n.choices import RESOLUTION_LABELS
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang, duration, kind_name, parse, system_name
-from medmost.translation import EMPTY, pgettext
+from medmost.translation import EMPTY, Message, pgettext
 from medmost.translation import gettext as _
 
 MAX_DIFF_CHARS = 2000
@@ -225,16 +225,21 @@ _COMMAND: Final = re.compile(f"medmost ({'|'.join(_COMMAND_LABELS)})")
 
 def found_in(value_class: str, lang: Lang) -> str:
     """Translate the description of a value's type (`mapping.value_errors.value_class`)."""
+    if value_class in _VALUE_CLASSES:
+        return _VALUE_CLASSES[value_class].text(lang)
     if lang == "en":
         return value_class
     if value_class.startswith("MM-"):  # an error code, possibly with a size
         return value_class.replace(" MB", " МБ")
     match = _SIZED_VALUE_CLASS.fullmatch(value_class)
     if match is None:
-        if value_class in _VALUE_CLASSES:
-            return _VALUE_CLASSES[value_class].ru
         return _DATE_PATTERN.sub(lambda pattern: pattern[0].translate(_DATE_LETTERS), value_class)
     return f"{_SIZE_WORDS[match[1]].ru} {match[2]} {_CONTENT_WORDS.get(match[3], EMPTY).ru}".rstrip()
+
+
+def describe_value_class(value_class: str) -> Message:
+    """Return the description of an actual or expected value in both languages."""
+    return Message(found_in(value_class, "ru"), found_in(value_class, "en"))
 
 
 _SIZED_VALUE_CLASS: Final = re.compile(r"(text of|list of) (\d+)(?: (letters|digits|characters))?")
@@ -253,25 +258,29 @@ _VALUE_CLASSES: Final = {
         _("an object"),
         _("text"),
         _("a number"),
-        _("a whole number"),
         _("true, false"),
-        _("a date of the calendar"),
-        _("a time of the calendar"),
-        _("a date since 1800"),
         _("a number of at most 15 digits"),
-        _("a whole number of at most 15 digits"),
         _("a date"),
-        _("a time since 1930"),
-        _("a number since 1970"),
         _("a name that is not masked"),
         _("16 digits"),
-        _("11 digits with right check digits"),
-        _("10 / 12 digits"),
-        _("13 / 15 digits"),
         _("NNNNPPXXX"),
     )
+} | {
+    "a whole number": _("an integer"),
+    "a whole number of at most 15 digits": _("an integer of at most 15 digits"),
+    "a date of the calendar": _("a valid date"),
+    "a time of the calendar": _("a valid time"),
+    "a date since 1800": _("a date in 1800 or later"),
+    "a time since 1930": _("a time in 1930 or later"),
+    "a number since 1970": _("a Unix timestamp"),
+    "11 digits with right check digits": _("11 digits with a valid checksum"),
+    "10 / 12 digits": _("10 or 12 digits"),
+    "13 / 15 digits": _("13 or 15 digits"),
 }
-"""The fixed phrases that mapping errors use for actual and expected values."""
+"""The display texts of the fixed phrases that mapping errors use for actual and expected values.
+
+The phrases are stored with invalid records and appear in JSON, so only their display texts can be reworded.
+"""
 
 
 _DATE_LETTERS: Final = str.maketrans("YMDHS", "ГМДЧС")

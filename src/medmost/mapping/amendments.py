@@ -81,7 +81,7 @@ def _apply(rule: KindRule, amendment: Amendment) -> KindRule:
         if any(inner.name == row for inner in rows):
             fields[number] = msgspec.structs.replace(field, rows=rows)
             return msgspec.structs.replace(rule, fields=tuple(fields))
-    raise _amendment_error(_("there is no field {field}").format(field=amendment.field))
+    raise _amendment_error(_("unknown field {field}").format(field=amendment.field))
 
 
 def _apply_to_field(field: Rule, amendment: Amendment) -> Rule:
@@ -170,7 +170,7 @@ def _order_with(field: FieldRule, code: str, before: str | None) -> dict[str, tu
 def _with_path(field: Rule, amendment: Amendment) -> Rule:
     location = field.location(amendment.side)
     if location is None:
-        raise _amendment_error(_("there is no field {field} there").format(field=field.name))
+        raise _amendment_error(_("the field {field} is not mapped in this system").format(field=field.name))
     if location.at == amendment.value:
         return field
     also = tuple(at for at in (location.at, *location.also) if at != amendment.value)
@@ -181,7 +181,7 @@ def _with_path(field: Rule, amendment: Amendment) -> Rule:
 def _with_format(field: Rule, amendment: Amendment) -> Rule:
     location = field.location(amendment.side)
     if location is None or amendment.value not in LENSES:
-        raise _amendment_error(_("there is no format {amendment}").format(amendment=amendment.value))
+        raise _amendment_error(_("unknown format {amendment}").format(amendment=amendment.value))
     changed: Any = {amendment.side.value: msgspec.structs.replace(location, form=amendment.value)}
     return msgspec.structs.replace(field, **changed)
 

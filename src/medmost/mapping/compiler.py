@@ -137,7 +137,7 @@ class KindMapping:
                 return lens.read(_normalize_input(text, lens))
             except BadValue as unfit:
                 hints.append(_input_hint(lens, unfit))
-        message = hints[0] if hints else _("a list is changed in its system")
+        message = hints[0] if hints else _("a list cannot be edited here: change it in the system itself")
         raise Fatal("MM-MAP-VALUE", _("{title}: {reason}").format(title=rule.title, reason=message))
 
     def source(self, side: Side) -> str:
@@ -162,7 +162,7 @@ def _input_hint(lens: Lens, error: BadValue) -> Message:
     if lens.canon == "code":
         return _("choose one of the values: {allowed}").format(allowed=error.allowed)
     if error.args[0] == "range" and lens.canon in ("date", "time", "moment", "instant"):
-        return _("there is no such day or time")
+        return _("this date or time does not exist")
     return _("invalid value; expected: {lens}").format(lens=lens.description)
 
 
@@ -233,7 +233,7 @@ def lens_of(field: RowField, side: Side) -> Lens | None:
         return None
     if field.codes:
         wire = {code: rule.wire(side) for code, rule in field.codes.items()}
-        return dictionary(wire, _("by dictionary"))
+        return dictionary(wire, _("dictionary code"))
     return _format_of(location.form, field.words, field.empty) if location.form is not None else None
 
 

@@ -77,7 +77,9 @@ def read_crosswalk(path: Path) -> CrosswalkTable:
             raise _table_error(
                 path,
                 table.head.number,
-                _('is the column "{header}" {name}? Rename or remove it').format(header=header, name=name),
+                _('the column "{header}" looks like {name}: rename it to {name} or remove it').format(
+                    header=header, name=name
+                ),
             )
     codes: dict[str, CodeRule] = {}
     titles: dict[str, str] = {}
@@ -116,7 +118,7 @@ def _row(
         raise _table_error(
             path,
             number,
-            _("{mismatch} columns, not {other_mismatch}").format(
+            _("the row has {mismatch} columns; expected {other_mismatch}").format(
                 mismatch=mismatch[0], other_mismatch=mismatch[1]
             ),
         )
@@ -137,14 +139,16 @@ def _row(
                 raise _table_error(
                     path,
                     number,
-                    _('no code in the column {system}: "{value}"').format(system=side, value=value),
+                    _('missing or invalid code in the column {system}: "{value}"').format(
+                        system=side, value=value
+                    ),
                 )
             if (side, value) in taken:
                 other = taken[side, value]
                 raise _table_error(
                     path,
                     number,
-                    _('"{value}" ({system}) means "{other}" already').format(
+                    _('"{value}" ({system}) is already mapped to "{other}"').format(
                         value=value, system=side, other=other
                     ),
                 )
@@ -179,13 +183,13 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
     line = located.line(f"{where}.crosswalk")
     if name not in tables:
         close = get_close_matches(name, tables, 1)
-        guess = _(', perhaps "{close}"?').format(close=close[0]) if close else EMPTY
+        guess = _(' (did you mean "{close}"?)').format(close=close[0]) if close else EMPTY
         available = ", ".join(tables)
         raise located.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            _('no table "{name}"{guess}; allowed: {available}').format(
+            _('unknown crosswalk "{name}"{guess}; allowed: {available}').format(
                 name=name, guess=guess, available=available
             ),
         )
@@ -194,7 +198,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            _("a field has either a table (crosswalk) or a dictionary of its own (codes)"),
+            _("`crosswalk` cannot be combined with `codes`"),
         )
     if not tables[name].codes:
         file = tables[name].file
@@ -202,7 +206,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
             "MM-MAP-CROSSWALK",
             line,
             field.name,
-            _('the table "{name}" is empty: enter rows in {file}').format(name=name, file=file),
+            _('the crosswalk "{name}" is empty: add rows to {file}').format(name=name, file=file),
         )
     return msgspec.structs.replace(field, codes=tables[name].codes)
 

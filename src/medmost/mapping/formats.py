@@ -211,7 +211,7 @@ def with_text(lens: Lens) -> Lens:
         return wire if read(wire) == value else value
 
     return msgspec.structs.replace(
-        lens, read=read, write=write, description=_("{format} or words").format(format=lens.description)
+        lens, read=read, write=write, description=_("{format} or free text").format(format=lens.description)
     )
 
 
@@ -412,7 +412,7 @@ LENSES: dict[str, Lens] = {
         canon="boolean",
         read=read_not_ended,
         write=unchanged,
-        description=_("a date; absent = active"),
+        description=_("a date; active if absent"),
         writes=False,
     ),
 }

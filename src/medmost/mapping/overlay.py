@@ -78,7 +78,7 @@ def layered(over: YamlSource, base: YamlSource) -> LayeredSource:
     for position, name in enumerate(names):
         if name is not None and name in names[:position]:
             where = over.line(f"$.fields[{position}]")
-            raise over.error("MM-MAP-RULE", where, name, _("the field is described twice"))
+            raise over.error("MM-MAP-RULE", where, name, _("the field is defined twice"))
     return LayeredSource(over, base)
 
 
@@ -87,9 +87,9 @@ def _wrong_base_error(over: YamlSource, expected: str) -> Fatal:
         "MM-MAP-RULE",
         over.line("$.extends"),
         "",
-        _('the overlay "{path}" changes the data type of its own name only; allowed: {expected}').format(
-            path=over.path.name, expected=expected
-        ),
+        _(
+            'the overlay "{path}" can extend only the data type with the same name; allowed: {expected}'
+        ).format(path=over.path.name, expected=expected),
     )
 
 

@@ -16,6 +16,7 @@ from medmost.domain.errors import Fatal
 from medmost.domain.limits import MAX_DEPTH, is_too_deep
 from medmost.domain.record import Doc, Fields, Problem, Side
 from medmost.domain.values import normalize, path_writer, paths
+from medmost.i18n.formatting import describe_value_class
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.language import FieldRule, Place
 from medmost.operations.results import TrialProblem, Tried
@@ -23,12 +24,12 @@ from medmost.translation import Message, join, verbatim
 from medmost.translation import gettext as _
 
 REASONS = {
-    "missing": _("a mandatory field is missing"),
-    "format": _("not of this format"),
-    "unknown_code": _("an unknown code"),
-    "type": _("a value of another type"),
+    "missing": _("a required field is missing"),
+    "format": _("invalid format"),
+    "unknown_code": _("unknown code"),
+    "type": _("wrong value type"),
     "unmapped": _("the member is not mapped"),
-    "range": _("a value out of range"),
+    "range": _("the value is out of range"),
     "failed": _("an internal error occurred while the record was processed"),
     "malformed": _("the record contains a value that JSON does not allow"),
     "too_deep": _("the record is nested too deeply"),
@@ -203,13 +204,18 @@ def leaves(doc: Doc, above: str = "") -> Iterator[str]:
             yield f"{above}{key}"
 
 
-def reason(problem: Problem, language: str, format_ru: str = "") -> str:
+def describe_problem(problem: Problem, format_ru: str = "") -> Message:
     """Describe a validation error and the allowed values. The message never includes the actual value."""
     message = REASONS.get(problem.reason, verbatim(problem.reason))
-    if problem.allowed:
-        allowed = Message(format_ru or problem.allowed, problem.allowed)
-        message = _("{reason}; allowed: {allowed}").format(reason=message, allowed=allowed)
-    return message.text(language)
+    if not problem.allowed:
+        return message
+    ru, en = describe_value_class(problem.allowed)
+    return _("{reason}; allowed: {allowed}").format(reason=message, allowed=Message(format_ru or ru, en))
+
+
+def reason(problem: Problem, language: str, format_ru: str = "") -> str:
+    """Return the description of a validation error in one language."""
+    return describe_problem(problem, format_ru).text(language)
 
 
 def trial_result(trial: RecordTrial) -> Tried:
@@ -239,7 +245,7 @@ def trial_result(trial: RecordTrial) -> Tried:
 
 # Warnings about valid but suspicious values
 _WARNINGS = {
-    "length": _("no ENP: not 16 digits"),
+    "length": _("not an ENP, which has 16 digits"),
     "check_digit": _("the check digit is wrong"),
     "birth_date": _("the ENP encodes a different birth date"),
     "sex": _("the ENP encodes a different sex"),

@@ -58,7 +58,7 @@ def error_for_status(
             retry_after=retry_after,
         )
     if status < 400:
-        return invalid_response_error(side, _("status {status} was not expected").format(status=status))
+        return invalid_response_error(side, _("unexpected response status {status}").format(status=status))
     if remote_error.means == "wait":
         return retry_later_error(side, retry_after)
     # Status 423 means that a user has locked the record.
@@ -69,7 +69,7 @@ def error_for_status(
     if status == 403 and remote_error.means is None:
         return Fatal(
             "MM-SYS-DENIED",
-            _("{message} denies access ({code}): {reason}").format(
+            _("{message} denied access ({code}): {reason}").format(
                 message=message, code=remote_error.code, reason=remote_error.reason
             ),
         )
@@ -93,7 +93,7 @@ def rejection_error(side: Side, remote_error: RemoteError) -> Refused:
     """Return the error for a request that the system rejected permanently."""
     return Refused(
         "MM-SYS-REFUSED",
-        _("{system} refused ({code})").format(system=system_title(side), code=remote_error.code),
+        _("{system} rejected the request ({code})").format(system=system_title(side), code=remote_error.code),
         said=remote_error.code,
         reason=remote_error.reason,
         field=remote_error.field,
@@ -186,7 +186,7 @@ def retry_later_error(side: Side, retry_after: float | None, refusal: Refused | 
     """
     return Transient(
         "MM-SYS-WAIT",
-        _("{system} requested a later retry").format(system=system_title(side)),
+        _("{system} asked to retry the request later").format(system=system_title(side)),
         retry_after=retry_after,
         arrived=refusal is not None,
         refusal=refusal,

@@ -137,7 +137,7 @@ async def test_every_worker_applies_field_hold(fresh_postgresql: FreshDatabase) 
 @pytest.mark.parametrize(
     ("setting", "form", "message"),
     [
-        ("poll", {"min": "1", "max": "10"}, "не чаще раза в 5 минут и не реже раза в 15"),
+        ("poll", {"min": "1", "max": "10"}, "интервал опроса должен быть от 5 до 15 минут"),
         ("poll", {"min": "часто", "max": "10"}, "нужны числа"),
         ("emias", {"per_minute": "70000"}, "от 60 до 60000"),
         ("emias", {"per_minute": "900", "window": "ночью"}, "окно работ пишется так"),

@@ -197,9 +197,9 @@ MISTAKES = [
     ("port = 8800", 'port = "high"', "MM-CFG-VALUE", "medmost.toml:8: console.port", "целое число"),
     ("port = 8800", "port = 88000", "MM-CFG-VALUE", "medmost.toml:8: console.port", "65535"),
     ("min = 300", "min = 0", "MM-CFG-VALUE", "medmost.toml:10: poll.min", "больше нуля"),
-    ("max = 900", "max = 10", "MM-CFG-VALUE", "medmost.toml:11: poll.max", "не меньше poll.min (300)"),
+    ("max = 900", "max = 10", "MM-CFG-VALUE", "medmost.toml:11: poll.max", "не меньше poll.min (300 с)"),
     ("[queue]", "[queu]", "MM-CFG-UNKNOWN", "medmost.toml:4: queu", "«queue»"),
-    ("[queue]", "[queue", "MM-CFG-SYNTAX", "medmost.toml:4", "не TOML"),
+    ("[queue]", "[queue", "MM-CFG-SYNTAX", "medmost.toml:4", "ошибка синтаксиса TOML"),
     ('"embedded:"', '"amqp://"', "MM-CFG-VALUE", "medmost.toml:5: queue.url", "amqps://"),
     ('"embedded:"', '"file:secrets/none"', "MM-CFG-SECRET", "medmost.toml:5: queue.url", "не читается"),
     ('"embedded:"', '"kafka://one:9092,two:x"', "MM-CFG-VALUE", "medmost.toml:5: queue.url", "kafkas://"),
@@ -255,7 +255,7 @@ MISTAKES = [
         "",
         "MM-CFG-STAND",
         "systems.toml:1: systems.gosuslugi.environment",
-        "не смешиваются",
+        "нельзя совмещать",
     ),
     (
         "openssl-gost",
@@ -526,7 +526,7 @@ def test_production_requires_remote_https_urls(directory: Path) -> None:
     text = (directory / "systems.toml").read_text().replace('"stand"', '"production"')
     (directory / "systems.toml").write_text(text)
     replace_in_config(directory, 'name = "stand"', 'name = "production"')
-    assert load_error(directory).ru.count("на эту машину ведут только настройки стенда") == 2
+    assert load_error(directory).ru.count("адрес этой машины допустим только в настройках стенда") == 2
     remote = {
         "MEDMOST_SYSTEMS__EMIAS__BASE_URL": "http://emias.example.org",
         "MEDMOST_SYSTEMS__GOSUSLUGI__BASE_URL": "https://gosuslugi.example.org",

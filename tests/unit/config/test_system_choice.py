@@ -104,7 +104,10 @@ def test_check_reports_missing_guarantees(tmp_path: Path) -> None:
         return [finding.en for finding in unsupported_guarantees(config)]
 
     assert findings("") == []
-    assert any("FHIR server: The system checks no condition" in finding for finding in findings("fhir-r4"))
+    assert any(
+        "FHIR server: The system does not support conditional writes" in finding
+        for finding in findings("fhir-r4")
+    )
 
 
 @pytest.mark.parametrize(
@@ -136,7 +139,7 @@ fields:
     [
         ("patient", "{patient_id}", ""),
         ("patient", "{medmost.patient}", "Policy number is personal"),
-        ("doctor", "{patient_id}", "only medmost.doctor"),
+        ("doctor", "{patient_id}", "defined: medmost.doctor"),
     ],
 )
 def test_get_search_must_not_contain_personal_data(

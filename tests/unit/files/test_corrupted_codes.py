@@ -51,7 +51,7 @@ def test_dictionary_rejects_a_corrupted_code(tmp_path: Path, code: str) -> None:
 def test_crosswalk_accepts_remarks_and_codes_that_only_resemble_dates(tmp_path: Path) -> None:
     text = "### Специальности\ncode;gosuslugi;emias;Примечание\n01.02;A01.02.003;MAR1;уточнить\n"
     assert list(read_crosswalk(write(tmp_path / "t.csv", text)).codes) == ["01.02"]
-    with pytest.raises(Fatal, match='"titles" title'):
+    with pytest.raises(Fatal, match='"titles" looks like title'):
         read_crosswalk(write(tmp_path / "t.csv", "code;gosuslugi;emias;titles\n"))
 
 

@@ -77,7 +77,7 @@ def aliases(first: str, depth: int) -> Writer:
 CASES: dict[str, tuple[str, Writer, str]] = {
     "large.csv": ("consents", sparse(HEADER, MAX_TABLE_BYTES), "larger than the limit of 500 MB"),
     "rows.csv": ("consents", content((HEADER, 1), (b"1;2;3\n", MAX_TABLE_ROWS)), "more than 5000000 rows"),
-    "header.csv": ("consents", content((b"oid;a;b\n", 1), (ROW, 2_000_000)), "no column policy_number"),
+    "header.csv": ("consents", content((b"oid;a;b\n", 1), (ROW, 2_000_000)), "policy_number is missing"),
     "valid.csv": ("consents", content((HEADER, 1), (ROW, 300_000)), "300000 rows"),
     "line.csv": ("consents", content((HEADER, 1), (b"x", 11 * MB)), "line 2: the line is longer than"),
     "columns.csv": ("consents", content((HEADER, 1), (b"x;", 20_000)), "more than 16384 columns"),
@@ -96,7 +96,7 @@ CASES: dict[str, tuple[str, Writer, str]] = {
     "values.yaml": ("yaml", content((b"a: [", 1), (b"1,", 4_000_000), (b"]", 1)), "more than 50000 values"),
     "aliases.yaml": ("yaml", aliases("x", 10), "more than 50000 values"),
     "text.yaml": ("yaml", aliases("x" * 100_000, 4), "larger than 10 MB after its aliases"),
-    "number.yaml": ("yaml", content((b"a: ", 1), (b"9", 100_000)), "put it in quotes"),
+    "number.yaml": ("yaml", content((b"a: ", 1), (b"9", 100_000)), "must be quoted"),
     "large.toml": ("toml", sparse(b"a = 1", 11 * MB), "larger than the limit of 10 MB"),
     "deep.toml": ("toml", content((b"a = ", 1), (b"[", 100_000)), "more than 100 levels"),
     "large.json": ("dictionary", sparse(b"[", MAX_TABLE_BYTES), "larger than the limit of 500 MB"),

@@ -138,7 +138,7 @@ def test_unknown_columns_are_reported_and_misspelled_ones_rejected(tmp_path: Pat
         ["oid", "полис", "согласие", "Родился"],
         ["oid", "полис", "согласие", "Д.р. пациента"],
     ):
-        with pytest.raises(Fatal, match=f'line 1: is the column "{header[3]}" birth_date'):
+        with pytest.raises(Fatal, match=f'line 1: the column "{header[3]}" looks like birth_date'):
             read(tmp_path, text(head=header))
     header = ["oid", "полис", "согласие", "Место рождения"]
     assert read(tmp_path, text(head=header)).unknown == ["Место рождения"]
@@ -156,7 +156,7 @@ def test_control_character_from_an_export_is_ignored(tmp_path: Path, character: 
         (b"%PDF-1.7\n\x00\x01\x02\xff", "not a table"),
         (b"PK\x03\x04 is no workbook", "workbook"),
         (b"\xff\xfe\x00", "not a table"),
-        (text(head=["oid", "policy_number", "x", "y"]).encode(), "line 1: no column consent"),
+        (text(head=["oid", "policy_number", "x", "y"]).encode(), "line 1: the column consent is missing"),
         (text(head=["oid", "policy_number", "consent", "полис"]).encode(), "policy_number appears twice"),
     ],
 )

@@ -69,14 +69,14 @@ def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "line", "message"),
     [
-        ("", 1, "столбцов"),
+        ("", 1, "нет строки заголовков"),
         ("code,gosuslugi\n1,2\n", 1, "emias"),
         ("code,gosuslugi,emais\n", 1, "emais"),
-        ("# note\ncode,gosuslugi,emias\n1,2\n", 3, "столбцов 2"),
+        ("# note\ncode,gosuslugi,emias\n1,2\n", 3, "столбцов: 2"),
         ("code,gosuslugi,emias\n1,2,3\n1,4,5\n", 3, "повторён"),
-        ("code,gosuslugi,emias\n1,2,3\n2,4,5|3\n", 3, "уже значит"),
-        ("code,gosuslugi,emias number\n1,2,три\n", 2, "не код"),
-        ("code,gosuslugi,emias\n1,2,\n", 2, "не код"),
+        ("code,gosuslugi,emias\n1,2,3\n2,4,5|3\n", 3, "уже сопоставлено"),
+        ("code,gosuslugi,emias number\n1,2,три\n", 2, "пустой или недопустимый код"),
+        ("code,gosuslugi,emias\n1,2,\n", 2, "пустой или недопустимый код"),
     ],
 )
 def test_error_in_table_is_reported_with_line_number(

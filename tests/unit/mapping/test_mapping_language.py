@@ -14,8 +14,8 @@ from medmost.mapping.load import BUILTIN_DIR, load_mapping
 SLOT = (BUILTIN_DIR / "slot.yaml").read_text(encoding="utf-8")
 
 INVALID_RULES = [
-    ("source: emias", "sorce: emias", "MM-MAP-WORD", "", 'perhaps "source"?'),
-    ("expires: ends_at", "expires: end_at", "MM-MAP-RULE", "", 'perhaps "ends_at"?'),
+    ("source: emias", "sorce: emias", "MM-MAP-WORD", "", 'did you mean "source"?'),
+    ("expires: ends_at", "expires: end_at", "MM-MAP-RULE", "", 'did you mean "ends_at"?'),
     ("key: [schedule_id, starts_at]", "key: [schedule_id, when]", "MM-MAP-RULE", "", "when"),
     (
         "schedule_id: schedule}",
@@ -33,13 +33,25 @@ INVALID_RULES = [
         "as, at, copies, last, or, reason, writes",
     ),
     ("at: endTime, as: time ISO", "at: endTime, as: date ISO", "MM-MAP-RULE", "ends_at", "date and time"),
-    ("at: endTime,", "at: startTime,", "MM-MAP-RULE", "ends_at", "belongs to starts_at"),
-    ("at: endTime,", "at: receptionType,", "MM-MAP-RULE", "reception_type", "belongs to ends_at"),
-    ("at: endTime,", "at: end..time,", "MM-MAP-RULE", "ends_at", "not a path"),
-    ("at: endTime,", "at: 'rows[a=b]',", "MM-MAP-RULE", "ends_at", "not a path"),
-    ("at: endTime,", "at: 'rows[a=b].a',", "MM-MAP-RULE", "ends_at", "identifies the row"),
+    (
+        "at: endTime,",
+        "at: startTime,",
+        "MM-MAP-RULE",
+        "ends_at",
+        "overlaps with the path of the field starts_at",
+    ),
+    (
+        "at: endTime,",
+        "at: receptionType,",
+        "MM-MAP-RULE",
+        "reception_type",
+        "overlaps with the path of the field ends_at",
+    ),
+    ("at: endTime,", "at: end..time,", "MM-MAP-RULE", "ends_at", "not a valid path"),
+    ("at: endTime,", "at: 'rows[a=b]',", "MM-MAP-RULE", "ends_at", "not a valid path"),
+    ("at: endTime,", "at: 'rows[a=b].a',", "MM-MAP-RULE", "ends_at", "selects the row"),
     ("Занято, emias: BUSY", "Занято, emias: FREE", "MM-MAP-RULE", "status", 'both "free" and "busy"'),
-    ("{at: Состояние}", "{at: Состояние, as: text}", "MM-MAP-RULE", "status", "no format"),
+    ("{at: Состояние}", "{at: Состояние, as: text}", "MM-MAP-RULE", "status", "cannot have a format"),
     (
         "at: Окончание, as: time DD.MM.YYYY}",
         "at: Окончание, writes: false, as: time DD.MM.YYYY}",
@@ -50,16 +62,16 @@ INVALID_RULES = [
     ("  - name: ends_at", "  - name: starts_at", "MM-MAP-RULE", "starts_at", "twice"),
     ("kind: slot", "kind: slott", "MM-MAP-RULE", "", "allowed: slot"),
     ("kind: slot", "kind: slot\nkind: slot", "MM-MAP-SYNTAX", "", "twice"),
-    ("kind: slot", "kind: [slot", "MM-MAP-SYNTAX", "", "not YAML"),
+    ("kind: slot", "kind: [slot", "MM-MAP-SYNTAX", "", "invalid YAML"),
     (
         "required: true",
         "required: perhaps",
         "MM-MAP-RULE",
         "schedule_id",
-        "allowed: true / false, found: text",
+        "expected true / false, found text",
     ),
     ("source: emias", "source: portal", "MM-MAP-RULE", "", "allowed: gosuslugi, emias"),
-    ("name: status", "name: the status", "MM-MAP-RULE", "the status", "latin"),
+    ("name: status", "name: the status", "MM-MAP-RULE", "the status", "only Latin letters"),
     ("expires:", "owner: emias\nexpires:", "MM-MAP-WORD", "", "unknown keyword"),
     ("    required: true", "    style: forth", "MM-MAP-RULE", "schedule_id", "forward, follows, grow"),
     ("collection: slots\n", "", "MM-MAP-RULE", "", '"collection" is missing'),
@@ -112,8 +124,8 @@ def test_all_errors_are_reported_together(tmp_path: Path) -> None:
     assert len(messages) == 4
     for hint in (
         '"portal"; allowed: gosuslugi',
-        "allowed: true / false",
-        'perhaps "collection"',
+        "expected true / false",
+        'did you mean "collection"',
         "is missing",
     ):
         assert hint in caught.value.en

@@ -1,8 +1,10 @@
 """Tests that typical mistakes in mapping files are rejected at load time with their field and line.
 
-Each file in ``planted_mappings/`` is an overlay with one mistake. Its comments specify the kind and the
-expected message, and ``# wrong`` marks the line to report. A file marked ``# whole`` is merged with the
-shipped file and loaded as its replacement.
+Each file in ``planted_mappings/`` is an overlay with one mistake. Its comments control the test:
+
+- ``# kind:`` is the data type, and ``# error:`` is a part of the expected message.
+- ``# mistake`` marks the line that the error must refer to.
+- ``# standalone`` merges the overlay with the built-in file and loads the result as its replacement.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
 
 
 def merged_file_text(overlay: Path, kind: str) -> str:
-    """Return the shipped file with the overlay merged in, as if a user had edited it directly."""
+    """Return the built-in file with the overlay merged in, as if a user had edited it directly."""
     text, yaml = StringIO(), YAML(typ="safe", pure=True)
     yaml.default_flow_style, yaml.allow_unicode = False, True
     yaml.dump(layered(YamlSource(overlay), YamlSource(BUILTIN_DIR / f"{kind}.yaml")).plain, text)
@@ -40,10 +42,10 @@ def load_file(file: Path) -> None:
 @pytest.mark.parametrize("file", PLANTED, ids=lambda file: file.stem)
 def test_planted_mistake_is_rejected_at_load(tmp_path: Path, file: Path) -> None:
     text = file.read_text(encoding="utf-8")
-    kind, message = (re.search(rf"^# {label}: (.+)$", text, re.MULTILINE)[1] for label in ("kind", "says"))
+    kind, message = (re.search(rf"^# {label}: (.+)$", text, re.MULTILINE)[1] for label in ("kind", "error"))
     target = tmp_path / f"{kind}.yaml"
     target.write_text(text, encoding="utf-8")
-    if "# whole" in text:
+    if "# standalone" in text:
         target.write_text(merged_file_text(target, kind), encoding="utf-8")
     with pytest.raises(Fatal) as caught:
         load_file(target)
@@ -52,8 +54,8 @@ def test_planted_mistake_is_rejected_at_load(tmp_path: Path, file: Path) -> None
     matching_lines = [line for line in error.en.splitlines() if message in line]
     assert matching_lines, error.en
     error_line = next((line for line in matching_lines if str(tmp_path) in line), matching_lines[0])
-    lines = [number for number, line in enumerate(text.splitlines(), 1) if "# wrong" in line]
-    if lines and "# whole" not in text:
+    lines = [number for number, line in enumerate(text.splitlines(), 1) if "# mistake" in line]
+    if lines and "# standalone" not in text:
         reported_line = int(re.search(rf"{re.escape(str(target))}, line (\d+)", error_line)[1])
         assert lines[0] - 2 <= reported_line <= lines[0]  # the line of the field or of the keyword
 
@@ -61,9 +63,7 @@ def test_planted_mistake_is_rejected_at_load(tmp_path: Path, file: Path) -> None
 def test_oversized_file_error_names_limit_and_remedy(tmp_path: Path) -> None:
     target = tmp_path / "slot.yaml"
     target.write_text(f"extends: slot\nsample: {{gosuslugi: {{x: [{'1,' * 50_000}]}}}}\n")
-    with pytest.raises(
-        Fatal, match="more than 50000 values: a long table of codes belongs in kinds/crosswalks/"
-    ):
+    with pytest.raises(Fatal, match="more than 50000 values: move long code tables to kinds/crosswalks/"):
         load_file(target)
 
 

@@ -86,7 +86,7 @@ def test_all_invalid_fields_are_reported_together(file: Path, lang: str) -> None
     assert [line.split("(")[0].split()[-1] for line in messages] == ["birth_date", "sex", "status"]
     assert ("строка 9" if lang == "ru" else "line 9") in messages[0]
     assert "Мужской, Женский" in messages[1]
-    assert ("подходит: ДД.ММ.ГГГГ" if lang == "ru" else "allowed") in messages[0]
+    assert ("допустимо: ДД.ММ.ГГГГ" if lang == "ru" else "allowed") in messages[0]
 
 
 def test_long_value_is_truncated_in_table_but_complete_in_record(file: Path) -> None:

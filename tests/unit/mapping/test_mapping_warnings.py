@@ -17,7 +17,7 @@ MAPPINGS = load_mappings()
         ("policy", {}, None, ""),
         ("policy", {"policyNumber": "7756410834123458"}, "policy_number", "check digit"),
         ("policy", {"policyNumber": "7700123456150385"}, "policy_number", "check digit"),
-        ("policy", {"policyNumber": "012345678"}, "policy_number", "not 16 digits"),
+        ("policy", {"policyNumber": "012345678"}, "policy_number", "not an ENP"),
         ("policy", {"birthDate": "1985-03-16"}, "policy_number", "birth date"),
         ("policy", {"sex": "F"}, "policy_number", "sex"),
         ("organization", {}, None, ""),

@@ -24,7 +24,7 @@ MISTAKES = [
         '{Idempotency-Key: "{token}"}',
         "{key}",
     ),
-    ("no path", EMIAS, "items: items", 'items: "items["', "не путь"),
+    ("no path", EMIAS, "items: items", 'items: "items["', "недопустимый путь"),
     (
         "a change without a condition",
         EMIAS,
@@ -55,7 +55,7 @@ MISTAKES = [
     ("another host without a scheme", EMIAS, "records: /api", "records: //example.org/api", "systems.toml"),
     ("parameters in an address", FHIR, '"{records}/_search"', '"{records}/_search?a=1"', "ask"),
     ("our own header", EMIAS, "X-API-Key:", "Authorization:", "Authorization"),
-    ("a line break in a header", EMIAS, 'X-API-Key: "{api_key}"', 'X-API-Key: "a\\nHost: b"', "заголовок"),
+    ("a line break in a header", EMIAS, 'X-API-Key: "{api_key}"', 'X-API-Key: "a\\nHost: b"', "заголовка"),
     ("a key in an address", FHIR, "method: POST", "method: GET", "POST"),
     ("a code with two meanings", EMIAS, "busy: [409]", "busy: [409, 412]", "stale"),
     ("deletes without their versions", FHIR, "gone: [410]", "gone: [410]", "tombstones"),
@@ -114,7 +114,7 @@ def test_shipped_file_is_valid_and_named_after_its_system(name: str) -> None:
 def test_system_limitations_are_reported_with_consequences() -> None:
     messages = [en for _, en in limits_of(shipped("fhir-r4"))]
     assert (
-        "The system does not keep the data types request: "
+        "The system does not support the data types request, so "
         "they are neither read nor transferred in either direction." in messages
     )
     assert any("is overwritten" in text for text in messages)

@@ -47,7 +47,7 @@ def _load_mapping(config: Path | None, kind: str) -> KindMapping:
         print_error(
             Fatal(
                 "MM-CLI-KIND",
-                _("no data type {kind}; available: {allowed}").format(kind=kind, allowed=allowed),
+                _("unknown data type {kind}; available: {allowed}").format(kind=kind, allowed=allowed),
             )
         )
         raise typer.Exit(2)
@@ -117,8 +117,8 @@ def _unfilled_fields(mapping: KindMapping) -> Iterator[str]:
             titles = join(", ", (field.title for field in fields))
             yield localized(
                 _(
-                    "{kind}: {system} will reject new records: nothing fills fields that it requires "
-                    "({reason}). Give them values (constants), or set creates: [{other}]"
+                    "{kind}: {system} will reject new records because required fields have no value "
+                    "({reason}). Add constants for them, or set creates: [{other}]"
                 ).format(kind=mapping.rule.kind, system=system_title(side), reason=titles, other=side.other)
             )
 
@@ -164,7 +164,7 @@ def _record(file: Path) -> tuple[Any, str]:
         print_error(
             Fatal(
                 "MM-CLI-FILE",
-                _("{file}, line {line}: this is not a JSON record").format(file=file.name, line=error.lineno),
+                _("{file}, line {line}: invalid JSON").format(file=file.name, line=error.lineno),
             )
         )
         raise typer.Exit(2) from error
@@ -254,7 +254,7 @@ def crosswalk(
         print_error(
             Fatal(
                 "MM-CLI-CROSSWALK",
-                _("no crosswalk {name}; available: {available}").format(name=name, available=available),
+                _("unknown crosswalk {name}; available: {available}").format(name=name, available=available),
             )
         )
         raise typer.Exit(2)

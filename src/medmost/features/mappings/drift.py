@@ -126,7 +126,7 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
         for id_ in ids:
             if id_ not in {finding.id for finding in found}:
                 raise Fatal(
-                    "MM-CLI-DRIFT", _("there is no finding {id}: see medmost mapping drift").format(id=id_)
+                    "MM-CLI-DRIFT", _("finding {id} does not exist: see medmost mapping drift").format(id=id_)
                 )
         work = UnitOfWork(tx, app.context, "drift.end")
         release_fields(work, found, actor)

@@ -77,7 +77,7 @@ class RuleErrors:
         return self.error(
             where,
             field,
-            _('there is no {reason} "{word}"{near}').format(reason=message, word=keyword, near=near),
+            _('unknown {reason} "{word}"{near}').format(reason=message, word=keyword, near=near),
             listed,
         )
 

@@ -17,11 +17,13 @@ from medmost.domain.errors import Fatal
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Doc, Fields, Side
 from medmost.domain.values import path_writer, paths
+from medmost.i18n.formatting import describe_value_class
 from medmost.mapping.checks.errors import RuleErrors
 from medmost.mapping.clinical_parts import UNMAPPED
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens, code_text
 from medmost.mapping.language import Example, FieldRule, RowField
+from medmost.mapping.preview import describe_problem
 from medmost.mapping.value_errors import BadValue
 from medmost.translation import EMPTY, Message
 from medmost.translation import gettext as _
@@ -114,9 +116,9 @@ def _check_example(
         yield errors.error(
             where,
             field.name,
-            _('{system}: "{example}" is written as "{written}", the example has "{wire}"{hint}').format(
-                system=side, example=example.value, written=written, wire=wire, hint=hint
-            ),
+            _(
+                '{system}: "{example}" is written as "{written}", but the example specifies "{wire}"{hint}'
+            ).format(system=side, example=example.value, written=written, wire=wire, hint=hint),
         )
 
 
@@ -129,7 +131,7 @@ def _check_round_trip(
         yield errors.error(
             where,
             field.name,
-            _('{system}: the value "{value}", once written, reads as "{read_back}"').format(
+            _('{system}: the value "{value}" is read back as "{read_back}" after it is written').format(
                 system=side, value=value, read_back=read_back
             ),
         )
@@ -151,7 +153,7 @@ def _check_read(
         yield errors.error(
             where,
             field.name,
-            _('{system}: "{wire}" reads as "{read}", not "{value}"{hint}').format(
+            _('{system}: "{wire}" is read as "{read}" instead of "{value}"{hint}').format(
                 system=side, wire=wire, read=read, value=value, hint=hint
             ),
         )
@@ -164,13 +166,14 @@ def turns_back(lens: Lens, value: Any) -> bool:
 
 
 class _Rejected:
-    """A placeholder result for a value that a lens rejects. It is not equal to any other value."""
+    """A placeholder result for a value that a lens rejects. It is not equal to any other value.
+
+    It has a text in each language, so that it can be inserted into a message.
+    """
 
     def __init__(self, allowed: str) -> None:
-        self.allowed = allowed
-
-    def __str__(self) -> str:
-        return f"не то / unfit: {self.allowed}" if self.allowed else "не то / unfit"
+        expected = _("<invalid; expected: {allowed}>").format(allowed=describe_value_class(allowed))
+        self.ru, self.en = expected if allowed else _("<invalid>")
 
 
 def _distinguishable(first: Any, second: Any) -> tuple[Any, Any]:
@@ -211,8 +214,8 @@ def _check_sample(
         yield errors.error(
             f"$.fields[{numbers[name]}].{side}" if name in numbers else where,
             problem.field,
-            _("the sample does not fit: {reason} ({value_class}); {allowed}").format(
-                reason=problem.reason, value_class=problem.value_class, allowed=problem.allowed
+            _("cannot read the sample (found: {value_class}): {reason}").format(
+                value_class=describe_value_class(problem.value_class), reason=describe_problem(problem)
             ),
         )
     if problems:
@@ -268,8 +271,8 @@ def _check_misplaced(
                 f"{where}[{index}].{side}",
                 field.name,
                 _(
-                    'the sample has "{actual}", not "{declared}"; if the record did change, name the former '
-                    "place in `or` or bring a sample of your own"
+                    'the sample has this value at "{actual}", not at "{declared}"; if the record format has '
+                    "changed, add the old path to `or` or provide your own `sample`"
                 ).format(actual=actual, declared=declared),
             )
             return
@@ -308,7 +311,8 @@ def _mismatch_error(errors: RuleErrors, name: str, side: Side, example: Any, rea
         where,
         name,
         _(
-            'the example is "{example}", but sample.{system} reads as "{read}": correct whichever is wrong'
+            'the example is "{example}", but the value in sample.{system} is "{read}": correct the example, '
+            "the sample or the path"
         ).format(example=example, system=side, read=read),
     )
 
@@ -318,7 +322,9 @@ def _round_trip(
 ) -> Iterator[Fatal]:
     """Check that rewriting the sample does not change it, and that a new document has the same values."""
     if mapping.write(side, fields, doc) != doc:
-        yield errors.error(f"$.sample.{side}", "", _("writing the sample changes it"))
+        yield errors.error(
+            f"$.sample.{side}", "", _("the sample changes when its own values are written back to it")
+        )
     new = mapping.write(side, fields, None)
     for index, field in enumerate(errors.rule.fields):
         location = field.location(side)
@@ -327,7 +333,9 @@ def _round_trip(
         at = f"$.fields[{index}]"
         if field.style is Style.GROW:
             if not history.in_sync(mapping.read(side, new).fields[field.name], fields[field.name]):
-                yield errors.error(at, field.name, _("the history is not written completely"))
+                yield errors.error(
+                    at, field.name, _("the sample's history is incomplete after it is written and read back")
+                )
             continue
         keys = path_writer.keys_of(paths.parse(location.at) or ())
         written, expected = path_writer.value_at(new, keys), path_writer.value_at(doc, keys)
@@ -338,7 +346,7 @@ def _round_trip(
             yield errors.error(
                 at,
                 field.name,
-                _('{system}: the sample has "{expected}", but "{written}" is written').format(
+                _('{system}: the sample contains "{expected}", but the mapping writes "{written}"').format(
                     system=side, expected=expected, written=written
                 ),
             )

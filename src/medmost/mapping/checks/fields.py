@@ -37,7 +37,14 @@ def fields(errors: RuleErrors) -> Iterator[Fatal]:
 
 def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
     if not field.name.isidentifier() or not field.name.isascii():
-        yield errors.error(where, field.name, _("a field name: latin letters, digits, _"))
+        yield errors.error(
+            where,
+            field.name,
+            _(
+                "a field name may contain only Latin letters, digits and underscores, and must not start "
+                "with a digit"
+            ),
+        )
     sides = [side for side in BOTH if field.location(side) is not None]
     if not sides:
         yield errors.error(where, field.name, _("the field is not mapped in either system"), BOTH)
@@ -60,11 +67,9 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
             ),
         )
     if field.words and not canons <= _NUMBERS:
-        yield errors.error(f"{where}.words", field.name, _("words requires a numeric format"))
+        yield errors.error(f"{where}.words", field.name, _("`words` requires a numeric format"))
     if field.empty is not None and field.codes:
-        yield errors.error(
-            f"{where}.empty", field.name, _("empty cannot be combined with a dictionary (codes)")
-        )
+        yield errors.error(f"{where}.empty", field.name, _("`empty` cannot be combined with `codes`"))
     if field.nsi is not None and not canons <= set(_CODED):
         yield errors.error(
             f"{where}.nsi", field.name, _("only a field with codes can refer to an НСИ dictionary")
@@ -95,7 +100,7 @@ def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterato
             [data_class for data_class in DataClass if data_class is not DataClass.NONE],
         )
     if field.nsi is not None and normalize.oid(field.nsi) != field.nsi:
-        yield errors.error(f"{where}.nsi", field.name, _('"{nsi}" is not an OID').format(nsi=field.nsi))
+        yield errors.error(f"{where}.nsi", field.name, _('"{nsi}" is not a valid OID').format(nsi=field.nsi))
 
 
 def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) -> Iterator[Fatal]:
@@ -113,7 +118,9 @@ def _check_formats(errors: RuleErrors, field: RowField, side: Side, where: str) 
             and location.form in LENSES
             and LENSES[copy.form].canon != LENSES[location.form].canon
         ):
-            yield errors.error(at, field.name, _("the copy's format has a different value type"))
+            yield errors.error(
+                at, field.name, _("the format of a copy must have the same value type as the field's format")
+            )
 
 
 def _check_format(
@@ -121,16 +128,16 @@ def _check_format(
 ) -> Iterator[Fatal]:
     if field.codes:
         if form is not None:
-            yield errors.error(where, field.name, _("a field with a dictionary has no format"))
+            yield errors.error(where, field.name, _("a field with `codes` cannot have a format: remove `as`"))
     elif form is None:
-        yield errors.error(where, field.name, _("no format is specified (as)"), LENSES)
+        yield errors.error(where, field.name, _("the format is missing: specify `as`"), LENSES)
     elif form not in LENSES:
         yield errors.unknown(where, field.name, pgettext("fields", "format"), form, LENSES)
     elif not LENSES[form].writes and writes:
         yield errors.error(
             where.removesuffix(".as"),
             field.name,
-            _('the format "{form}" is only read: it needs writes: false').format(form=form),
+            _('the format "{form}" is read-only: set writes: false').format(form=form),
         )
 
 
@@ -143,12 +150,16 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
             for wire in rule.wire(side):
                 text = normalize.text(str(wire))
                 if text is None:
-                    yield errors.error(at, field.name, _("an empty value ({system})").format(system=side))
+                    yield errors.error(
+                        at,
+                        field.name,
+                        _("the code's value for {system} must not be empty").format(system=side),
+                    )
                 elif (other_code := code_by_value.get(text.lower())) is not None:
                     yield errors.error(
                         errors.preferred_path(at, f"{where}.{other_code}"),
                         field.name,
-                        _('"{wire}" ({system}) means both "{other_code}" and "{code}"').format(
+                        _('"{wire}" ({system}) is mapped to both "{other_code}" and "{code}"').format(
                             wire=wire, system=side, other_code=other_code, code=code
                         ),
                     )
@@ -157,7 +168,7 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
                         at,
                         field.name,
                         _(
-                            '"{wire}" ({system}) is the value of the code "{text}", but is listed under '
+                            '"{wire}" ({system}) matches the name of the code "{text}", but is listed under '
                             '"{code}"'
                         ).format(wire=wire, system=side, text=text.lower(), code=code),
                     )
@@ -169,7 +180,10 @@ def _check_dictionary(errors: RuleErrors, field: RowField, where: str) -> Iterat
             yield errors.error(
                 f"{where}.{code}",
                 field.name,
-                _('code "{code}": latin letters, digits, _, -').format(code=code),
+                _(
+                    'invalid code "{code}": use lowercase Latin letters, digits, underscores and hyphens, '
+                    "starting with a letter"
+                ).format(code=code),
             )
 
 
@@ -180,26 +194,28 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         yield errors.error(
             f"{where}.owner",
             field.name,
-            _("{source} is the source of the field (source), so an owner has no effect").format(
-                source=source
-            ),
+            _("{source} is the field's source, so `owner` has no effect: remove it").format(source=source),
         )
     sides = [side for side in BOTH if field.location(side) is not None]
     if source is None and field.owner is not None and len(sides) == 1:
         yield errors.error(
             errors.preferred_path(f"{where}.owner", f"{where}.{sides[0].other}"),
             field.name,
-            _("only {system} has the field, so an owner has no effect: remove owner").format(system=sides[0]),
+            _("only {system} has the field, so `owner` has no effect: remove it").format(system=sides[0]),
         )
     if field.source is not None and errors.rule.source is not None:
         yield errors.error(
-            f"{where}.source", field.name, _("one system is already the source of the whole data type")
+            f"{where}.source",
+            field.name,
+            _("the data type already has a `source`: remove `source` from the field"),
         )
     if source is not None and field.location(source) is None:
         yield errors.error(
             where,
             field.name,
-            _("the field is taken from {source}, which does not have it").format(source=source),
+            _("the field's source is {source}, but the field is not mapped in that system").format(
+                source=source
+            ),
         )
 
 
@@ -207,15 +223,15 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
     rows = [row.name for row in field.rows]
     if not rows:
         if field.row_key:
-            yield errors.error(f"{where}.row_key", field.name, _("row_key requires rows"))
+            yield errors.error(f"{where}.row_key", field.name, _("`row_key` requires `rows`"))
         return
     if field.codes:
-        yield errors.error(f"{where}.codes", field.name, _("a list has no dictionary"))
+        yield errors.error(f"{where}.codes", field.name, _("`codes` cannot be combined with `rows`"))
     if field.style is Style.GROW and tuple(rows) != HISTORY_ROW:
         yield errors.error(
             f"{where}.rows",
             field.name,
-            _("a history row has other fields"),
+            _("a list with style: grow must have exactly the history fields, in order"),
             HISTORY_ROW,
         )
     if not field.row_key:
@@ -232,12 +248,14 @@ def _check_list(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fa
         yield errors.error(
             f"{where}.row_key",
             field.name,
-            _("a row must have at least one required field"),
+            _("`row_key` must include at least one required field"),
             [row.name for row in field.rows if row.required],
         )
     for index, row in enumerate(field.rows):
         if row.name in rows[:index]:
-            yield errors.error(f"{where}.rows[{index}]", f"{field.name}.{row.name}", _("described twice"))
+            yield errors.error(
+                f"{where}.rows[{index}]", f"{field.name}.{row.name}", _("the row field is defined twice")
+            )
         yield from _check_field(errors, row, f"{where}.rows[{index}]")
     yield from _check_list_paths(errors, field, where)
 
@@ -248,7 +266,11 @@ def _check_list_paths(errors: RuleErrors, field: FieldRule, where: str) -> Itera
         if location is None:
             continue
         if location.form is not None or location.also or location.copies:
-            yield errors.error(f"{where}.{side}", field.name, _("a list has a place only (at)"))
+            yield errors.error(
+                f"{where}.{side}",
+                field.name,
+                _("a list cannot have `as`, `or` or `copies`: specify only its path (`at`)"),
+            )
         for name in location.last:
             if name not in HISTORY_ROW or field.style is not Style.GROW:
                 yield errors.unknown(
@@ -273,13 +295,13 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
     for keyword, required, present, name in requirements:
         if required and not present:
             yield errors.error(
-                where, field.name, _("style: {name} needs {keyword}").format(name=name, keyword=keyword)
+                where, field.name, _("style: {name} requires `{keyword}`").format(name=name, keyword=keyword)
             )
         elif present and not required:
             yield errors.error(
                 f"{where}.{keyword}",
                 field.name,
-                _("{keyword} requires style: {name}").format(keyword=keyword, name=name),
+                _("`{keyword}` requires style: {name}").format(keyword=keyword, name=name),
             )
     if forward:
         yield from _check_order(errors, field, where)
@@ -287,7 +309,9 @@ def style(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
         missing = list(errors.known(field.leader, f"{where}.leader", field.name))
         yield from missing
         if not missing and errors.field(field.leader).style is not Style.FORWARD:
-            yield errors.error(f"{where}.leader", field.name, _("the leading field must have style: forward"))
+            yield errors.error(
+                f"{where}.leader", field.name, _("the field named in `leader` must have style: forward")
+            )
 
 
 def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
@@ -296,7 +320,9 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
         at = f"{where}.order.{state}"
         yield from errors.codes(field, (state, *onward), at)
         if state in onward:
-            yield errors.error(at, field.name, _('"{state}" does not follow itself').format(state=state))
+            yield errors.error(
+                at, field.name, _('the state "{state}" cannot follow itself').format(state=state)
+            )
         omitted = [
             far for near in onward for far in field.order.get(near, ()) if far not in onward and far != state
         ]
@@ -305,19 +331,22 @@ def _check_order(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
             yield errors.error(
                 at,
                 field.name,
-                _('"{state}" and "{cyclic}" follow each other').format(state=state, cyclic=cyclic[0]),
+                _('`order` contains a cycle: "{state}" and "{cyclic}" follow each other').format(
+                    state=state, cyclic=cyclic[0]
+                ),
             )
         if omitted:
             yield errors.error(
                 at,
                 field.name,
-                _('"{omitted}" follows "{state}" by a step: name it too').format(
-                    omitted=omitted[0], state=state
-                ),
+                _(
+                    '"{omitted}" is reachable from "{state}" through another state: add it to the list for '
+                    '"{state}"'
+                ).format(omitted=omitted[0], state=state),
             )
     named = {*field.order, *(state for onward in field.order.values() for state in onward)}
     for code in field.codes:
         if code not in named:
             yield errors.error(
-                f"{where}.order", field.name, _('the place of "{code}" is missing').format(code=code)
+                f"{where}.order", field.name, _('the code "{code}" is missing from `order`').format(code=code)
             )

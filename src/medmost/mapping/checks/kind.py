@@ -69,12 +69,14 @@ def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fa
         if kind not in kinds:
             yield errors.unknown(f"$.parents.{name}", name, _("data type"), kind, kinds)
     if rule.expires is not None and _canon(errors, rule.expires) not in TIME_CANONS:
-        yield errors.error("$.expires", rule.expires, _("this field is not a time"))
+        yield errors.error("$.expires", rule.expires, _("`expires` must refer to a date or time field"))
     if rule.source is not None and rule.source in rule.creates:
         yield errors.error(
             errors.preferred_path("$.creates", "$.source"),
             "",
-            _("nothing is created where the data type is taken from ({source})").format(source=rule.source),
+            _("records cannot be created in the source system: remove {source} from `creates`").format(
+                source=rule.source
+            ),
             [rule.source.other],
         )
 
@@ -97,30 +99,33 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
     """Check that each key field is required, exists in both systems and is not a list."""
     rule = errors.rule
     if not rule.key or len(set(rule.key)) < len(rule.key):
-        yield errors.error("$.key", "", _("a key of distinct fields is mandatory"))
+        yield errors.error("$.key", "", _("`key` must list at least one field, without duplicates"))
     for index, name in enumerate(rule.key):
         field, where = errors.field(name), f"$.key[{index}]"
         if any(field.location(side) is None for side in BOTH):
             yield errors.error(where, name, _("a key field must exist in both systems"))
         elif field.rows:
-            yield errors.error(where, name, _("this field cannot be a key"))
+            yield errors.error(where, name, _("a list cannot be part of the key"))
         elif not field.required:
             yield errors.error(
                 errors.preferred_path(where, errors.keyword_path(name, "required")),
                 name,
-                _("a key field must be required"),
+                _("a key field must have required: true"),
             )
 
 
 def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
     rule = errors.rule
     if rule.personal and rule.patient is None:
-        yield errors.error("$.personal", "", _("a personal data type must name its patient"))
+        yield errors.error("$.personal", "", _("a data type with personal: true must specify `patient`"))
     if rule.personal and len(rule.key) > 1 and rule.patient is not None and rule.patient not in rule.key:
         yield errors.error(
             "$.key",
             rule.patient,
-            _("a key of several fields needs the patient: otherwise different patients' records would match"),
+            _(
+                "a composite key must include the `patient` field, or records of different patients could be "
+                "paired"
+            ),
         )
     health = [field.name for field in rule.fields if field.data is DataClass.HEALTH]
     if health and not rule.personal:
@@ -135,7 +140,7 @@ def _check_patient(errors: RuleErrors) -> Iterator[Fatal]:
         yield errors.error(
             "$.patient",
             rule.patient,
-            _("the patient is named by a required field with the policy number (as: policy number)"),
+            _("`patient` must refer to a required field with the format `policy number`"),
         )
 
 
@@ -151,12 +156,12 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
     sides = [side.value for side in BOTH]
     for code, side in errors.rule.rejecting_systems().items():
         if side not in sides:
-            yield errors.error(f"$.on_refused.{code}.at", "", _("there is no such system"), sides)
+            yield errors.error(f"$.on_refused.{code}.at", "", _("unknown system"), sides)
     for code, named in errors.rule.written_on_rejection().items():
         for name, value in named.items():
             field, where = errors.field(name), f"$.on_refused.{code}.{name}"
             if name in errors.rule.key:
-                yield errors.error(where, name, _("a refusal does not change a record's key"))
+                yield errors.error(where, name, _("`on_refused` cannot change a key field"))
             elif value is None:
                 if _canon(errors, name) != "text":
                     yield errors.error(
@@ -168,7 +173,7 @@ def _check_rejections(errors: RuleErrors) -> Iterator[Fatal]:
                 turns_back(lens, value) for side in BOTH if (lens := lens_of(field, side))
             ):
                 yield errors.error(
-                    where, name, _('"{value}" is not a value of this field').format(value=value)
+                    where, name, _('"{value}" is not a valid value for this field').format(value=value)
                 )
 
 
@@ -178,7 +183,7 @@ def _check_moves(errors: RuleErrors) -> Iterator[Fatal]:
     for name in ("moved_from", "moved_to"):
         keyword = getattr(errors.rule, name)
         if keyword is not None and keyword not in keywords and any(suggest_spelling(keyword, keywords)):
-            yield errors.unknown(f"$.{name}", "", _("word of the exchange"), keyword, keywords)
+            yield errors.unknown(f"$.{name}", "", _("metadata field"), keyword, keywords)
 
 
 def _canon(errors: RuleErrors, name: str) -> str | None:

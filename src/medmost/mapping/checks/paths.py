@@ -31,7 +31,11 @@ def check_paths(errors: RuleErrors, fields: Sequence[RowField], side: Side, wher
             for name, text in location.last.items():
                 yield from _check_path(errors, text, field, f"{at}.last.{name}", taken)
         elif not location.writes:
-            yield errors.error(f"{at}.writes", field.name, _("a row is written as a whole"))
+            yield errors.error(
+                f"{at}.writes",
+                field.name,
+                _("a row field cannot have writes: false, because rows are written in full"),
+            )
     yield from _check_positions(errors, fields, side, where)
     if where == "$.fields":
         yield from _envelope(errors, fields, side)
@@ -48,7 +52,7 @@ def _check_path(
 ) -> Iterator[Fatal]:
     steps = paths.parse(text)
     if steps is None:
-        yield errors.error(where, field.name, _('"{text}" is not a path').format(text=text), _HINT)
+        yield errors.error(where, field.name, _('"{text}" is not a valid path').format(text=text), _HINT)
         return
     yield from check_homoglyphs(errors, text, where, field.name)
     keys = keys_of(steps)
@@ -56,18 +60,22 @@ def _check_path(
         yield errors.error(
             where,
             field.name,
-            _('the list "{text}" has a place of its own, not one in a row of another').format(text=text),
+            _('the path of a list cannot select an item of another list: "{text}"').format(text=text),
             _HINT[:2],
         )
     if any(_overlaps(keys, mark) for mark in _selector_paths(keys)):
         yield errors.error(
             where,
             field.name,
-            _('the path "{text}" identifies the row, so it cannot hold a field').format(text=text),
+            _('the path "{text}" points to the value that selects the row, so it cannot hold a field').format(
+                text=text
+            ),
         )
     if owner := _owner_of(keys, taken):
         yield errors.error(
-            where, field.name, _('the place "{text}" belongs to {owner}').format(text=text, owner=owner)
+            where,
+            field.name,
+            _('the path "{text}" overlaps with the path of the field {owner}').format(text=text, owner=owner),
         )
     taken[keys] = field.name
 
@@ -115,7 +123,8 @@ def _check_positions(
                 f"{where}[{index}].{side}",
                 field.name,
                 _(
-                    "without this optional field {later} would move to its place: it needs required or empty"
+                    "if this optional field is omitted, {later} will shift to its index: set `required` or "
+                    "`empty`"
                 ).format(later=later),
             )
 
@@ -146,14 +155,16 @@ def _constants(errors: RuleErrors, side: Side, taken: dict[Keys, str]) -> Iterat
             continue
         where, steps = f"$.constants[{index}]", paths.parse(constant.at)
         if steps is None or constant.at in errors.envelope[side]:
-            yield errors.error(where, "", _('"{at}" is not a path').format(at=constant.at), _HINT)
+            yield errors.error(where, "", _('"{at}" is not a valid path').format(at=constant.at), _HINT)
             continue
         keys = keys_of(steps)
         if owner := _owner_of(keys, taken):
             yield errors.error(
                 where,
                 owner,
-                _('the place of the constant "{at}" belongs to {owner}').format(at=constant.at, owner=owner),
+                _('the constant\'s path "{at}" overlaps with the path of {owner}').format(
+                    at=constant.at, owner=owner
+                ),
             )
         taken[keys] = constant.at
 
@@ -167,10 +178,13 @@ def _direction(
         yield errors.error(
             f"{where}.writes",
             field.name,
-            _("only the source of a field can be read-only (source: {system})").format(system=side),
+            _(
+                "a field can be read-only only in its source system: set source: {system} or remove writes: "
+                "false"
+            ).format(system=side),
         )
     if not location.writes and location.copies:
-        yield errors.error(f"{where}.copies", field.name, _("a field that is not written cannot have copies"))
+        yield errors.error(f"{where}.copies", field.name, _("`copies` cannot be combined with writes: false"))
     if location.writes == (location.reason is not None):
         yield errors.error(
             where,

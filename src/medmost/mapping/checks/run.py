@@ -66,7 +66,9 @@ class KindChecker:
         for keyword in ("kind", "collection"):
             if not (name := getattr(rule, keyword)).replace("-", "_").isidentifier() or not name.isascii():
                 yield errors.error(
-                    f"$.{keyword}", "", _('name "{name}": latin letters, digits, -').format(name=name)
+                    f"$.{keyword}",
+                    "",
+                    _('invalid name "{name}": use Latin letters, digits and hyphens').format(name=name),
                 )
         if not rule.fields:
             yield errors.error("$.fields", "", _("the data type has no fields"))
@@ -90,7 +92,7 @@ def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
     for index, field in enumerate(errors.rule.fields):
         if field.name in names:
             where = f"$.fields[{index}]"
-            yield errors.error(where, field.name, _("the field is described twice"))
+            yield errors.error(where, field.name, _("the field is defined twice"))
         names.append(field.name)
 
 
@@ -108,7 +110,7 @@ def family(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fatal]:
                 errors.error(
                     "$.collection",
                     "",
-                    _('the collection belongs to the data type "{other}"').format(other=other),
+                    _('the collection name is already used by the data type "{other}"').format(other=other),
                 )
             )
         for name, parent in rule.parents.items():

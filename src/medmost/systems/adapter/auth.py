@@ -148,7 +148,7 @@ def _grant(login: Login, response: SystemResponse, token: Any) -> IssuedToken:
     seconds = None if lifetime_path is None else path_reader(lifetime_path)(response.object())
     value = str(token) if isinstance(token, str | int) else ""
     if not value:
-        raise invalid_response_error(response.side, _("the token response has no token"))
+        raise invalid_response_error(response.side, _("the authentication response contains no token"))
     value = f"{login.scheme} {value}" if login.scheme is not None else value
     known = isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds > 0
     return IssuedToken(value, float(seconds) if known else UNKNOWN_LIFE)  # type: ignore[arg-type]  # `known` implies a number

@@ -128,7 +128,9 @@ class RequestBuilder:
         )
         results = path_reader(definition.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
-            raise invalid_response_error(self.side, _("the response has no result for some writes"))
+            raise invalid_response_error(
+                self.side, _("the number of results in the bulk response does not match the number of writes")
+            )
         return call, [self._bulk_item_response(definition, item) for item in results]
 
     def _bulk_item_response(self, config: Bulk, item: Any) -> SystemResponse:
@@ -262,7 +264,7 @@ class RequestBuilder:
         """
         path = self._http.relative_path(address) if isinstance(address, str) else None
         if path is None:
-            raise invalid_response_error(self.side, _("a URL points to another host"))
+            raise invalid_response_error(self.side, _("a URL in the response points to another host"))
         return path
 
     def ref_in(self, address: Any) -> str:
@@ -271,7 +273,7 @@ class RequestBuilder:
             return str(address)
         found = _ID.search(self.relative_path(address))
         if found is None:
-            raise invalid_response_error(self.side, _("a URL does not identify a record"))
+            raise invalid_response_error(self.side, _("a URL in the response contains no record ID"))
         return unquote(found[1])
 
     def _encoded(self, body: Any) -> bytes:

@@ -22,7 +22,8 @@ def find_class(class_path: str) -> Any:
         connector_class = getattr(import_module(module), name)
     except (ImportError, AttributeError, ValueError) as error:
         raise Fatal(
-            "MM-SYSTEM-RULE", _("there is no class {place} ({error})").format(place=class_path, error=error)
+            "MM-SYSTEM-RULE",
+            _("cannot import the class {place} ({error})").format(place=class_path, error=error),
         ) from None
     required = [method for method in vars(System) if not method.startswith("_")]
     if missing := ", ".join(

@@ -98,13 +98,13 @@ class RecordForm:
         if ref.__class__ is int:
             ref = str(ref)
         if ref.__class__ is not str or not ref or version is None:
-            raise invalid_response_error(self._side, _("an item has no id or version"))
+            raise invalid_response_error(self._side, _("a record in the response has no ID or version"))
         return self._stamp(row), ref, version, None
 
     def observation(self, kind: str, row: Any) -> Observation:
         """Convert a row to an observation. Raises Transient MM-SYS-PAGE as `header` does."""
         if row.__class__ is not dict:
-            raise invalid_response_error(self._side, _("an item is not an object"))
+            raise invalid_response_error(self._side, _("a list item in the response is not an object"))
         changed, ref, version, __ = self.header(row)
         origin = self._origin(row)
         return Observation(

@@ -160,7 +160,9 @@ class DeclarativeSystem:
             _decoded(path_reader(path)(body)) for path in (config.file, config.doctor, config.organization)
         )
         if not file or not doctor:
-            raise invalid_response_error(self.side, _("a document without a signature"))
+            raise invalid_response_error(
+                self.side, _("the response is missing the document or the doctor's signature")
+            )
         return SignedFile(file, doctor, organization)
 
     async def find(
@@ -187,9 +189,9 @@ class DeclarativeSystem:
         rows = await self._references.expand(self._requests.search_results(kind, body, items), until)
         found = [self._form.observation(kind, row) for row in rows]
         if origin is not None and any(observation.origin != origin for observation in found):
-            raise invalid_response_error(self.side, _("a search by medmost's marker is ignored"))
+            raise invalid_response_error(self.side, _("a search by origin ID returned unrelated records"))
         if self._lists.has_more(body, len(rows)):
-            raise invalid_response_error(self.side, _("a search finds more than a page"))
+            raise invalid_response_error(self.side, _("a search returned more than one page of results"))
         return found
 
     # Writing
@@ -306,7 +308,7 @@ class DeclarativeSystem:
             return observation
         if observation.version != expected:
             raise stale_error(self.side)
-        raise invalid_response_error(self.side, _("a deleted record still exists"))
+        raise invalid_response_error(self.side, _("the record still exists after it was deleted"))
 
     # Webhooks and health
     def from_webhook(self, kind: str, record: Any) -> Observation | None:
@@ -369,13 +371,15 @@ class DeclarativeSystem:
         if ref is None and (location := response.headers.get("Location")) is not None:
             ref = self._requests.ref_in(location)
         if ref is None:
-            raise invalid_response_error(self.side, _("an item has no id or version"))
+            raise invalid_response_error(self.side, _("a record in the response has no ID or version"))
         observation = await self.read(write.kind, ref, until)
         if observation is None:
-            raise invalid_response_error(self.side, _("a written record was not found"))
+            raise invalid_response_error(self.side, _("the record was not found after it was written"))
         confirmed = write.ref is None or self._confirms(response, record)
         if not confirmed and observation.version == write.expected:
-            raise invalid_response_error(self.side, _("neither the response nor the record shows a change"))
+            raise invalid_response_error(
+                self.side, _("the response did not confirm the update, and the record is unchanged")
+            )
         as_written = confirmed and self._is_as_written(write, record, observation)
         return observation if as_written else msgspec.structs.replace(observation, read_back=True)
 

@@ -23,7 +23,6 @@ from medmost.systems.fhir.identifiers import equivalents, search_token
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse
 from medmost.systems.http.urls import query, segment
 from medmost.translation import gettext as _
-from medmost.translation import pgettext
 
 BATCH_SIZE = 50
 """The number of values in one search. Some servers return no more than this on a page."""
@@ -160,7 +159,7 @@ class FhirClient:
         elif (own := self._http.relative_path(link)) is not None:
             path = own.removeprefix(self._root)
         else:
-            raise invalid_response_error(self.side, _("a URL points to another host"))
+            raise invalid_response_error(self.side, _("a URL in the response points to another host"))
         return self._bundle(await self._get(route, path, until, (200,)))
 
     async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
@@ -194,7 +193,7 @@ class FhirClient:
                 return found
             bundle = await self.follow(bundle.next, f"/{type_}", until)
             found += bundle.resources(type_)
-        raise invalid_response_error(self.side, _("a search has too many results"))
+        raise invalid_response_error(self.side, _("a search returned too many results"))
 
     async def search_any(self, type_: str, name: str, values: Sequence[str], until: float) -> list[Doc]:
         """Return the resources that match any of the values."""
@@ -230,7 +229,10 @@ class FhirClient:
             for entry in bundle.entries:
                 yield entry
             if bundle.next in links:
-                raise invalid_response_error(self.side, pgettext("client", "the next page was read already"))
+                raise invalid_response_error(
+                    self.side,
+                    _("the link to the next page points to a page that was already read"),
+                )
             links.add(bundle.next or "")
             bundle = None if bundle.next is None else await self.follow(bundle.next, route, until)
 

@@ -19,7 +19,6 @@ from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.fhir.client import BATCH_SIZE, Bundle, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.translation import gettext as _
-from medmost.translation import pgettext
 
 MAX_TRAVERSALS = 4
 SECOND = timedelta(seconds=1)
@@ -100,7 +99,8 @@ class ListScanner:
             keys = {_key(resource) for resource in bundle.resources(type_)}
             if bundle.next in links or (keys and keys <= received):
                 raise invalid_response_error(
-                    client.side, pgettext("client", "the next page was read already")
+                    client.side,
+                    _("the link to the next page points to a page that was already read"),
                 )
             received |= keys
             offset += len(keys)

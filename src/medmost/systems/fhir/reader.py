@@ -104,7 +104,9 @@ class FhirReader:
             record, id_ = done[index], resource.get("id")
             version = version_of(resource, record.parts, by_time=self._by_time(self._types[kind]))
             if not isinstance(id_, str) or version is None:
-                raise invalid_response_error(self._client.side, _("an item has no id or version"))
+                raise invalid_response_error(
+                    self._client.side, _("a record in the response has no ID or version")
+                )
             if record.incomplete:  # a missing part has no timestamp, so use the time when it was missed
                 version = max(version + 1, read_at - 1_000_000)
             observations.append(

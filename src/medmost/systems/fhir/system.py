@@ -133,7 +133,7 @@ class FhirSystem(DeclarativeSystem):
             return []
         found = await self._reader.records(kind, resources, until)
         if origin is not None and any(record.origin != origin for record in found):
-            raise invalid_response_error(self.side, _("a search by medmost's marker is ignored"))
+            raise invalid_response_error(self.side, _("a search by origin ID returned unrelated records"))
         return found
 
     def from_webhook(self, kind: str, record: Any) -> Observation | None:  # noqa: ARG002  # the contract
@@ -253,7 +253,7 @@ class FhirSystem(DeclarativeSystem):
             return record
         if record.version != expected:
             raise stale_error(self.side)
-        raise invalid_response_error(self.side, _("a deleted record still exists"))
+        raise invalid_response_error(self.side, _("the record still exists after it was deleted"))
 
     async def update_unchecked(self, record: Observation) -> None:
         """Rewrite a test record without reading it first, to test whether the server checks `If-Match`."""
@@ -414,7 +414,7 @@ class FhirSystem(DeclarativeSystem):
         ref = write.ref or self._requests.ref_in(response.headers.get("Location"))
         record = await self.read(write.kind, ref, until)
         if record is None:
-            raise invalid_response_error(self.side, _("a written record was not found"))
+            raise invalid_response_error(self.side, _("the record was not found after it was written"))
         tag = response.headers.get("ETag")
         is_as_written = tag == f'W/"{member(record.doc, "meta", "versionId")}"' if tag else write.ref is None
         return msgspec.structs.replace(record, read_back=not is_as_written)

@@ -131,7 +131,9 @@ class EsiaLogin:
         if response.status != 200:
             raise login_error(str(body.get("error_description", body.get("error", ""))))
         if body.get("state") != state:
-            raise invalid_response_error(Side.GOSUSLUGI, _("the token response has a different state"))
+            raise invalid_response_error(
+                Side.GOSUSLUGI, _("the `state` in the token response does not match the request")
+            )
         return body
 
     async def _fetch_account(self, subject: Subject, access_token: str) -> EsiaAccount:
@@ -188,8 +190,8 @@ def unverified_account_error(remote_code: str = "") -> Refused:
     return Refused(
         "MM-LINK-UNTRUSTED",
         _(
-            "Your Gosuslugi account is not confirmed. Confirm it, online through a bank or at an MFC, and "
-            "come back"
+            "Your Gosuslugi account is not verified. Verify it online through your bank or at an MFC, and "
+            "then try again"
         ),
         said=remote_code,
         reason="",

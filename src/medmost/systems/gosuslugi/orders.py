@@ -129,7 +129,7 @@ class OrdersClient:
             row_write = msgspec.structs.replace(write, doc=row, base=None, expected=version, key=key)
             result = await self._exchange.write(row_write, until)
             if isinstance(result, Accepted):
-                raise invalid_response_error(SIDE, _("status 202 was not expected"))
+                raise invalid_response_error(SIDE, _("unexpected response status 202"))
             version, read_back = result.version, read_back or result.read_back
         with after_write(SIDE):
             observation = await self.read(write.ref, until)

@@ -209,7 +209,7 @@ async def _openssl(command: tuple[str, ...], data: bytes, files: tuple[int, ...]
 def _invalid_token(reason: str) -> Refused:
     return Refused(
         "MM-LINK-TOKEN",
-        _("Gosuslugi sent a login confirmation that cannot be trusted: log in again"),
+        _("the sign-in confirmation from Gosuslugi could not be validated: sign in again"),
         said="token",
         reason=reason,
     )

@@ -1,6 +1,6 @@
 # kind: slot
-# says: "Patient.name" is not an element of the data type's resources
+# error: "Patient.name" is not an element of the data type's resources
 extends: slot
 fields:
   - name: status
-    fhir: Patient.name # wrong
+    fhir: Patient.name # mistake

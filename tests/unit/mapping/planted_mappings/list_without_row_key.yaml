@@ -1,5 +1,5 @@
 # kind: result
-# says: specify the fields that identify a row (row_key)
+# error: specify the fields that identify a row (row_key)
 extends: result
 fields:
   - name: observations

@@ -1,5 +1,5 @@
 # kind: visit
-# says: order requires style: forward
+# error: `order` requires style: forward
 extends: visit
 fields:
   - name: status

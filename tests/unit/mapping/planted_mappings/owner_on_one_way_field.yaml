@@ -1,6 +1,6 @@
 # kind: request
-# says: gosuslugi is the source of the field (source)
+# error: gosuslugi is the field's source, so `owner` has no effect
 extends: request
 fields:
   - name: comment
-    owner: latest # wrong
+    owner: latest # mistake

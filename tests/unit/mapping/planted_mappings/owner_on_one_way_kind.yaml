@@ -1,6 +1,6 @@
 # kind: slot
-# says: emias is the source of the field (source)
+# error: emias is the field's source, so `owner` has no effect
 extends: slot
 fields:
   - name: status
-    owner: gosuslugi # wrong
+    owner: gosuslugi # mistake

@@ -1,8 +1,8 @@
 # kind: policy
-# says: last_name: the example is "Воробьёва", but sample.gosuslugi reads as "Алёна"
+# error: last_name: the example is "Воробьёва", but the value in sample.gosuslugi is "Алёна"
 extends: policy
 fields:
   - name: last_name
-    gosuslugi: {at: Имя} # wrong
+    gosuslugi: {at: Имя} # mistake
   - name: first_name
     gosuslugi: {at: Фамилия}

@@ -1,8 +1,8 @@
 # kind: slot
-# says: starts_at: the example is
+# error: starts_at: the example is
 extends: slot
 fields:
   - name: starts_at
-    emias: {at: endTime} # wrong
+    emias: {at: endTime} # mistake
   - name: ends_at
     emias: {at: startTime}

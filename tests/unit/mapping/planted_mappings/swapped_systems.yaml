@@ -1,8 +1,8 @@
 # kind: schedule
-# says: but sample.gosuslugi reads as "None"
-# whole
+# error: but the value in sample.gosuslugi is "None"
+# standalone
 extends: schedule
 fields:
   - name: room
     gosuslugi: {at: room.number}
-    emias: {at: Кабинет} # wrong
+    emias: {at: Кабинет} # mistake

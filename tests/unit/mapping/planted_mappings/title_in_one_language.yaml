@@ -1,7 +1,7 @@
 # kind: policy
-# says: the keyword "en" is missing
+# error: the required keyword "en" is missing
 extends: policy
 fields:
   - name: blood
-    title: {ru: Кровь} # wrong
+    title: {ru: Кровь} # mistake
     emias: {at: blood, as: text}

@@ -22,13 +22,13 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
         kind for kind in BUILTIN_KINDS if system.collections and kind not in system.collections
     ):
         yield _(
-            "The system does not keep the data types {omitted}: they are neither read nor transferred in "
-            "either direction."
+            "The system does not support the data types {omitted}, so they are neither read nor transferred "
+            "in either direction."
         ).format(omitted=omitted)
     if "read" in (system.change.guard, system.delete.guard):
         yield _(
-            "The system checks no condition of a write (guard: read): "
-            "a change that a user saves between the read and the write is overwritten."
+            "The system does not support conditional writes (guard: read), so a change that a user saves "
+            "between the read and the write is overwritten."
         )
     if not repeats_creates_safely(system):
         yield _(
@@ -36,15 +36,15 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
             "If the first request arrives later, the audit reports the duplicate."
         )
     if system.find.origin is None:
-        yield _("There is no search by medmost's marker: records are found only by their natural key.")
+        yield _("The system cannot search by origin ID, so records are found only by their natural key.")
     if system.find.key is None:
-        yield _("There is no search by key: medmost creates no records in this system.")
+        yield _("The system cannot search by key, so medmost creates no records in it.")
     elif system.find.key.personal_data_in_url:
         yield _("Searches send personal data in the URL, so it may appear in server and proxy logs.")
     if system.record.version.order == "time":
         yield _(
-            "The time of the change serves as version: two changes within one tick of the system's clock "
-            "count as one until the next change or audit."
+            "The modification time is used as the version, so two changes within one tick of the system's "
+            "clock count as one until the next change or audit."
         )
     if not reports_deletes(system):
         yield _(
@@ -52,13 +52,11 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
             "record as missing."
         )
     elif system.tombstones is not None and system.tombstones.version is None:
-        yield _("Deletes have no version: a record that comes back under its old id is not noticed.")
+        yield _("Deletions have no version, so a record that is restored under its old ID is not detected.")
     if system.webhooks is None:
         yield _("There are no webhooks: medmost detects changes by polling.")
     if system.environment == "not shown":
-        yield _(
-            "The system does not name its environment: check the address yourself before you allow writes."
-        )
+        yield _("The system does not report its environment: verify the address before you allow writes.")
 
 
 def repeats_creates_safely(system: SystemFile) -> bool:

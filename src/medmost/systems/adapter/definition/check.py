@@ -80,13 +80,13 @@ class _Validator:
             if not is_root and paths.parse(path) is None:
                 yield self._error(
                     where,
-                    _('"{place}" is not a path').format(place=path),
+                    _('"{place}" is not a valid path').format(place=path),
                     ("name", "section.name", "list[key=value].name", "list[0]"),
                 )
         if not _is_time_zone(self._system.record.changed.zone):
             yield self._error(
                 "$.record.changed.zone",
-                _("there is no such time zone"),
+                _("unknown time zone"),
                 ("UTC", "Europe/Moscow", "Asia/Yekaterinburg", "…"),
             )
 
@@ -100,12 +100,14 @@ class _Validator:
                 yield self._error(
                     where,
                     _(
-                        '"{address}": an address begins with / or {{records}}; '
-                        "the host belongs in systems.toml"
+                        '"{address}": the URL must start with / or {{records}}; set the host in systems.toml'
                     ).format(address=address),
                 )
             elif "?" in address or "#" in address or not address.isprintable():
-                yield self._error(where, _("URL parameters belong in `ask`"))
+                yield self._error(
+                    where,
+                    _("the URL must not contain ?, # or control characters: put query parameters in `ask`"),
+                )
 
     def _texts(self, what: str) -> Iterator[tuple[str, str]]:
         """Yield every string that the schema annotates as `what`, with its path in the file."""
@@ -216,10 +218,11 @@ class _Validator:
         for name, text in headers.items():
             if name.lower() in reserved:
                 yield self._error(
-                    f"{where}.{name}", _("medmost itself writes the header {name}").format(name=name)
+                    f"{where}.{name}",
+                    _("the header {name} is set by medmost and cannot be overridden").format(name=name),
                 )
             elif not (name + text).isprintable() or not name.isascii() or " " in name or ":" in name:
-                yield self._error(f"{where}.{name}", _("this is not a valid header"))
+                yield self._error(f"{where}.{name}", _("invalid header name or value"))
 
     def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_LineError]:
         for name in names_in(text):
@@ -227,7 +230,7 @@ class _Validator:
                 message = suggest_spelling(name, allowed)
                 yield self._error(
                     where,
-                    _("there is no name {{{name}}} here{reason}").format(name=name, reason=message),
+                    _("unknown placeholder {{{name}}}{reason}").format(name=name, reason=message),
                     (f"{{{placeholder}}}" for placeholder in allowed),
                 )
 
@@ -235,14 +238,14 @@ class _Validator:
     def _login(self) -> Iterator[_LineError]:
         login = self._system.login
         if login.by in ("client credentials", "session", "esia") and login.at is None:
-            yield self._error("$.login", _('login "{by}" needs `at`').format(by=login.by))
+            yield self._error("$.login", _('login "{by}" requires `at`').format(by=login.by))
         sent, token = login.body or login.form or login.headers, login.token or login.cookie
         if login.by == "session" and not (sent and token):
             yield self._error(
                 "$.login",
                 _(
-                    "login `session` needs what to send (`body`, `form` or `headers`) and where the token "
-                    "is (`token` or `cookie`)"
+                    "login `session` requires the credentials to send (`body`, `form` or `headers`) and the "
+                    "location of the token (`token` or `cookie`)"
                 ),
             )
 
@@ -252,17 +255,21 @@ class _Validator:
         required = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
         for name in required:
             if name not in names:
-                yield self._error("$.list.ask", _("no request uses {{{name}}}").format(name=name))
+                yield self._error(
+                    "$.list.ask", _("`list.ask` must use the placeholder {{{name}}}").format(name=name)
+                )
         if pages.by == "whole":
             return
         if pages.by == "border":
             if not names & {"page", "offset"}:
-                yield self._error("$.list.ask", _("pages by `border` need {page} or {offset}"))
+                yield self._error(
+                    "$.list.ask", _("paging by `border` requires {page} or {offset} in `list.ask`")
+                )
             return
         if pages.at is None:
-            yield self._error("$.list.pages", _("pages by `{by}` need `at`").format(by=pages.by))
+            yield self._error("$.list.pages", _("paging by `{by}` requires `at`").format(by=pages.by))
         if pages.by == "token" and "token" not in names_in_body(config.next):
-            yield self._error("$.list", _("`next` does not use {token}"))
+            yield self._error("$.list", _("`next` must use the placeholder {token}"))
 
     def _writes(self) -> Iterator[_LineError]:
         record = self._system.record
@@ -277,12 +284,19 @@ class _Validator:
                 placeholders.add("version")
             if write.guard is None and not placeholders & {"version", "tag"}:
                 yield self._error(
-                    f"$.{name}", _("the write checks no version: it needs {version}, {tag} or `guard: read`")
+                    f"$.{name}",
+                    _(
+                        "the request could overwrite a concurrent change: use {version} or {tag}, or set "
+                        "`guard: read`"
+                    ),
                 )
             if "tag" in placeholders and record.version.tag is None and record.version.order != "time":
                 yield self._error(f"$.{name}", _("{tag} is not defined in record.version"))
         if self._system.create.guard is not None:
-            yield self._error("$.create.guard", _("there is nothing to read before a create"))
+            yield self._error(
+                "$.create.guard",
+                _("`guard` cannot be used with `create`, because the record does not exist yet"),
+            )
 
     def _bulk(self) -> Iterator[_LineError]:
         """Check that a bulk write includes its record, version and idempotency key, like a single write."""
@@ -297,41 +311,48 @@ class _Validator:
         }
         for keyword, (body, names) in required.items():
             for name in sorted(names - {*names_in_body(body)}) if body is not None else ():
-                yield self._error(f"$.bulk.{keyword}", _("{{{name}}} is missing").format(name=name))
+                yield self._error(
+                    f"$.bulk.{keyword}", _("the placeholder {{{name}}} is missing").format(name=name)
+                )
 
     def _find(self) -> Iterator[_LineError]:
         find, record = self._system.find, self._system.record
         if find.origin is not None and record.origin is None:
-            yield self._error("$.find.origin", _("`record` does not define `origin`"))
+            yield self._error("$.find.origin", _("`find.origin` requires `record.origin`"))
         if find.key is None:
             return
         if find.key.method == "GET" and (find.key.body is not None or find.key.form or not find.key.fields):
             yield self._error(
                 "$.find.key.method",
                 _(
-                    "a key is a policy number and must not appear in a URL; "
-                    "a GET search may use only `fields` parameters without personal data"
+                    "a key can contain a policy number, which must not appear in a URL; a GET search may use "
+                    "only `fields` parameters without personal data"
                 ),
                 ("POST",),
             )
         elif find.key.method == "POST" and (find.key.body is None) == (not find.key.form):
-            yield self._error("$.find.key", _("one of `body` and `form` is needed"))
+            yield self._error("$.find.key", _("specify exactly one of `body` and `form`"))
         if isinstance(find.key.body, dict) and "key" not in names_in_body(find.key.body):
-            yield self._error("$.find.key.body", _("`body` does not contain {key}"))
+            yield self._error("$.find.key.body", _("`body` must use the placeholder {key}"))
         for keyword in ("form", "fields"):
             for kind, members in getattr(find.key, keyword).items():
                 for member, text in members.items():
                     for placeholder in names_in(text):
                         if paths.parse(placeholder) is None:
                             where = f"$.find.key.{keyword}.{kind}.{member}"
-                            yield self._error(where, _('"{place}" is not a path').format(place=placeholder))
+                            yield self._error(
+                                where, _('"{place}" is not a valid path').format(place=placeholder)
+                            )
 
     def _deletes(self) -> Iterator[_LineError]:
         system = self._system
         if system.read.gone and system.tombstones is None and system.record.deleted is None:
             yield self._error(
                 "$.read.gone",
-                _("the version of a deleted record is read from `tombstones`, which is not defined"),
+                _(
+                    "`read.gone` requires `tombstones` or `record.deleted` to provide the version of a "
+                    "deleted record"
+                ),
             )
 
     def _added(self) -> Iterator[_LineError]:
@@ -341,7 +362,8 @@ class _Validator:
             for name in getattr(self._system, keyword):
                 if self._system.references:
                     message = _(
-                        "`references` are for FHIR servers, `{keyword}` for others: one of them is needed"
+                        "`{keyword}` cannot be combined with `references`, which is for FHIR servers: remove "
+                        "one of them"
                     ).format(keyword=keyword)
                     yield self._error(f"$.{keyword}.{name}", message)
                 elif name in names or "." in name:
@@ -358,7 +380,7 @@ class _Validator:
                 if (other := owners.setdefault(str(entry), meaning)) != meaning:
                     where = f"$.errors.means.{meaning}[{index}]"
                     yield self._error(
-                        where, _('"{entry}" means {other} already').format(entry=entry, other=other)
+                        where, _('"{entry}" is already listed under {other}').format(entry=entry, other=other)
                     )
 
 

@@ -41,7 +41,7 @@ def _extend(located: YamlSource) -> None:
             located.codes.rule,
             located.line("$.extends"),
             "",
-            _('extends: there is no built-in system "{name}", allowed: {allowed}').format(
+            _('extends: unknown built-in system "{name}"; allowed: {allowed}').format(
                 name=name, allowed=allowed
             ),
         )
@@ -95,7 +95,7 @@ def find_system(name: str, folder: Path | None) -> SystemFile:
     available = ", ".join(sorted({*shipped_names(), *custom_names}))
     raise Fatal(
         "MM-SYSTEM-UNKNOWN",
-        _('systems.toml: there is no system "{name}", allowed: {available}').format(
+        _('systems.toml: unknown system "{name}"; allowed: {available}').format(
             name=name, available=available
         ),
     )

@@ -172,7 +172,7 @@ class TokenPaginator:
     def _no_new_token(self) -> Transient:
         """Return the error for a repeated page token, which would cause an infinite loop."""
         side = self._lists.side
-        return invalid_response_error(side, _("the page token is repeated"))
+        return invalid_response_error(side, _("the response repeats a previous page token"))
 
     def _start(self, cursor: Cursor | None) -> tuple[datetime | None, str | None, datetime | None]:
         """Return the cycle's lower bound, token and start time.

@@ -195,7 +195,7 @@ class PageReader:
         return timed
 
     def _missing_time_error(self) -> Exception:
-        return invalid_response_error(self.side, _("a page or an item has no time"))
+        return invalid_response_error(self.side, _("a page or a record in the response has no timestamp"))
 
     def _server_time(self, body: Doc, date: str | None) -> datetime:
         """Return the server time. An empty response is allowed to omit it."""

@@ -138,9 +138,11 @@ def _after(
 def _check(listing: ListResponse, position: ScanPosition, side: Side) -> None:
     stamps = [row[0] for row in listing.rows]
     if stamps != sorted(stamps) or (stamps and position.border is not None and stamps[0] < position.border):
-        raise invalid_response_error(side, _("the list is not in order"))
+        raise invalid_response_error(side, _("the list is not sorted by modification time"))
     if not stamps and not listing.ends:
-        raise invalid_response_error(side, _("an empty page says that more follows"))
+        raise invalid_response_error(
+            side, _("the response is an empty page but indicates that there are more pages")
+        )
     rows_read = position.page * listing.size + len(stamps)
     if listing.total is not None and len(stamps) < listing.size and listing.total > rows_read:
-        raise invalid_response_error(side, _("the page is shorter than its total says"))
+        raise invalid_response_error(side, _("the page has fewer records than the reported total implies"))

@@ -95,7 +95,9 @@ class TombstoneReader:
             if path is None:
                 return list(newest.values())
             if path in paths:
-                raise invalid_response_error(requests.side, _("the next page was read already"))
+                raise invalid_response_error(
+                    requests.side, _("the link to the next page points to a page that was already read")
+                )
             paths.add(path)
             empty_pages.count(len(rows))
 
@@ -111,5 +113,5 @@ class TombstoneReader:
             tag = _TAG.fullmatch(value) if isinstance(value, str) else None
             version = self._form.version(tag[1] if tag is not None else value)
         if version is None:
-            raise invalid_response_error(self._requests.side, _("a delete has no version"))
+            raise invalid_response_error(self._requests.side, _("a deletion in the response has no version"))
         return Observation(side=self._requests.side, kind=kind, ref=ref, version=version, doc=None)

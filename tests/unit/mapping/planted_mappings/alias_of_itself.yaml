@@ -1,4 +1,0 @@
-# kind: slot
-# says: nested too deeply
-extends: slot
-sample: &again {gosuslugi: *again, emias: {}}

@@ -1,7 +1,0 @@
-# kind: policy
-# says: mixes Russian and Latin letters (c)
-extends: policy
-fields:
-  - name: status
-    codes:
-      active: {gosuslugi: Дейcтвует} # wrong

@@ -1,4 +1,0 @@
-# kind: slot
-# says: nothing is created where the data type is taken from
-extends: slot
-creates: [emias, gosuslugi] # wrong

@@ -1,0 +1,4 @@
+# kind: slot
+# error: records cannot be created in the source system: remove emias
+extends: slot
+creates: [emias, gosuslugi] # mistake

@@ -1,0 +1,6 @@
+# kind: slot
+# error: the key "at" is defined twice
+extends: slot
+fields:
+  - name: status
+    emias: {at: status, at: state} # mistake

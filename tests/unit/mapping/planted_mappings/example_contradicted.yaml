@@ -1,6 +1,0 @@
-# kind: policy
-# says: reads as "1985-03-15", not "1985-03-16"
-extends: policy
-fields:
-  - name: birth_date
-    examples: [{value: 1985-03-16, gosuslugi: 15.03.1985}] # wrong

@@ -1,4 +1,0 @@
-# kind: slot
-# says: this field is not a time
-extends: slot
-expires: status # wrong

@@ -1,6 +1,0 @@
-# kind: policy
-# says: the field is not mapped in either system
-extends: policy
-fields:
-  - name: blood
-    title: {ru: Кровь, en: Blood}

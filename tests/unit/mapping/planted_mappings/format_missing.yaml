@@ -1,6 +1,0 @@
-# kind: policy
-# says: no format is specified (as)
-extends: policy
-fields:
-  - name: email
-    emias: {as: null} # wrong

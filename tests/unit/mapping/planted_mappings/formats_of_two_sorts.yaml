@@ -1,6 +1,0 @@
-# kind: policy
-# says: the systems' formats have different value types: date and text
-extends: policy
-fields:
-  - name: valid_to
-    emias: {as: text} # wrong

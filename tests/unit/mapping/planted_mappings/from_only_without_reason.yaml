@@ -1,6 +1,0 @@
-# kind: request
-# says: a reason (reason: {ru, en}) is required
-extends: request
-fields:
-  - name: order_id
-    gosuslugi: {reason: null} # wrong

@@ -1,0 +1,6 @@
+# kind: slot
+# error: style: grow requires `rows`
+extends: slot
+fields:
+  - name: status
+    style: grow

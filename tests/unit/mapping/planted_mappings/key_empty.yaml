@@ -1,4 +1,0 @@
-# kind: slot
-# says: a key of distinct fields is mandatory
-extends: slot
-key: [] # wrong

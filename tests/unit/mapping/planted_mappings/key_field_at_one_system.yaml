@@ -1,6 +1,0 @@
-# kind: vaccination
-# says: a key field must exist in both systems
-extends: vaccination
-fields:
-  - name: dose
-    gosuslugi: null

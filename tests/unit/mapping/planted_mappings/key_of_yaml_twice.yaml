@@ -1,6 +1,0 @@
-# kind: slot
-# says: the key "at" is defined twice
-extends: slot
-fields:
-  - name: status
-    emias: {at: status, at: state} # wrong

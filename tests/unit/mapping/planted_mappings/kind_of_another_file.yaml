@@ -1,4 +1,0 @@
-# kind: slot
-# says: the file name does not match the data type "slots"
-extends: slot
-kind: slots # wrong

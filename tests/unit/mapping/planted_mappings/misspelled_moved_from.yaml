@@ -1,0 +1,4 @@
+# kind: visit
+# error: did you mean "movedFrom"?
+extends: visit
+moved_from: movedFrm # mistake

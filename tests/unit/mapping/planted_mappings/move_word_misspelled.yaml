@@ -1,4 +1,0 @@
-# kind: visit
-# says: perhaps "movedFrom"
-extends: visit
-moved_from: movedFrm # wrong

@@ -1,7 +1,0 @@
-# kind: policy
-# says: phone: only gosuslugi has the field
-extends: policy
-fields:
-  - name: phone
-    emias: null
-    owner: person # wrong

@@ -1,4 +1,0 @@
-# kind: visit
-# says: a field of type oid cannot reference the data type "policy"
-extends: visit
-parents: {organization_oid: policy} # wrong

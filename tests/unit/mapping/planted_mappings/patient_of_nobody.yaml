@@ -1,6 +1,0 @@
-# kind: policy
-# says: Patient.telecom describes the patient
-extends: policy
-fields:
-  - name: phone
-    data: none # wrong

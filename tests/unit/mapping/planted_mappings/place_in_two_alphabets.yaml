@@ -1,6 +1,0 @@
-# kind: policy
-# says: mixes Russian and Latin letters (a)
-extends: policy
-fields:
-  - name: last_name
-    gosuslugi: {at: Фaмилия} # wrong

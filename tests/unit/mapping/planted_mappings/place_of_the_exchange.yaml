@@ -1,6 +1,0 @@
-# kind: slot
-# says: "version" is reserved by the exchange protocol
-extends: slot
-fields:
-  - name: reception_type
-    emias: {at: version} # wrong

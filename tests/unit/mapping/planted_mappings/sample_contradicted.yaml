@@ -1,4 +1,0 @@
-# kind: policy
-# says: the example is "male", but sample.emias reads as "female"
-extends: policy
-sample: {emias: {sex: F}}

@@ -1,4 +1,0 @@
-# kind: policy
-# says: allowed: keep
-extends: policy
-unknown: drop # wrong

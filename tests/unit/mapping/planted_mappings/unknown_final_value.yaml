@@ -1,0 +1,4 @@
+# kind: visit
+# error: unknown value "done"
+extends: visit
+final: {status: [done]} # mistake

@@ -1,0 +1,4 @@
+# kind: policy
+# error: allowed: keep
+extends: policy
+unknown: drop # mistake

@@ -1,6 +1,0 @@
-# kind: policy
-# says: unknown keyword "requird", perhaps "required"?
-extends: policy
-fields:
-  - name: email
-    requird: true # wrong

@@ -1,0 +1,6 @@
+# kind: slot
+# error: starts_at: cannot read the sample
+extends: slot
+fields:
+  - name: starts_at
+    emias: {as: time DD.MM.YYYY} # mistake

@@ -376,7 +376,7 @@ async def run_once(app: App, people: list[dict[str, Any]], started_at: float) ->
     }
     rest = format_counts(others, PAIR_STATE_LABELS) or localized(_("none"))
     print_localized(
-        _("{status_total} records, {other_status_total} in sync; the others: {rest}").format(
+        _("{status_total} records, {other_status_total} in sync; remaining: {rest}").format(
             status_total=_total(status, "pairs"), other_status_total=_total(status, "level"), rest=rest
         )
     )

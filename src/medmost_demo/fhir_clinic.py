@@ -207,7 +207,7 @@ async def put_all(session: aiohttp.ClientSession, url: str, resources: list[Doc]
         reason = orjson.dumps(rejected[:1] or outcome).decode()[:500]
         raise Fatal(
             "MM-DEMO-STAND",
-            _("the FHIR server refused the records ({status}): {reason}").format(
+            _("the FHIR server rejected the records ({status}): {reason}").format(
                 status=response.status, reason=reason
             ),
         )

@@ -259,7 +259,7 @@ def test_server_without_environment_header_is_simulator_only_on_localhost(
         ("once", "a repeated create returns the same record"),
         ("search", "a search for a fictional key finds nothing"),
         ("since", "the list of changes can be read"),
-        ("pages", "the pages of a list follow one another"),
+        ("pages", "paging through a list works"),
     ],
 )
 async def test_trial_reports_guarantee_that_server_ignores(

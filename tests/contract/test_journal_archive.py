@@ -93,7 +93,7 @@ async def test_archives_are_verified_after_their_months_are_deleted(app: App, tm
     for changed, fault in (
         ([lines[0].replace(b'"test"', b'"else"'), *lines[1:]], "was changed"),
         (lines[1:], "was removed"),
-        (lines[:5] + lines[6:], "the end was cut off"),
+        (lines[:5] + lines[6:], "the log was truncated"),
         (lines[:-1], "were removed"),
         ([*lines[:-1], lines[-1].replace(b"2090-12", b"2090-10")], "no valid checkpoint"),
     ):

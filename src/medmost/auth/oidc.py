@@ -332,7 +332,7 @@ def _unavailable(reason: str, cause: ConnectionProblem | None = None) -> Transie
     message = (
         _("the OpenID provider is unavailable ({reason})").format(reason=reason)
         if cause is None
-        else _("the OpenID provider: {cause}").format(cause=cause)
+        else _("OpenID provider error: {cause}").format(cause=cause)
     )
     return Transient("MM-OPENID-DOWN", message)
 

@@ -89,10 +89,12 @@ class TokenKey(ServiceKey):
                 _rejected_pins.add((address.token, pin))
                 raise _wrong_pin(address) from error
             except _UNAVAILABLE_ERRORS as error:
-                raise unavailable_error(_("there is no token {token}").format(token=address.token)) from error
+                raise unavailable_error(
+                    _("the token {token} was not found").format(token=address.token)
+                ) from error
             except pkcs11.NoSuchKey as error:
                 raise service_denied(
-                    _("there is no key {key} on {token}").format(key=address.key, token=address.token)
+                    _("the key {key} was not found on {token}").format(key=address.key, token=address.token)
                 ) from error
             except pkcs11.PKCS11Error as error:
                 detail = type(error).__name__ if type(error) is not pkcs11.PKCS11Error else str(error)

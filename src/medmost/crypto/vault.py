@@ -87,7 +87,7 @@ class VaultKey(ServiceKey):
                 _("Vault did not respond within {seconds:.0f} s").format(seconds=TIMEOUT_SECONDS)
             ) from error
         except requests.exceptions.SSLError as error:
-            raise unavailable_error(_("Vault's certificate is not trusted, check ca")) from error
+            raise unavailable_error(_("Vault's certificate is not trusted: check the ca option")) from error
         except requests.ConnectionError as error:
             raise unavailable_error(_("Vault cannot be reached")) from error
         except (requests.RequestException, LookupError, TypeError, ValueError) as error:
@@ -99,7 +99,7 @@ class VaultKey(ServiceKey):
         """Raise `KeyUnavailable` for an error response, unless Vault only rejected the input."""
         key_path = f"{self.address.mount}/{self.address.key}"
         if message == SEALED:
-            raise unavailable_error(_("Vault is sealed, unseal it"))
+            raise unavailable_error(_("Vault is sealed: unseal it"))
         if status == HTTPStatus.FORBIDDEN:
             raise service_denied(
                 _("Vault rejected the token, or the token has no access to {key_path}").format(
@@ -107,7 +107,7 @@ class VaultKey(ServiceKey):
                 )
             )
         if status == HTTPStatus.NOT_FOUND or "key not found" in message:
-            raise service_denied(_("there is no key {key_path} in Vault").format(key_path=key_path))
+            raise service_denied(_("the key {key_path} does not exist in Vault").format(key_path=key_path))
         if status != HTTPStatus.BAD_REQUEST:
             raise unavailable_error(_("Vault responded with status {status}").format(status=status))
 

@@ -41,7 +41,8 @@ async def work(config: Config, roles: frozenset[str]) -> None:
     """
     if config.state.url.startswith("sqlite:"):
         raise Fatal(
-            "MM-STATE-SHARED", _("several processes need PostgreSQL: set state.url, or start `medmost run`")
+            "MM-STATE-SHARED",
+            _("running several processes requires PostgreSQL: set state.url, or use `medmost run`"),
         )
 
     async def perform(app: App, stop: asyncio.Event) -> None:

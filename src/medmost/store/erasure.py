@@ -198,7 +198,7 @@ def verify_patient_keys(tx: Transaction, cipher: Cipher, path: Path, *, make: bo
     """
     expected_name = settings.setting(tx, PATIENT_KEYS_SETTING)
     if cipher.patient_key_file is None and expected_name is not None:
-        raise patient_keys_error(_("there is no file {path}").format(path=path))
+        raise patient_keys_error(_("the file {path} does not exist").format(path=path))
     if cipher.patient_key_file is None:
         if not make:
             return

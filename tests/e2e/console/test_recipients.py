@@ -41,7 +41,7 @@ async def test_contact_with_only_email_is_notified(tmp_path: Path) -> None:
 INVALID_CONTACTS = (
     ({"mail": "anna"}, "mail", "нет знака @"),
     ({"telegram": "Анна"}, "telegram", "номер чата"),
-    ({"phone": "+79161234567"}, "phone", "нет notices.phone"),
+    ({"phone": "+79161234567"}, "phone", "не задано notices.phone"),
     ({"urls": "nowhere://x"}, "urls", "адреса Apprise"),
     ({}, "mail", "куда писать"),
     ({"mail": "anna@example.org", "duty": "всегда"}, "duty", "дежурство пишется"),

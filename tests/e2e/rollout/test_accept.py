@@ -90,7 +90,7 @@ async def test_conforming_systems_pass_without_leftovers(tmp_path: Path) -> None
         await check_rejected_while_server_runs(systems)
     page = (tmp_path / "protocol/protocol.html").read_text()
     assert "Испытания пройдены" in page
-    assert "The tests are passed" in (tmp_path / "protocol/protocol.en.html").read_text()
+    assert "The tests passed" in (tmp_path / "protocol/protocol.en.html").read_text()
     assert report["mapping"] in page
     sections = ("Объект", "Цель", "Требования к программе", "Требования к программной", "Средства", "Методы")
     assert [f"<h2>{number}. {name}" in page for number, name in enumerate(sections, 1)] == [True] * 6

@@ -67,7 +67,7 @@ async def test_audit_repair_requests_manual_entry(team: Clerks, tmp_path: Path) 
         [finding] = result["findings"]
         assert (finding["what"], finding["plan"]) == ("missing_at_emias", "person enter_emias")
         assert finding["refs"]["gosuslugi"]
-        assert "enter at EMIAS" in str(result["lines"])
+        assert "enter in EMIAS" in str(result["lines"])
         with out.capture() as printed:
             print_audit(result)
         assert "medmost entries list" in (text := printed.get())

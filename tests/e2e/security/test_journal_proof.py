@@ -85,7 +85,7 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
                 state.execute("DELETE FROM checkpoint")
                 state.execute("DELETE FROM signed_checkpoint")
             truncated = await command(systems, "journal", "verify", "--json", **environ)
-            assert (truncated.code, "the end was cut off" in truncated.out) == (1, True), str(truncated)
+            assert (truncated.code, "the log was truncated" in truncated.out) == (1, True), str(truncated)
 
             service.failing = True
             checkpoint_file.unlink()

@@ -183,7 +183,7 @@ def test_forged_checkpoint_is_detected(
     tx: sqlite3.Connection, forge: Callable[[sqlite3.Connection], object]
 ) -> None:
     forge(tx)
-    assert any("signature" in item.en for item in journal.verify(tx, CIPHER))
+    assert any("signed with another key" in item.en for item in journal.verify(tx, CIPHER))
 
 
 def test_verification_fails_with_another_key(tx: sqlite3.Connection) -> None:

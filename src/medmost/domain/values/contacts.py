@@ -75,7 +75,7 @@ def parse_phone(text: str) -> str:
     if len(digits) != _RU_DIGITS if digits.startswith("7") else not _RU_DIGITS <= len(digits) <= _MAX_DIGITS:
         raise InvalidAddress(
             _(
-                "the number has {count} digits; expected {ru_digits} including the country code:+7 916 "
+                "the number has {count} digits; expected {ru_digits} including the country code: +7 916 "
                 "123-45-67"
             ).format(count=len(digits), ru_digits=_RU_DIGITS)
         )

@@ -16,13 +16,13 @@ from medmost.translation import gettext as _
 G, E = Side.GOSUSLUGI, Side.EMIAS
 APPEARS = (
     _("{kind}: a record entered in {side} appears in the other system"),
-    _("enter, wait, compare every field"),
-    _("one record in each system, all fields equal"),
+    _("create a record, wait for synchronization, compare every field"),
+    _("each system has one record, and all fields match"),
 )
 FOLLOWS = (
     _("{kind}: a change in {side} is transferred to the other system"),
-    _("change fields, wait, compare each"),
-    _("all fields equal, no further record"),
+    _("change fields, wait for synchronization, compare every field"),
+    _("all fields match, and there are no extra records"),
 )
 NAMES = {G: pgettext("acceptance", "Gosuslugi"), E: _("EMIAS")}
 
@@ -49,14 +49,14 @@ async def _linked(sandbox: Sandbox) -> list[Message]:
 BEFORE = [
     Requirement(
         "1.1",
-        _("Both systems respond; signature, keys and tokens are accepted"),
+        _("Both systems respond and accept the signature, keys and tokens"),
         _("get tokens, read a page of each data type"),
         _("all requests succeed, and the samples match the field mappings"),
         requirements._access,
     ),
     Requirement(
         "2.0",
-        _("The test patients' consents are entered"),
+        _("The test patients' consents are recorded"),
         _("link the policies of two patients"),
         _("their personal data may be transferred"),
         _linked,
@@ -66,22 +66,22 @@ AFTER = [
     Requirement(
         "3.10",
         _("A change in Gosuslugi to a field that EMIAS owns is reverted"),
-        _("change an organization's short name at Gosuslugi, wait"),
+        _("change an organization's short name in Gosuslugi, wait for synchronization"),
         _("the EMIAS value is restored"),
         requirements._put_back,
     ),
     Requirement(
         "4.1",
-        _("Requests are read, and do not change when written"),
+        _("Service requests can be read and are unchanged by a round trip"),
         _("read a page of requests, convert it to the canonical form and back"),
         _("no field has changed"),
         requirements._requests,
     ),
     Requirement(
         "4.2",
-        _("The lists of changes show all that was entered"),
-        _("read the lists of changes since the tests began"),
-        _("they contain every entered record"),
+        _("The change lists include all test records"),
+        _("read the change lists from the start of the tests"),
+        _("the lists contain every test record"),
         requirements._listed,
     ),
     Requirement(
@@ -94,7 +94,7 @@ AFTER = [
     Requirement(
         "5.2",
         _("A request repeated with the same key creates no duplicate"),
-        _("send one create twice"),
+        _("send the same create request twice"),
         _("both systems return the same record"),
         requirements._same_key,
     ),
@@ -122,21 +122,21 @@ AFTER = [
     Requirement(
         "7.1",
         _("Personal data is not transferred without consent"),
-        _("enter a visit at EMIAS for a patient without consent, wait"),
-        _("it is not at Gosuslugi"),
+        _("create a visit in EMIAS for a patient without consent, wait for synchronization"),
+        _("the visit does not appear in Gosuslugi"),
         requirements._no_consent,
     ),
     Requirement(
         "8.1",
         _("After an outage, everything is delivered exactly once"),
         _("disconnect EMIAS, enter a visit in Gosuslugi, reconnect EMIAS"),
-        _("one visit at EMIAS, all fields equal"),
+        _("EMIAS has one visit, and all fields match"),
         requirements._outage,
     ),
     Requirement(
         "9.1",
         _("A deletion in EMIAS is transferred to Gosuslugi"),
-        _("delete a vaccination at EMIAS, wait"),
+        _("delete a vaccination in EMIAS, wait for synchronization"),
         _("the vaccination is not in Gosuslugi"),
         requirements._delete,
     ),

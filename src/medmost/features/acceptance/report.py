@@ -16,44 +16,45 @@ from medmost.i18n.system_titles import TitledTexts
 from medmost.translation import gettext as _
 
 LABELS = {
-    "title": _("medmost test protocol"),
-    "passed": _("The tests are passed"),
-    "failed": _("The tests are not passed"),
-    "when": _("Carried out"),
+    "title": _("medmost test report"),
+    "passed": _("The tests passed"),
+    "failed": _("The tests failed"),
+    "when": _("Performed"),
     "where": _("Environment"),
-    "version": _("Version of medmost"),
+    "version": _("medmost version"),
     "mapping": _("Mapping hash"),
-    "tag": _("Tag of the run"),
+    "tag": _("Run tag"),
     "id": _("No."),
     "requirement": _("Requirement"),
     "method": _("Method"),
     "expected": _("Expected"),
     "result": _("Result"),
     "seconds": _("s"),
-    "holds": _("holds"),
+    "holds": _("met"),
     "fails": _("not met"),
     "scope": _("Scope"),
     "all": _("all tests"),
     "read": _("read-only"),
-    "signed": _("Carried out by (position, signature, date)"),
+    "signed": _("Performed by (position, signature, date)"),
     "accepted": _("Accepted by (position, signature, date)"),
     "address": _("Address"),
     "stage": _("Stage of testing (GOST R 59792-2021)"),
     "trial": _("preliminary"),
     "final": _("acceptance"),
-    "object": _("Object of the tests"),
-    "purpose": _("Purpose of the tests"),
+    "object": _("Test object"),
+    "purpose": _("Test objective"),
     "requirements": _("Requirements"),
-    "documents": _("Requirements for the documentation"),
-    "means": _("Means and order of the tests"),
-    "methods": _("Methods of the tests and results"),
-    "object_text": _("medmost: the exchange of records between Gosuslugi and EMIAS."),
+    "documents": _("Documentation requirements"),
+    "means": _("Test tools and procedure"),
+    "methods": _("Test methods and results"),
+    "object_text": _("medmost, a service that synchronizes records between Gosuslugi and EMIAS."),
     "purpose_text": _("To verify that records are transferred intact, exactly once and only with consent."),
-    "requirements_text": _("Listed under their numbers in section 6; in all:"),
+    "requirements_text": _("The requirements are listed by number in section 6. Total:"),
     "documents_text": _("The manual and field mappings match the tested version (medmost mapping docs)."),
     "means_text": _(
-        "The command medmost accept at the addresses named. Test records are entered in the order of "
-        "numbers and removed afterwards; a requirement that fails does not stop those after it."
+        "The command medmost accept is run against the addresses listed. Test records are created in the "
+        "order of the requirements and removed afterwards. A failed requirement does not stop the remaining "
+        "tests."
     ),
 }
 
@@ -77,7 +78,7 @@ def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder
     except OSError as error:
         message = reason(folder, error)
         raise Fatal(
-            "MM-CLI-FILE", _("the protocol was not written: {reason}").format(reason=message)
+            "MM-CLI-FILE", _("the test report could not be written: {reason}").format(reason=message)
         ) from error
     return list(files)
 

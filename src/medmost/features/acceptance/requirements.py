@@ -47,10 +47,14 @@ async def same_at_both(sandbox: Sandbox, kind: str, entered: Fields) -> list[Mes
         found = await sandbox.find_records(side, kind, entered)
         if len(found) != 1:
             failures.append(
-                _("{kind}: {count} at {system}, not one").format(kind=kind, count=len(found), system=side)
+                _("{kind}: expected one record in {system}, found {count}").format(
+                    kind=kind, count=len(found), system=side
+                )
             )
         failures += [
-            _("{kind}.{name}: not as entered at {system}").format(kind=kind, name=name, system=side)
+            _("{kind}.{name}: the value in {system} differs from the entered value").format(
+                kind=kind, name=name, system=side
+            )
             for fields in list(found.values())[:1]
             for name in differing(entered, fields, names)
         ]
@@ -108,7 +112,9 @@ async def _requests(sandbox: Sandbox) -> list[Message]:
             if 2 * len(bad) > len(bodies):
                 numbers = f"{len(bad)}/{len(bodies)}"
                 failures.append(
-                    _("request: {numbers} unreadable at {system}").format(numbers=numbers, system=side)
+                    _("request: {numbers} records in {system} cannot be read").format(
+                        numbers=numbers, system=side
+                    )
                 )
             for body, reading in readings:
                 again = (
@@ -117,7 +123,9 @@ async def _requests(sandbox: Sandbox) -> list[Message]:
                     else reading
                 )
                 failures += [
-                    _("request.{name}: changes when written at {system}").format(name=name, system=side)
+                    _("request.{name}: the value changes when it is written to {system}").format(
+                        name=name, system=side
+                    )
                     for name in differing(reading.fields, again.fields, synchronized_fields(mapping.kind))
                 ]
             break
@@ -150,7 +158,9 @@ async def _put_back(sandbox: Sandbox) -> list[Message]:
 async def _nothing_twice(sandbox: Sandbox) -> list[Message]:
     failures = []
     if writes := await sandbox.synchronize() + await sandbox.synchronize():
-        failures.append(_("{writes} writes for records in sync").format(writes=writes))
+        failures.append(
+            _("{writes} writes were sent although the records were in sync").format(writes=writes)
+        )
     for side, system in sandbox.systems.items():
         counts: dict[tuple[str, str], int] = {}
         for kind, ref in system.created:
@@ -164,7 +174,9 @@ async def _nothing_twice(sandbox: Sandbox) -> list[Message]:
             if key is not None:
                 counts[kind, key] = counts.get((kind, key), 0) + 1
         failures += [
-            _("{kind}: one record {times} times at {system}").format(kind=kind, times=times, system=side)
+            _("{kind}: {times} records in {system} have the same key").format(
+                kind=kind, times=times, system=side
+            )
             for (kind, __), times in counts.items()
             if times > 1
         ]
@@ -179,7 +191,7 @@ async def _same_key(sandbox: Sandbox) -> list[Message]:
         key = f"acpt-{sandbox.objects.tag}-{side}"
         refs = {await sandbox.create_as_user(side, "policy", fields, key) for __ in range(2)}
         if len(refs) != 1:
-            failures.append(_("{system}: a repeated request made a second record").format(system=side))
+            failures.append(_("{system}: a repeated request created a duplicate record").format(system=side))
     await sandbox.synchronize()
     return failures
 
@@ -198,7 +210,7 @@ def check_rejection(side: Side) -> CheckFunction:
         except Refused as refused:
             if refused.said and refused.reason.strip():
                 return []
-            return [_("{system}: rejected without a code or a message").format(system=side)]
+            return [_("{system}: the rejection has no code or no message").format(system=side)]
         return [_("{system}: an incomplete record was accepted").format(system=side)]
 
     return check
@@ -260,7 +272,7 @@ async def _delete(sandbox: Sandbox) -> list[Message]:
     await sandbox.systems[E].remove("vaccination", ref, f"acpt-{sandbox.objects.tag}-d")
     await sandbox.synchronize("vaccination")
     if await sandbox.find_records(G, "vaccination", sandbox.objects.vaccination()):
-        return [_("vaccination: deleted at EMIAS, still at Gosuslugi").map(apply_system_titles)]
+        return [_("vaccination: deleted in EMIAS but still present in Gosuslugi").map(apply_system_titles)]
     return []
 
 
@@ -268,12 +280,12 @@ async def run_requirement(requirement: Requirement, sandbox: Sandbox) -> list[Me
     """Test one requirement and return its failures, including errors raised by a system or a test step."""
     if sandbox.unreachable_systems:
         return [
-            _("not tried: {system} is not responding").format(system=side)
+            _("not tested: {system} is not responding").format(system=side)
             for side in sandbox.unreachable_systems
         ]
     started = time.monotonic()
     if sandbox.wasted_seconds > MAX_WAIT_SECONDS or started - sandbox.started_at > MAX_RUN_SECONDS:
-        return [_("not tried: the systems respond too slowly")]
+        return [_("not tested: the systems respond too slowly")]
     try:
         return await requirement.check(sandbox)
     except MedmostError as error:

@@ -74,7 +74,7 @@ async def accept(
             remaining = await sandbox.clear()
     if not read_only:
         failures = [_("not removed: {item}").format(item=item) for item in remaining]
-        texts = (_("Test records are removed"), _("remove all entered records"), _("none is left"))
+        texts = (_("Test records are removed"), _("remove all entered records"), _("no test records remain"))
         protocol.tried.append(_result(CLEAN, texts, 0.0, failures))
     protocol.finished = _now(context)
     return protocol

@@ -64,9 +64,9 @@ async def _may_write(app: App, kind: str, *, consent: bool) -> None:
     ):
         raise Fatal(
             "MM-SYSTEM-TRY",
-            _("medmost is running and would send the test record itself: medmost pause {kind} first").format(
-                kind=kind
-            ),
+            _(
+                "medmost is running and would synchronize the test record: run medmost pause {kind} first"
+            ).format(kind=kind),
         )
 
 
@@ -83,7 +83,8 @@ async def accept_systems(app: App, request: AcceptSystems, progress: Progress) -
             raise Fatal(
                 "MM-ACPT-RUNNING",
                 _(
-                    "medmost is running and would send the test records itself ({kinds}): medmost pause first"
+                    "medmost is running and would synchronize the test records ({kinds}): run medmost pause "
+                    "first"
                 ).format(kinds=kinds),
             )
     protocol = await accept(app.context, app.systems, read_only=request.read_only, progress=progress)

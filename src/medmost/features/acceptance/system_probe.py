@@ -67,7 +67,7 @@ class SystemProbe:
         error = health.trouble
         reason = _why(error)
         self._note(
-            _("responds and reports its time"),
+            _("the system responds and reports its time"),
             health.reachable and not error,
             reason,
         )
@@ -115,7 +115,7 @@ class SystemProbe:
     async def _found(self, record: Observation) -> Observation:
         system, side = self._system, self._system.side
         await self._attempt(
-            _("a search for an unused marker finds nothing"),
+            _("a search for an unused origin ID finds nothing"),
             lambda: system.find(self._kind, origin=f"medmost-never-{self._tag}"),
             lambda rows: rows == [],
         )
@@ -125,7 +125,7 @@ class SystemProbe:
 
         if record.origin is not None:
             await self._attempt(
-                _("is found by medmost's marker"),
+                _("the record can be found by its origin ID"),
                 lambda: system.find(self._kind, origin=record.origin),
                 is_the_record,
                 promised=self._file is None or self._file.find.origin is not None,
@@ -134,20 +134,20 @@ class SystemProbe:
         natural = self._mapping.write(side, key, None)
         key_search = self._file.find.key if self._file is not None else None
         await self._attempt(
-            _("is found by its key"),
+            _("the record can be found by its key"),
             lambda: system.find(self._kind, natural=natural),
             is_the_record,
             promised=self._file is None or (key_search is not None and key_search.finds(self._kind)),
         )
         wanted = self._mapping.read(side, self._mapping.write(side, self._fields, None)).fields
         read = await self._attempt(
-            _("reads as it was written"),
+            _("the record is read back unchanged"),
             lambda: system.read(self._kind, record.ref),
             lambda current: _is_record(current) and self._mapping.read(side, current.doc).fields == wanted,
         )
         await self._lists(
             record.ref,
-            _("the list of changes shows it, with three records a page"),
+            _("the list of changes includes the record (page size 3)"),
             system=self._in_small_pages,
             since=record.stamp,
         )
@@ -167,7 +167,7 @@ class SystemProbe:
         await self._next_tick(record)
         system = self._system
         changed = await self._attempt(
-            _("a change gives it a newer version"),
+            _("an update increases the version"),
             lambda: self._put(record, change, "change"),
             lambda result: isinstance(result, Observation) and result.version > record.version,
         )
@@ -183,7 +183,7 @@ class SystemProbe:
             ),
             lambda result: isinstance(result, Stale),
         )
-        await self._lists(record.ref, _("the list shows the change"), version=changed.version)
+        await self._lists(record.ref, _("the list of changes includes the update"), version=changed.version)
         return changed
 
     async def _next_tick(self, made: Observation) -> None:
@@ -206,17 +206,19 @@ class SystemProbe:
             lambda result: isinstance(result, Stale),
         )
         await self._attempt(
-            _("it can be deleted"),
+            _("the record can be deleted"),
             lambda: system.delete(self._kind, record.ref, now.version, f"delete-{self._tag}"),
             lambda result: isinstance(result, Observation) and result.gone,
         )
         await self._attempt(
-            _("reads as deleted afterwards"),
+            _("the deleted record is reported as deleted"),
             lambda: system.read(self._kind, record.ref),
             lambda current: current is None or (isinstance(current, Observation) and current.gone),
         )
         promised = self._file is None or reports_deletes(self._file)
-        await self._lists(record.ref, _("the list shows the delete"), gone=True, promised=promised)
+        await self._lists(
+            record.ref, _("the list of changes includes the deletion"), gone=True, promised=promised
+        )
 
     async def _put(self, onto: Observation, change: Fields, name: str) -> Any:
         doc = self._mapping.write(self._system.side, change, onto.doc)
@@ -268,7 +270,7 @@ class SystemProbe:
         One page may have none, either because it is the last or because it is read again after an earlier
         record changed.
         """
-        message = _("the pages of a list follow one another")
+        message = _("paging through a list works")
         seen, pages, idle = set[tuple[str, int]](), 0, 0
         boundary: Observation | None = None
         total: int | None = None
@@ -280,7 +282,7 @@ class SystemProbe:
                 records = {(record.ref, record.version) for record in page.observations}
                 idle += records <= seen
                 if idle > 1:
-                    why = _("page {pages} repeats those before it").format(pages=pages)
+                    why = _("page {pages} contains only records from earlier pages").format(pages=pages)
                     self._note(message, False, why)
                     return
                 seen |= records
@@ -292,7 +294,10 @@ class SystemProbe:
             self._note(message, False, _why(error))
             return
         if not is_repeated:
-            why = _("a request from the time of a page's last record omits it: check the {since} format")
+            why = _(
+                "a list that starts at the time of a page's last record omits that record: check the format "
+                "of {since}"
+            )
             self._note(message, False, why)
             return
         why = _("only {count} of {total} records were read").format(count=len(seen), total=total)

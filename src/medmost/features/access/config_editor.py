@@ -55,7 +55,7 @@ class Installation:
             return parse_toml(read_limited_text(path)) if path.exists() else {}
         except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
             raise Fatal(
-                "MM-CFG-SYNTAX", _("{file}: not TOML ({error})").format(file=file, error=error)
+                "MM-CFG-SYNTAX", _("{file} is not valid TOML ({error})").format(file=file, error=error)
             ) from None
 
     def put(self, file: str, section: str, key: str, value: str | int) -> None:

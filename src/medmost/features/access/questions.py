@@ -70,9 +70,9 @@ def _inn(value: str) -> str:
 
 def _address(value: str) -> str:
     if not is_web_url(value):
-        raise ValueError(_("an address like https://name[:port], no password"))
+        raise ValueError(_("a URL like https://name[:port], without a password"))
     if value.startswith("http:") and not is_loopback(urlsplit(value).hostname or ""):
-        raise ValueError(_("outside this machine only https:// is allowed"))
+        raise ValueError(_("an https:// URL, because the host is not this machine"))
     return value.rstrip("/")
 
 
@@ -87,7 +87,7 @@ def _uuid(value: str) -> str:
     try:
         return str(uuid.UUID(value))
     except ValueError:
-        raise ValueError(_("an API key like 3c7e2a5e-…, a UUID")) from None
+        raise ValueError(_("an API key in UUID format, such as 3c7e2a5e-…")) from None
 
 
 def _one_of(*choices: str) -> Callable[[str], str]:
@@ -102,7 +102,7 @@ def _one_of(*choices: str) -> Callable[[str], str]:
 
 def _port(value: str) -> str:
     if not value.isascii() or not value.isdigit() or not 0 < int(value) < 65536:
-        raise ValueError(_("a port, a number from 1 to 65535"))
+        raise ValueError(_("a port number from 1 to 65535"))
     return value
 
 
@@ -114,7 +114,7 @@ def _certificate(value: str) -> str:
     try:
         certificate = read_certificate(value)
     except Fatal:
-        raise ValueError(_("a certificate: file:PATH of a PEM, .cer or .p7b file")) from None
+        raise ValueError(_("file:PATH of a PEM, .cer or .p7b certificate")) from None
     return certificate.public_bytes(Encoding.PEM).decode()
 
 
@@ -218,13 +218,15 @@ def _resolve_reference(value: str, environ: Mapping[str, str], folder: Path) -> 
     scheme, __, name = value.partition(":")
     if scheme == "env" and name:
         if name not in environ:
-            raise ValueError(_("the variable {name}, which is not set").format(name=name))
+            raise ValueError(_("a value in the variable {name}, but it is not set").format(name=name))
         return environ[name]
     if scheme == "file" and name:
         try:
             return (folder / Path(name).expanduser()).read_text(encoding="utf-8-sig")
         except (OSError, UnicodeDecodeError):
-            raise ValueError(_("the file {name}, which cannot be read").format(name=name)) from None
+            raise ValueError(
+                _("a value in the file {name}, but it cannot be read").format(name=name)
+            ) from None
     return value
 
 

@@ -40,7 +40,7 @@ async def take_record(app: App, request: TakeRecord) -> Assignment:
 
     def write(tx: Transaction) -> None:
         if pairs.still_open(tx, request.pair) is None:
-            raise Fatal("MM-CLI-NOPAIR", _("there is no pair {pair}").format(pair=request.pair))
+            raise Fatal("MM-CLI-NOPAIR", _("pair {pair} does not exist").format(pair=request.pair))
         lock_exclusive(tx)  # two users may submit at the same time
         current = assignments.get_for_pair(tx, request.pair, now)
         if current is not None and current.person not in (request.actor, request.instead_of):

@@ -170,7 +170,9 @@ def _get_active(tx: Transaction, ids: Collection[int]) -> list[StoredBrake]:
     active = brakes.by_ids(tx, ids)
     for id_ in ids:
         if id_ not in {brake.id for brake in active}:
-            raise Fatal("MM-CLI-BRAKE", _("there is no brake {id}: see medmost brakes list").format(id=id_))
+            raise Fatal(
+                "MM-CLI-BRAKE", _("safety stop {id} does not exist: see medmost brakes list").format(id=id_)
+            )
     return active
 
 
@@ -178,7 +180,9 @@ def _not_held_error(ids: Collection[object]) -> Fatal:
     names = ", ".join(map(str, ids))
     return Fatal(
         "MM-CLI-BRAKE",
-        _("the safety stop does not hold this: {names}; see medmost brakes show").format(names=names),
+        _("these changes are not held by the safety stop: {names}; see medmost brakes show").format(
+            names=names
+        ),
     )
 
 
@@ -298,7 +302,10 @@ def check_proposal(tx: Transaction, app: App, bulk: BulkProposal) -> None:
         if brake_rules.deletes(count, brake_checks.count_pairs(tx, kind), app.context.limits.deletes).stops:
             raise Fatal(
                 "MM-BULK-STALE",
-                _("many more records have been deleted since: withdraw the proposal and create a new one"),
+                _(
+                    "many more records have been deleted since the proposal was made: withdraw it and create "
+                    "a new one"
+                ),
             )
 
 

@@ -77,9 +77,9 @@ async def propose_bulk(app: App, request: ProposeBulk) -> BulkPreview:
     ):
         raise Fatal(
             "MM-BULK-ACT",
-            _("the bulk actions are {actions}; conflicts require exactly one decision").format(
-                actions=", ".join(ACTIONS)
-            ),
+            _(
+                "invalid bulk action: use one of {actions}, and specify exactly one decision for conflicts"
+            ).format(actions=", ".join(ACTIONS)),
         )
     kinds = resolve_kinds(app, request.kind or None)
 
@@ -364,7 +364,7 @@ def _bulk_fields(app: App, bulk: StoredBulk) -> dict[str, Any]:
 async def _get_proposal(app: App, id_: int) -> StoredBulk:
     bulk = await app.database.read(lambda tx: bulk_proposals.by_id(tx, app.context.cipher, id_))
     if bulk is None:
-        raise Fatal("MM-BULK-NONE", _("there is no proposal {id}").format(id=id_))
+        raise Fatal("MM-BULK-NONE", _("proposal {id} does not exist").format(id=id_))
     return bulk
 
 

@@ -160,7 +160,7 @@ def _check_certificate(findings: FindingsBuilder, health: Health) -> None:
 def _check_token(findings: FindingsBuilder, health: Health) -> None:
     seconds = health.token_seconds
     if seconds is None:
-        findings.add("TOKEN", "warning", _("there is no token"))
+        findings.add("TOKEN", "warning", _("no token was obtained"))
         return
     findings.add("TOKEN", "ok", _("the token is accepted, {seconds} s left").format(seconds=seconds))
 
@@ -172,7 +172,7 @@ def _check_clock(findings: FindingsBuilder, health: Health) -> None:
     severity: Severity = "ok"
     if abs(skew) > SKEW_WARNING_SECONDS:
         severity = "problem" if abs(skew) > SKEW_PROBLEM_SECONDS else "warning"
-    findings.add("CLOCK", severity, _("its clock is off by {skew:+.1f} s").format(skew=skew))
+    findings.add("CLOCK", severity, _("the system's clock is off by {skew:+.1f} s").format(skew=skew))
 
 
 # ---------------------------------------------------------------- samples

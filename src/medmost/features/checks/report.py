@@ -21,7 +21,7 @@ _LABELS = {
     "title": _("medmost connection check"),
     "good": _("All checks passed"),
     "bad": _("Problems were found"),
-    "when": _("When"),
+    "when": _("Date"),
     "where": _("Environment"),
     "version": _("medmost version"),
     "address": _("Address"),
@@ -72,5 +72,5 @@ def write_check_report(result: Mapping[str, Any], facts: Mapping[str, str], path
     except OSError as error:
         message = reason(path, error)
         raise Fatal(
-            "MM-CLI-FILE", _("the report was not written: {reason}").format(reason=message)
+            "MM-CLI-FILE", _("the report could not be written: {reason}").format(reason=message)
         ) from error

@@ -107,7 +107,7 @@ def _mapping_findings(tx: Transaction, app: App) -> list[CheckFinding]:
             severity="warning",
             system="",
             kind=kind,
-            message=_("a mapping has changed and waits for approval: {kind_name}").format(
+            message=_("a mapping has changed and is awaiting approval: {kind_name}").format(
                 kind_name=kind_label(kind)
             ),
             todo=_("medmost mapping diff, then medmost mapping apply"),

@@ -85,9 +85,7 @@ class CitizenService:
         """
         started = self._sessions.start(back, lang, self._context.clock.now())
         if started is None:
-            raise rejection(
-                "MM-LINK-CROWDED", _("too many people are logging in just now: try again in a minute")
-            )
+            raise rejection("MM-LINK-CROWDED", _("too many sign-ins are in progress: try again in a minute"))
         cookie, visit = started
         return cookie, await self._login.address(visit.state, visit.verifier, self._back)
 
@@ -258,7 +256,9 @@ class CitizenService:
         The error does not reveal which detail did not match.
         """
         if choice.other:
-            raise rejection("MM-LINK-OTHER", _("another policy of this person is linked: unlink it first"))
+            raise rejection(
+                "MM-LINK-OTHER", _("this person already has another linked policy: unlink it first")
+            )
         now = self._context.clock.now()
         if not self._sessions.may_try(account, now):
             raise rejection(
@@ -391,7 +391,7 @@ def _not_confirmed() -> Refused:
     return rejection(
         "MM-LINK-NOT-CONFIRMED",
         _(
-            "this policy could not be confirmed. Check its data at Gosuslugi and at the clinic, or contact "
-            "support"
+            "this policy could not be confirmed. Check its details in Gosuslugi and with the clinic, or "
+            "contact support"
         ),
     )

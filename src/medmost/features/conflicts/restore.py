@@ -90,7 +90,7 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     """
     conflict = conflicts.by_id(tx, app.context.cipher, request.id)
     if conflict is None or conflict.state not in DECIDED:
-        raise Fatal("MM-CONFLICT-GONE", _("there is no decided conflict {id}").format(id=request.id))
+        raise Fatal("MM-CONFLICT-GONE", _("there is no resolved conflict {id}").format(id=request.id))
     work = UnitOfWork(tx, app.context, "conflict.restore", app.context.new_correlation_id())
     work.load([conflict.pair])
     row = work.rows.get(conflict.pair)

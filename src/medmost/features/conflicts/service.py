@@ -145,7 +145,7 @@ async def show_conflict(app: App, request: ShowConflict) -> Conflict:
     def read(tx: Transaction) -> Conflict:
         conflict = conflicts.by_id(tx, app.context.cipher, request.id)
         if conflict is None:
-            raise Fatal("MM-CLI-NOCONFLICT", _("there is no conflict {id}").format(id=request.id))
+            raise Fatal("MM-CLI-NOCONFLICT", _("conflict {id} does not exist").format(id=request.id))
         row = pairs.by_ids(tx, app.context.cipher, [conflict.pair]).get(conflict.pair)
         line = conflict_line(app, conflict, row, request.values)
         successor = _superseding_conflict(tx, app, conflict)
@@ -232,7 +232,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if take:
         chosen = (row.pair.side(take).current or {}).get(conflict.field)
     elif not leave and request.field != conflict.field:
-        raise Fatal("MM-CONFLICT-FIELD", _("the conflict is about {field}").format(field=conflict.field))
+        raise Fatal("MM-CONFLICT-FIELD", _("the conflicting field is {field}").format(field=conflict.field))
     elif value is not None and conflict.field != "*":
         chosen = app.context.mappings[conflict.kind].typed(conflict.field, value)
     if leave and conflict.field == "*":
@@ -327,7 +327,7 @@ def _not_open_error(conflict: StoredConflict | None, id_: int) -> Fatal:
     decision = DECISION_TEXTS.get(how, verbatim(how)).map(apply_system_titles)
     return Fatal(
         "MM-CONFLICT-GONE",
-        _("the conflict {id} has been decided by {decided_by}: {reason}").format(
+        _("conflict {id} was already resolved by {decided_by}: {reason}").format(
             id=id_, decided_by=conflict.decided_by, reason=decision
         ),
     )

@@ -98,6 +98,6 @@ def _load_dead_letters(work: UnitOfWork, ids: list[str]) -> list[deliveries.Deli
         pair, __, side = str(id_).partition(".")
         row = work.deliveries.get((int(pair), side)) if pair.isdigit() else None
         if row is None or row.state != DeliveryState.DEAD:
-            raise Fatal("MM-CLI-DEAD", _("no such dead delivery: {id}").format(id=id_))
+            raise Fatal("MM-CLI-DEAD", _("no such failed delivery: {id}").format(id=id_))
         dead_letters.append(row)
     return dead_letters

@@ -35,7 +35,7 @@ def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[s
                 ).format(reason=warning, oids=oids)
             else:
                 warning = _(
-                    "{reason}: the loaded dictionaries say that the portal hides these documents from "
+                    "{reason}: according to the loaded dictionaries, the portal hides these documents from "
                     "citizens"
                 ).format(reason=warning)
             alternatives = ", ".join(
@@ -45,8 +45,8 @@ def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[s
             )
             if alternatives:
                 warning = _(
-                    "{reason}. Edition {alternatives} is shown: load its dictionaries and select it in "
-                    "gosuslugi.remd.editions"
+                    "{reason}. Edition {alternatives} is visible to citizens: load its dictionaries and "
+                    "select it in gosuslugi.remd.editions"
                 ).format(reason=warning, alternatives=alternatives)
             warnings.append(warning.as_dict())
     return warnings

@@ -20,7 +20,7 @@ _HEADERS: Final = (
     _("Comparison"),
     _("Data type"),
     _("Record"),
-    _("Correct at"),
+    _("System to correct"),
     _("What to correct"),
     _("Organization"),
     _("Entered"),

@@ -95,7 +95,7 @@ def entry_details(
     """Return a comparison with its available verdicts. If `values` is true, include personal data."""
     verdicts = {name: message.map(apply_system_titles).as_dict() for name, message in VERDICTS.items()}
     if _is_shadow(comparison):
-        verdicts = {RIGHT: _("right").as_dict(), **verdicts}
+        verdicts = {RIGHT: _("correct").as_dict(), **verdicts}
     entry = Entry(**_common_fields(tx, context, comparison), answers=verdicts, codes={})
     if values:
         stored = comparisons.values_of(tx, context.cipher, comparison)

@@ -89,7 +89,7 @@ async def export(app: App, request: Export) -> ExportResult:
     what = request.what
     if what not in LISTS:
         names = ", ".join(LISTS)
-        raise Fatal("MM-CLI-EXPORT", _("available exports: {names}").format(names=names))
+        raise Fatal("MM-CLI-EXPORT", _("unknown export; available: {names}").format(names=names))
     columns = LISTS[what][2]
     filters = {
         name: value

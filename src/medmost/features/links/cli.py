@@ -358,8 +358,8 @@ def not_linked(result: dict[str, Any]) -> None:
         err.print(
             localized(
                 _(
-                    "A spreadsheet seems to have rounded all policy numbers: "
-                    "make the column text and enter them again"
+                    "A spreadsheet seems to have rounded all policy numbers: format the column as text and "
+                    "enter them again"
                 )
             )
         )

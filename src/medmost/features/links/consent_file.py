@@ -128,7 +128,7 @@ def read_consents(file: Path) -> ConsentList:
         columns = ", ".join(_NAMES)
         raise Fatal(
             "MM-CLI-FILE",
-            _("{file}: {error}; the columns are {columns}").format(file=file, error=error, columns=columns),
+            _("{file}: {error}; expected columns: {columns}").format(file=file, error=error, columns=columns),
         ) from error
 
 
@@ -204,9 +204,10 @@ def _reject_misspelled(file: Path, table: Table) -> None:
             name, line = "birth_date" if born else _COLUMNS[close[0]], table.head.number
             raise Fatal(
                 "MM-CLI-FILE",
-                _('{file}: line {line}: is the column "{header}" {name}? Call it so or remove it').format(
-                    file=file, line=line, header=header, name=name
-                ),
+                _(
+                    '{file}: line {line}: the column "{header}" looks like {name}: rename it to {name} or '
+                    "remove it"
+                ).format(file=file, line=line, header=header, name=name),
             )
 
 
@@ -230,9 +231,10 @@ def _cell_count_error(table: Table, line: SheetRow) -> dict[str, Any]:
     return _rejected(
         table,
         line,
-        _("{cells} cells, but {columns} columns: a text with a delimiter may lack its quotes").format(
-            cells=cells, columns=columns
-        ),
+        _(
+            "the row has {cells} cells, but the header has {columns} columns: quote any value that contains "
+            "the delimiter"
+        ).format(cells=cells, columns=columns),
     )
 
 

@@ -81,7 +81,7 @@ def _complete(source: YamlSource, lang: Lang, custom: Wording, builtin: Wording)
     for name, text in custom.phrases.items():
         field = f"{lang}.phrases.{name}"
         if name not in builtin.phrases and not name.startswith("record_"):
-            raise source.error(INVALID, source.line(f"$.{field}"), field, _("no such phrase"))
+            raise source.error(INVALID, source.line(f"$.{field}"), field, _("unknown phrase"))
         _check_placeholders(source, field, text, builtin.phrases.get(name, ""))
     return Wording(custom.consent, builtin.phrases | custom.phrases)
 

@@ -27,7 +27,7 @@ from medmost.translation import gettext as _
 
 TAKEN: Final = (
     "MM-LINK-TAKEN",
-    _("this policy or this account is already linked: end the existing link first"),
+    _("this policy or account is already linked: revoke the existing link first"),
 )
 
 NO_CONSENT: Final = (
@@ -110,7 +110,7 @@ def validate_link_request(link_request: LinkRequest) -> None:
     if policy_number(policy) != policy:
         raise rejection(
             "MM-LINK-POLICY",
-            _("a policy number has 16 digits, and a temporary certificate has 9"),
+            _("a policy number must have 16 digits, or 9 for a temporary certificate"),
             "policy_number",
         )
     if not (oid.isascii() and oid.isdigit()):

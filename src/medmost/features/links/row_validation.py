@@ -83,7 +83,7 @@ def _birth_date(text: str, today: date) -> str | None:
         return dates[0].isoformat()
     if dates:
         years = [str(candidate.year) for candidate in dates]
-        message = _("the year may be {years}: write DD.MM.YYYY")
+        message = _("the year is ambiguous ({years}): use the format DD.MM.YYYY")
         raise rejection(
             "MM-LINK-BORN", message.format(years=join(_(" or "), map(verbatim, years))), "birth_date"
         )
@@ -121,14 +121,14 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
     except Unusable:
         raise
     except Refused as error:
-        message = _("not a policy number for EMIAS").map(apply_system_titles)
+        message = _("EMIAS rejected this policy number").map(apply_system_titles)
         return rejection(
             "MM-LINK-POLICY",
             verbatim("{reason}: {error}").format(reason=message, error=error),
             "policy_number",
         )
     except MedmostError as error:
-        message = _("not checked, not linked: {error}").format(error=error)
+        message = _("the policy was not linked because it could not be verified: {error}").format(error=error)
         return Refused(error.code, message, means="wait")
     if policy is None:
         message = _("EMIAS has no policy with this number").map(apply_system_titles)
@@ -142,7 +142,7 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
         )
         return rejection("MM-LINK-PERSON", message, "birth_date")
     if row.birth_date is not None and policy.get("birth_date") != row.birth_date:
-        message = _("EMIAS does not confirm the person").map(apply_system_titles)
+        message = _("the birth date does not match the policy in EMIAS").map(apply_system_titles)
         return rejection("MM-LINK-PERSON", message, "birth_date")
     request = msgspec.structs.replace(
         row.link_request, holder=person_of(policy), birth_date_checked=row.birth_date is not None

@@ -128,7 +128,7 @@ async def follow_link(app: App, request: FollowLink) -> Followed:
     if not await app.database.write(
         lambda tx: record_holder_decision(tx, app.context, pair, same=same, actor=request.actor)
     ):
-        raise Fatal("MM-CLI-NOTHELD", _("there is no pending question about pair {pair}").format(pair=pair))
+        raise Fatal("MM-CLI-NOTHELD", _("pair {pair} is not awaiting an identity check").format(pair=pair))
     if same and not app.engine.running:
         await app.engine.poll_once([])  # read the backlog for the new number
         await app.engine.run_until_idle()

@@ -161,7 +161,7 @@ async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
     if group not in ("", *EVENTS) or system not in ("", *Side):
         raise Fatal(
             "MM-NTF-SILENCE",
-            _("the event must be one of {events}, and the system gosuslugi or emias").format(
+            _("the event must be one of {events}, and the system must be gosuslugi or emias").format(
                 events=", ".join(EVENTS)
             ),
         )

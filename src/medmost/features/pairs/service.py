@@ -94,7 +94,7 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         if not held and suspended.withheld_ids(tx, app, [kind.name]).intersection(ids):
             raise Fatal(
                 "MM-CLI-NOTHELD",
-                _("the record waits for a review of the patient's link: confirm or revoke the link"),
+                _("the record is held until the patient's link is reviewed: confirm or revoke the link"),
             )
         if not held:
             raise Fatal("MM-CLI-NOTHELD", _("no pair with this key is held"))
@@ -307,7 +307,7 @@ def _delivery(row: deliveries.Delivery) -> PairDelivery:
 def _get_pair(tx: Transaction, app: App, id_: int) -> PairRow:
     row = pairs.by_ids(tx, app.context.cipher, [id_]).get(id_)
     if row is None:
-        raise Fatal("MM-CLI-NOPAIR", _("there is no pair {id}").format(id=id_))
+        raise Fatal("MM-CLI-NOPAIR", _("pair {id} does not exist").format(id=id_))
     return row
 
 

@@ -111,7 +111,7 @@ async def sign_run(app: App, request: SignRun) -> SignedRun:
             raise _not_found_error(id_)
         if run.state != "done" or run.signed_at is not None:
             message = (
-                _("run {id} is already signed").format(id=id_)
+                _("run {id} is already signed off").format(id=id_)
                 if run.signed_at
                 else _("run {id} has not completed").format(id=id_)
             )

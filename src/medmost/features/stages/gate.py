@@ -214,15 +214,15 @@ def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:
 
 # ---------------------------------------------------------------- formatting
 _CRITERION_LABELS: Final[dict[CriterionName, Message]] = {
-    "never": _("comparisons without a single never-event (another patient, a double, a loss)"),
-    "fidelity": _("evidence (e-value) that medmost hardly ever errs"),
-    "fields": _("upper bound of the error rate of the field"),
+    "never": _("comparisons without a critical error (wrong patient, duplicate or lost record)"),
+    "fidelity": _("evidence (e-value) that medmost's error rate is negligible"),
+    "fields": _("upper bound of the field's error rate"),
     "people": _("probability that medmost makes errors at least as often as manual entry"),
     "cover": _("comparisons of this operation"),
-    "duration": _("days since the counting began"),
-    "step": _("days in the present share"),
-    "outages": _("outages of this system lived through"),
-    "freshness": _("seconds from an entry to our reading it"),
+    "duration": _("days since the trial started"),
+    "step": _("days at the current rollout share"),
+    "outages": _("outages of this system that medmost recovered from"),
+    "freshness": _("seconds between entering a record and medmost reading it"),
     "conflicts": _("conflicts that are overdue for review"),
     "audit": _("unexplained differences in the last audit (medmost audit)"),
 }

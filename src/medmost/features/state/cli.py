@@ -75,8 +75,8 @@ def _move(config: Settings, to: str) -> int:
         raise Fatal(
             "MM-CLI-STATE",
             _(
-                "the target is an address like postgresql://USER@HOST/DATABASE; "
-                "the password is taken from state.password"
+                "the target must be a URL like postgresql://USER@HOST/DATABASE; the password is taken from "
+                "state.password"
             ),
         )
     lock = StateLock(config.state.path)

@@ -138,10 +138,10 @@ def _encrypted_snils(app: App, name: str, role: Role, text: str) -> bytes | None
     """Validate and encrypt a doctor's SNILS. Raise `Fatal` (MM-USER-SNILS) if it does not suit the role."""
     if role is not Role.DOCTOR:
         if text.strip():
-            raise Fatal("MM-USER-SNILS", _("only a doctor has a SNILS"))
+            raise Fatal("MM-USER-SNILS", _("a SNILS can be set only for a doctor"))
         return None
     if not (snils := parse.snils(text)):
-        raise Fatal("MM-USER-SNILS", _("a doctor needs a valid SNILS of 11 digits"))
+        raise Fatal("MM-USER-SNILS", _("a doctor's account requires a valid 11-digit SNILS"))
     return app.context.cipher.encrypt("account", name, None, snils.encode())
 
 

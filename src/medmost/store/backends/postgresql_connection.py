@@ -254,7 +254,8 @@ def name_lost(name: str) -> Unusable:
     return Unusable(
         "MM-STATE-NAME",
         _(
-            "the connection to PostgreSQL was lost and another process is {name} by now: retry the command"
+            "the connection to PostgreSQL was lost, and another process has taken the name {name}: retry the "
+            "command"
         ).format(name=name),
     )
 

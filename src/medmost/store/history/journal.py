@@ -231,9 +231,7 @@ def verify(tx: Transaction, cipher: Cipher, outside: Iterable[ConfirmedHead] = (
         else:
             when = format_utc_time(at)
             faults.append(
-                _("the checkpoint of {when} was changed, or its signature is of another key").format(
-                    when=when
-                )
+                _("the checkpoint of {when} was changed or was signed with another key").format(when=when)
             )
     check = ChainCheck(chain_starts(tx, cipher), heads)
     for writer, seq, entry, digest in entries(tx):

@@ -77,7 +77,7 @@ class ChainCheck:
         expected = state.seq + 1
         if seq < expected:
             self._report(
-                _("{writer}: entry {seq} was added, its sequence number already exists").format(
+                _("{writer}: entry {seq} was added: its sequence number is a duplicate").format(
                     writer=writer, seq=seq
                 )
             )
@@ -86,7 +86,7 @@ class ChainCheck:
             self._report_removed(writer, expected, seq - 1)
         elif chain(state.hash, text) != digest:
             self._report(
-                _("{writer}: entry {seq} was changed, its hash does not match the chain").format(
+                _("{writer}: entry {seq} was changed: its hash does not match the chain").format(
                     writer=writer, seq=seq
                 )
             )
@@ -110,16 +110,16 @@ class ChainCheck:
                 when = format_utc_time(min(head.at for head in later))
                 self._report(
                     _(
-                        "{writer}: the end was cut off, entries {seq}–{last_seq} are missing: "
-                        "the checkpoint of {when} had them"
+                        "{writer}: the log was truncated: entries {seq}–{last_seq} are missing, although the "
+                        "checkpoint of {when} includes them"
                     ).format(writer=writer, seq=state.seq + 1, last_seq=last.seq, when=when)
                 )
             elif all_confirmed and state.seq > state.confirmed:
                 span = f"{state.confirmed + 1}–{state.seq}"
                 self._report(
-                    _("{writer}: entries {span} were added, the last checkpoint does not have them").format(
-                        writer=writer, span=span
-                    )
+                    _(
+                        "{writer}: entries {span} were added: the last checkpoint does not include them"
+                    ).format(writer=writer, span=span)
                 )
         return self.faults
 

@@ -105,7 +105,7 @@ async def send(
     except Exception as raised:
         event = "a delivery cannot be sent, holding it as a dead letter"
         failures.report(raised, event, RECORD_FAILED, system=request.side.value, pair=request.pair)
-        error = Transient(RECORD_FAILED, _("an internal error while sending"))
+        error = Transient(RECORD_FAILED, _("an internal error occurred during sending"))
     return Outcome(request=request, result=SendResult.WAIT, error=error)
 
 

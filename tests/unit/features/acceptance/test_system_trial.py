@@ -104,9 +104,9 @@ async def test_conforming_system_passes(kind: str) -> None:
     [
         (IgnoresVersions, "an update of an outdated version is rejected"),
         (CreatesDuplicates, "a repeated create returns the same record"),
-        (IgnoresOriginFilter, "a search for an unused marker finds nothing"),
+        (IgnoresOriginFilter, "a search for an unused origin ID finds nothing"),
         (DeletesUnconditionally, "a delete of an outdated version is rejected"),
-        (OmitsDeletes, "reads as deleted afterwards"),
+        (OmitsDeletes, "the deleted record is reported as deleted"),
     ],
 )
 async def test_violated_guarantee_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:
@@ -118,8 +118,8 @@ async def test_violated_guarantee_is_reported(factory: Callable[..., MemorySyste
 @pytest.mark.parametrize(
     ("factory", "failed_step"),
     [
-        (RepeatsItsFirstPage, "the pages of a list follow one another"),
-        (TruncatesList, "the pages of a list follow one another"),
+        (RepeatsItsFirstPage, "paging through a list works"),
+        (TruncatesList, "paging through a list works"),
     ],
 )
 async def test_broken_pagination_is_reported(factory: Callable[..., MemorySystem], failed_step: str) -> None:

@@ -49,7 +49,7 @@ def new_installation(tmp_path: Path) -> Installation:
         ("gosuslugi.certificate", "file:absent.pem", "не читается"),
         ("gosuslugi.signer", "rsa", "openssl-gost"),
         ("emias.api_key", "env:NOT_THERE", "не задана"),
-        ("emias.colour", "red", "такого ответа нет"),
+        ("emias.colour", "red", "неизвестный ключ"),
         ("environment", "prod", "production"),
         ("console.public_url", "https://a.ru/medmost", "не может содержать путь"),
         ("console.port", "0", "от 1 до 65535"),

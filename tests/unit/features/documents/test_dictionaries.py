@@ -81,12 +81,16 @@ def test_table_is_read_in_common_spreadsheet_formats(tmp_path: Path, content: st
     ("name", "content", "cause"),
     [
         (f"{CONDITIONS}.csv", TABLE, "version is unknown"),
-        ("conditions.csv", TABLE, "name the file by"),
+        ("conditions.csv", TABLE, "name the file after"),
         (f"{CONDITIONS}_3.1.csv", TABLE + "3,\n", "3.*has no name"),
         (f"{CONDITIONS}_3.1.csv", TABLE + "1,Ещё раз\n", "1 appears twice"),
         (f"{CONDITIONS}_3.1.csv", TABLE + ",Без кода\n", "has no code"),
         (f"{CONDITIONS}_3.1.csv", TABLE + "1.2E+15,Сокращён\n", "shortened"),
-        (f"{CONDITIONS}_3.1.csv", TABLE + "3,Дома,и ещё\n", "line 4: 3 cells for 2 columns"),
+        (
+            f"{CONDITIONS}_3.1.csv",
+            TABLE + "3,Дома,и ещё\n",
+            "line 4: the row has 3 cells, but the header has 2 columns",
+        ),
         (f"{CONDITIONS}_3.1.csv", "A,B\n1,2\n", "the code column or the name column is missing"),
         ("one.json", {"result": "ERROR", "resultText": "Неверный ключ"}, "returned an error: Неверный ключ"),
         ("one.json", {"hello": 1}, "neither a registry response"),
@@ -99,7 +103,7 @@ def test_table_is_read_in_common_spreadsheet_formats(tmp_path: Path, content: st
                 "passport": sample_responses(POSTS)["passport"] | {"rowsCount": 553},
                 "data": sample_responses(POSTS)["data"],
             },
-            "5 rows of 553",
+            "5 of 553 rows",
         ),
     ],
 )

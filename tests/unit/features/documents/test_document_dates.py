@@ -93,7 +93,7 @@ async def test_custom_header_keeps_its_edition_and_cannot_backdate_a_document(tm
     (tmp_path / "own" / "header.xml").write_text(header)
     async with clinic(tmp_path) as env:
         drafts = DraftBuilder(env.context, load_editions(tmp_path / "own"))
-        assert "Edition 75 is shown" in (await warnings(env, drafts, "result"))[0]
+        assert "Edition 75 is visible" in (await warnings(env, drafts, "result"))[0]
         env.emias.put("result", record("result", issued_at="2022-03-02T10:00:00+03:00"))
         await deliver(env)
         problems_by_pair = await env.database.read(

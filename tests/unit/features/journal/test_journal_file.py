@@ -124,7 +124,7 @@ def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Pa
         (f"{writer}: entry {seq} was changed", [*lines[:position], changed, *lines[position + 1 :]]),
         (f"{writer}: entry {seq} was added", [*lines[: position + 1], changed, *lines[position + 1 :]]),
         (
-            f"{writer}: the end was cut off, entries 8–8"
+            f"{writer}: the log was truncated: entries 8–8"
             if seq == 8
             else f"{writer}: entry {seq} was removed",
             [*lines[:position], *lines[position + 1 :]],
@@ -138,7 +138,8 @@ def test_each_kind_of_tampering_is_reported(tx: sqlite3.Connection, tmp_path: Pa
         path.write_bytes(b"\n".join([*checkpoint_lines, *rechain(forged)]) + b"\n")
         broken = check(path).broken
         assert any(
-            f"{writer}: entries" in problem or f"{writer}: the end" in problem for problem in broken
+            f"{writer}: entries" in problem or f"{writer}: the log was truncated" in problem
+            for problem in broken
         ), broken
 
 
@@ -152,7 +153,7 @@ def test_external_checkpoint_file_detects_truncation(tx: sqlite3.Connection, tmp
     assert check(path).broken == []  # the export alone cannot reveal the truncation
     broken = check(path, external).broken
     assert [problem.partition(" are missing")[0] for problem in broken] == [
-        f"{writer}: the end was cut off, entries 5–8" for writer in WRITERS
+        f"{writer}: the log was truncated: entries 5–8" for writer in WRITERS
     ]
 
 

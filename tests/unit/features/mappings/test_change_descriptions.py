@@ -49,11 +49,11 @@ VISIT = load_mappings()["visit"].kind
     [
         (
             RuleChange("", "key", ["policy_number"], ["policy_number", "starts_at"]),
-            "Запись на приём: чем различаются записи Номер полиса → Номер полиса, Начало приёма",
+            "Запись на приём: ключ записи Номер полиса → Номер полиса, Начало приёма",
         ),
         (
             RuleChange("", "final.status", ["cancelled"], None),
-            "Запись на приём: последнее значение «Статус записи» cancelled → нет",
+            "Запись на приём: конечные значения «Статус записи» cancelled → нет",
         ),
         (
             RuleChange("", "personal", True, False),
@@ -80,7 +80,7 @@ VISIT = load_mappings()["visit"].kind
         (RuleChange("status", "emias.at", "status", "state"), "Статус записи: ЕМИАС status → state"),
         (
             RuleChange("status", "style", "forward", "replace"),
-            "Статус записи: как меняется только вперёд → заменяется",
+            "Статус записи: способ слияния только вперёд → замена",
         ),
     ],
 )

@@ -58,7 +58,7 @@ def test_html_is_russian_by_default_and_escaped(report: AuditReport, tmp_path: P
 def test_html_can_be_written_in_english(report: AuditReport, tmp_path: Path):
     write_report(report, tmp_path / "a.html", KINDS, "en")
     page = (tmp_path / "a.html").read_text(encoding="utf-8")
-    assert "Missing at EMIAS" in page
+    assert "Missing in EMIAS" in page
     assert not re.search(r"[А-Яа-я]", page.replace("щёлк", ""))
 
 

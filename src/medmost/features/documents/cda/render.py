@@ -224,7 +224,7 @@ class _Coder:
         label = f"{oid} «{dictionary.name}» {dictionary.version}"
         message = _("the dictionary {label} does not contain «{text}»").format(label=label, text=text)
         if match_count:
-            message = _("the dictionary {label} has «{text}» under {match_count} codes").format(
+            message = _("«{text}» matches {match_count} codes in the dictionary {label}").format(
                 label=label, text=text, match_count=match_count
             )
         self._report(value.path if isinstance(value, Value) else "", message)
@@ -252,7 +252,7 @@ def _template_error(edition: Edition, error: Exception) -> Fatal:
     reason = str(error).splitlines()[0][:300] if str(error) else type(error).__name__
     return Fatal(
         "MM-DOC-TEMPLATE",
-        _("the template of document {number}{message}: {reason}").format(
+        _("error in the template of document {number}{message}: {reason}").format(
             number=edition.number, message=message, reason=reason
         ),
     )

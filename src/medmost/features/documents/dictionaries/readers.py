@@ -65,7 +65,8 @@ def read_dictionaries(paths: Iterable[Path]) -> list[Dictionary]:
             raise _wrong(
                 files[0].parent,
                 _(
-                    "the dictionary {oid} is there twice ({other_version} and {dictionary_version}): keep one"
+                    "the dictionary {oid} appears twice ({other_version} and {dictionary_version}): keep "
+                    "only one"
                 ).format(
                     oid=dictionary.oid, other_version=other.version, dictionary_version=dictionary.version
                 ),
@@ -145,7 +146,7 @@ class _ResponseCollector:
             if oid in self._passports and self._passports[oid][1].get("version") != part.get("version"):
                 raise _wrong(
                     file,
-                    _("another passport of the dictionary {oid}, of another version: keep one").format(
+                    _("the dictionary {oid} has two passports with different versions: keep only one").format(
                         oid=oid
                     ),
                 )
@@ -175,7 +176,7 @@ class _ResponseCollector:
             if oid not in self._passports:
                 raise _wrong(
                     file,
-                    _("the passport of the dictionary {oid} is missing: it names the version").format(
+                    _("the passport of the dictionary {oid} is missing, so its version is unknown").format(
                         oid=oid
                     ),
                 )
@@ -189,7 +190,7 @@ class _ResponseCollector:
         if len(rows) < expected:
             raise _wrong(
                 source,
-                _("{count} rows of {expected}: load all pages of the dictionary").format(
+                _("found only {count} of {expected} rows: load all pages of the dictionary").format(
                     count=len(rows), expected=expected
                 ),
             )
@@ -258,7 +259,9 @@ def _text(value: Any) -> str:
 def _from_table(file: Path) -> Dictionary:
     named = _NAMED.search(file.name)
     if named is None:
-        raise _wrong(file, _("name the file by the dictionary's OID: 1.2.643.5.1.13.13.11.1002.csv"))
+        raise _wrong(
+            file, _("name the file after the dictionary's OID, such as 1.2.643.5.1.13.13.11.1002.csv")
+        )
     oid = named["oid"]
     metadata: dict[str, Any] = {}
     if (index := file.with_name(INDEX)).is_file():
@@ -299,7 +302,7 @@ def _row(file: Path, table: Table, line: SheetRow, columns: list[str], code: int
     if (mismatch := table.width_mismatch(line)) and mismatch[0] > mismatch[1]:
         raise _wrong(
             file,
-            _("{reason}: {cells} cells for {columns} columns").format(
+            _("{reason}: the row has {cells} cells, but the header has {columns} columns").format(
                 reason=message, cells=mismatch[0], columns=mismatch[1]
             ),
         )
@@ -391,8 +394,8 @@ def _sound(file: Path, dictionary: Dictionary) -> Dictionary:
             raise _wrong(
                 file,
                 _(
-                    "record {number}: a spreadsheet has shortened the code {row}; "
-                    "take the register's own file"
+                    "record {number}: a spreadsheet has shortened the code {row}; use the original file from "
+                    "the registry"
                 ).format(number=number, row=row[code]),
             )
         in_force = not dictionary.is_expired(row)

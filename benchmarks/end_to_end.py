@@ -16,7 +16,7 @@ from random import Random
 
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.records import policies
-from benchmarks.simulator import Bare, Simulator, bare, run_simulator
+from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
 from medmost.app import App
 from medmost.bootstrap import open_app
 from medmost.domain.record import BOTH, Doc, Observation, Side
@@ -27,11 +27,11 @@ KIND = "policy"
 
 
 @dataclass
-class Town:
+class SyncedApp:
     """An application that has ingested all policies of both systems, and a direct session for each system."""
 
     app: App
-    bare: dict[Side, Bare]
+    bare: dict[Side, RawClient]
     stand: Simulator
 
 
@@ -41,13 +41,13 @@ def end_to_end(size: Size, wanted: Wanted) -> Iterator[Row]:
 
 
 async def _measure(size: Size, wanted: Wanted) -> list[Row]:
-    async with town(size) as setup:
+    async with synced_app(size) as setup:
         benchmarks = {"pull": _pull, "audit": _audit, "deliver": _deliver}
         return [await benchmark(setup, size) for name, benchmark in benchmarks.items() if wanted(name)]
 
 
 @asynccontextmanager
-async def town(size: Size, **settings: str) -> AsyncIterator[Town]:
+async def synced_app(size: Size, **settings: str) -> AsyncIterator[SyncedApp]:
     """Start and fill the simulator, and open a synchronized application.
 
     `settings` are passed to `Simulator.config`.
@@ -63,10 +63,10 @@ async def town(size: Size, **settings: str) -> AsyncIterator[Town]:
                 }
                 app = await stack.enter_async_context(open_app(config))
                 await _fill(app, sessions, size)
-                yield Town(app, sessions, simulator)
+                yield SyncedApp(app, sessions, simulator)
 
 
-async def _fill(app: App, sessions: dict[Side, Bare], size: Size) -> None:
+async def _fill(app: App, sessions: dict[Side, RawClient], size: Size) -> None:
     mapping = app.context.mappings[KIND]
     records = policies(size.stand)
     for side, session in sessions.items():
@@ -76,7 +76,7 @@ async def _fill(app: App, sessions: dict[Side, Bare], size: Size) -> None:
 
 
 # ---------------------------------------------------------------- reading
-async def _pull(setup: Town, size: Size) -> Row:
+async def _pull(setup: SyncedApp, size: Size) -> Row:
     system, session = setup.app.systems[Side.EMIAS], setup.bare[Side.EMIAS]
     count = await session.count()
 
@@ -90,7 +90,7 @@ async def _pull(setup: Town, size: Size) -> Row:
     return rates("pull", "records/s", count, *await in_turns_async(size.rounds, [with_medmost, direct]))
 
 
-async def _audit(setup: Town, size: Size) -> Row:
+async def _audit(setup: SyncedApp, size: Size) -> Row:
     """Measure an audit, counting the records of both sides. The ceiling reads both sides concurrently."""
     app = setup.app
     count = sum([await session.count() for session in setup.bare.values()])
@@ -107,7 +107,7 @@ async def _audit(setup: Town, size: Size) -> Row:
 
 
 # ---------------------------------------------------------------- delivering
-async def _deliver(setup: Town, size: Size) -> Row:
+async def _deliver(setup: SyncedApp, size: Size) -> Row:
     """Measure the delivery of Gosuslugi edits to EMIAS. Half of the policies are reserved for the ceiling."""
     docs = {
         side: [doc async for page in session.pages() for doc in page] for side, session in setup.bare.items()
@@ -162,7 +162,7 @@ async def delivered(app: App, changes: Sequence[Observation]) -> float:
     return elapsed
 
 
-async def _put_all(session: Bare, docs: Sequence[Doc], in_flight: int, round_number: int) -> float:
+async def _put_all(session: RawClient, docs: Sequence[Doc], in_flight: int, round_number: int) -> float:
     pending = iter(docs)
 
     async def worker() -> None:

@@ -191,7 +191,7 @@ def _glom(policy: KindMapping, page: bytes, size: Size) -> Row:
     )
 
 
-# ---------------------------------------------------------------- a page from decoding to digest
+# ---------------------------------------------------------------- full page processing
 def _page(policy: KindMapping, pages: Sequence[bytes], size: Size) -> Row:
     """Measure decoding, mapping and hashing a page.
 

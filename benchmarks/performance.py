@@ -34,7 +34,7 @@ Table = list[list[Cell]]
 """The header and the rows of a table."""
 
 OPERATION = ("Операция", "Operation")
-OWN = {
+ROW_TITLES = {
     "start.help": ("`medmost --help`, с", "`medmost --help`, s"),
     "start.status": ("`medmost status`, сервис остановлен, с", "`medmost status`, service stopped, s"),
     "absorb.fresh": ("Сохранение новых записей, в секунду", "Store new records, per second"),
@@ -74,9 +74,9 @@ PROGRAMS = {
 }
 
 
-def own_table(rows: Sequence[Row]) -> Table:
+def standalone_table(rows: Sequence[Row]) -> Table:
     header: list[Cell] = [OPERATION, ("Без medmost", "Without medmost"), "medmost"]
-    return [header, *([OWN[row.name], row.ceiling, row.value] for row in rows)]
+    return [header, *([ROW_TITLES[row.name], row.ceiling, row.value] for row in rows)]
 
 
 def migration_table(rows: Sequence[RowComparison]) -> Table:
@@ -143,7 +143,7 @@ TABLES: Mapping[str, Callable[[int], Table]] = {
     "copy": lambda rounds: peers_table(measure_copy(_peers(), NUMBER, rounds)),
     "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
     "workers": lambda _: workers_table(_rows("workers")),
-    "own": lambda _: own_table(_rows("start", "absorb", "deliver", "booking", "document")),
+    "own": lambda _: standalone_table(_rows("start", "absorb", "deliver", "booking", "document")),
     "migration": lambda rounds: migration_table(compare_with_commit(BASELINE, ("create", "migrate"), rounds)),
     "growth": lambda _: growth_table(_rows("growth")),
 }

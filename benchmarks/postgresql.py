@@ -23,7 +23,7 @@ import aiohttp
 import psycopg
 
 from benchmarks.bare_page import BarePage
-from benchmarks.end_to_end import Town, changed, delivered, town
+from benchmarks.end_to_end import SyncedApp, changed, delivered, synced_app
 from benchmarks.ingest import changed_at_emias
 from benchmarks.measure import Row, Size, Wanted, in_turns_async, rates
 from benchmarks.queueing import addresses
@@ -129,7 +129,7 @@ async def _measure_delivery(url: str, size: Size) -> Row:
     read-backs or baseline updates.
     """
     limits = {f"MEDMOST_SYSTEMS__{side.value.upper()}__IN_FLIGHT": str(MAX_IN_FLIGHT) for side in BOTH}
-    async with town(_small(size), MEDMOST_STATE__URL=url, **limits) as setup:
+    async with synced_app(_small(size), MEDMOST_STATE__URL=url, **limits) as setup:
         gosuslugi_docs, emias_docs = await _split_policies(setup)
         rng, rounds = Random(1), iter(range(1, 1000))
         queue = psycopg.connect(url, autocommit=True)
@@ -158,7 +158,7 @@ async def _measure_delivery(url: str, size: Size) -> Row:
 
 
 async def _claim_put_ack(
-    queue: psycopg.Connection, setup: Town, docs: dict[str, Doc], round_number: int
+    queue: psycopg.Connection, setup: SyncedApp, docs: dict[str, Doc], round_number: int
 ) -> int:
     due = f"SELECT ref FROM owed WHERE state = 'due' LIMIT {MAX_IN_FLIGHT} FOR UPDATE SKIP LOCKED"  # no input
     rows = queue.execute(f"UPDATE owed SET state = 'out' WHERE ref IN ({due}) RETURNING ref").fetchall()
@@ -174,7 +174,7 @@ async def _claim_put_ack(
     return len(rows)
 
 
-async def _split_policies(setup: Town) -> tuple[list[Doc], list[Doc]]:
+async def _split_policies(setup: SyncedApp) -> tuple[list[Doc], list[Doc]]:
     """Return Gosuslugi policies to edit, and different EMIAS policies for the direct requests."""
     docs = {
         side: [doc async for page in session.pages() for doc in page] for side, session in setup.bare.items()
@@ -193,7 +193,7 @@ def _small(size: Size) -> Size:
 # ---------------------------------------------------------------- one worker and two workers
 async def _measure_workers(url: str, size: Size) -> Row:
     """Compare the throughput of two delivery workers with that of one, if EMIAS responds after 20 ms."""
-    async with town(_small(size), MEDMOST_STATE__URL=url) as setup:
+    async with synced_app(_small(size), MEDMOST_STATE__URL=url) as setup:
         docs = [doc async for page in setup.bare[Side.GOSUSLUGI].pages() for doc in page]
         added = [doc for doc in docs if str(doc.get("Электронная почта")).startswith("person")]
         base = setup.stand.urls[Side.EMIAS]
@@ -227,7 +227,7 @@ async def _change_all(app: App, docs: Sequence[Doc], round_number: int, page_siz
 
 
 @contextmanager
-def _worker(setup: Town, url: str, log: Path) -> Iterator[None]:
+def _worker(setup: SyncedApp, url: str, log: Path) -> Iterator[None]:
     """Start a worker, wait until it is running, and stop it when the block exits."""
     command = [sys.executable, "-m", "medmost.cli.main", "worker", "--roles", "deliver"]
     with log.open("wb") as output:

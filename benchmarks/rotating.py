@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple
 
-from benchmarks.end_to_end import Town, changed, delivered, town
+from benchmarks.end_to_end import SyncedApp, changed, delivered, synced_app
 from benchmarks.measure import Row, Size, Wanted, rates
 from medmost.domain.record import Doc, Side
 from medmost.features.keys.schemas import RotateKey
@@ -35,7 +35,7 @@ def rotating(size: Size, wanted: Wanted) -> Iterator[Row]:
 
 
 async def _measure(size: Size) -> list[tuple[str, float, float]]:
-    async with town(size) as setup:
+    async with synced_app(size) as setup:
         docs = [doc async for page in setup.bare[Side.GOSUSLUGI].pages() for doc in page]
         added = [doc for doc in docs if str(doc.get("Электронная почта")).startswith("person")]
         work = _Workload(setup, added, size.puts)
@@ -64,7 +64,7 @@ async def _measure(size: Size) -> list[tuple[str, float, float]]:
 class _Workload:
     """A continuous stream of deliveries."""
 
-    def __init__(self, setup: Town, docs: list[Doc], puts: int) -> None:
+    def __init__(self, setup: SyncedApp, docs: list[Doc], puts: int) -> None:
         self._setup, self._docs, self._puts = setup, docs, puts
         self._rng, self._round = Random(1), 0
         self.last = 0

@@ -102,7 +102,7 @@ class _MemoryVault(dict[str, bytes | None]):
 
 
 @dataclass
-class Bare:
+class RawClient:
     """An authenticated aiohttp session for one system, with the requests that the ceilings need."""
 
     side: Side
@@ -149,7 +149,7 @@ class Bare:
 
 
 @asynccontextmanager
-async def bare(config: Config, side: Side, url: str) -> AsyncIterator[Bare]:
+async def bare(config: Config, side: Side, url: str) -> AsyncIterator[RawClient]:
     """Open a direct session. medmost's adapter fetches the token once, and all other requests use aiohttp."""
     secrets = _MemoryVault()
     collections = {"policy": "policies"}  # the application derives this from the mappings
@@ -168,4 +168,4 @@ async def bare(config: Config, side: Side, url: str) -> AsyncIterator[Bare]:
     async with aiohttp.ClientSession(
         url, headers=headers, connector=aiohttp.TCPConnector(limit=0)
     ) as session:
-        yield Bare(side, session)
+        yield RawClient(side, session)

@@ -162,7 +162,7 @@ V2.3.4:
   ru: Талон нельзя занять дважды, а один ключ — присвоить двум парам.
   en: A slot cannot be double-booked, and two pairs cannot share a key.
   tests:
-    - e2e/sync/test_moves.py::test_two_bookings_of_same_time_wait_until_one_is_removed
+    - e2e/sync/test_rescheduling.py::test_two_bookings_of_same_time_wait_until_one_is_removed
     - contract/test_state.py::test_two_live_pairs_cannot_share_a_key
 V2.4.1:
   ru: >-
@@ -621,7 +621,7 @@ V12.3.2 V12.3.4:
   tests:
     - unit/project/test_safe_code.py::test_certificate_verification_is_never_disabled
     - contract/test_connections.py::test_unknown_issuer_is_reported_and_can_be_trusted
-    - contract/test_secure.py::test_broker_with_untrusted_certificate_is_rejected
+    - contract/test_tls_and_authentication.py::test_broker_with_untrusted_certificate_is_rejected
 V12.3.3:
   ru: Рабочие процессы отдают `/metrics` по HTTP. Ограничьте доступ закрытой сетью.
   en: Workers serve `/metrics` over HTTP. Restrict it to a private network.

@@ -44,7 +44,7 @@ def peak_memory_mb(pid: int) -> float:
 
 
 @dataclass
-class Finished:
+class CommandResult:
     """A command that has ended: its JSON output and the resources that it used."""
 
     result: Any
@@ -80,7 +80,7 @@ class Installation:
                 [self.programs / "medmost", *arguments], env=self.environ, stdout=stdout, stderr=log
             )
 
-    async def command(self, *arguments: str, codes: tuple[int, ...] = (0,)) -> Finished:
+    async def command(self, *arguments: str, codes: tuple[int, ...] = (0,)) -> CommandResult:
         """Run a command to its end. Raise `RuntimeError` if its exit code is not in `codes`."""
         output = self.folder / "output.json"
         with output.open("wb") as stdout:
@@ -94,7 +94,7 @@ class Installation:
         if process.returncode not in codes:
             details = self.log() + output.read_text()[:3000]
             raise RuntimeError(f"medmost {' '.join(arguments)} exited with {process.returncode}: {details}")
-        return Finished(
+        return CommandResult(
             orjson.loads(output.read_bytes()), usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
         )
 
@@ -110,7 +110,7 @@ class Installation:
             for process in processes:
                 await asyncio.to_thread(process.wait)
 
-    async def link_patients(self) -> Finished:
+    async def link_patients(self) -> CommandResult:
         """Import the consents of the linked patients. Their policies must have been read."""
         path = self.folder / "links.csv"
         with path.open("w", newline="") as lines:

@@ -23,7 +23,7 @@ from benchmarks.city.population import KINDS, MOSCOW, Population, document, mapp
 from medmost.domain.record import Doc, Side
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-OWN_MEMBERS: Final = {G: ("редакция", "изменено", "внешнийИд"), E: ("version", "updatedAt", "originId")}
+METADATA_FIELDS: Final = {G: ("редакция", "изменено", "внешнийИд"), E: ("version", "updatedAt", "originId")}
 """The members in which each system returns a record's version, modification time and origin ID."""
 HEADERS: Final = {"Content-Type": "application/json", "X-Environment": "stand"}
 RUSSIAN_TIME: Final = "%d.%m.%Y %H:%M:%S"
@@ -52,7 +52,7 @@ class Collection:
 
     def put(self, doc: Doc, id_: int | None = None, at: float | None = None) -> Doc:
         """Create a record, or replace the record `id_`, and return it with the system's own members."""
-        version_name, time_name, origin_name = OWN_MEMBERS[self.side]
+        version_name, time_name, origin_name = METADATA_FIELDS[self.side]
         version = 1
         if id_ is None:
             id_ = len(self)
@@ -194,15 +194,15 @@ class System:
 
     async def _write_batch(self, request: web.Request) -> web.Response:
         collection = self._collection(request)
-        asked, answered = ("operations", "results") if self.side is G else ("items", "items")
+        request_key, response_key = ("operations", "results") if self.side is G else ("items", "items")
         results = [
             {
                 "status": 200 if "id" in item else 201,
                 "record": self._put(collection, item["record"], item.get("id")),
             }
-            for item in orjson.loads(await request.read())[asked]
+            for item in orjson.loads(await request.read())[request_key]
         ]
-        return await self._delayed(_json({answered: results}))
+        return await self._delayed(_json({response_key: results}))
 
     async def _delayed(self, response: web.Response) -> web.Response:
         if self.latency_seconds:

@@ -27,7 +27,7 @@ def measure_copy(peers: Peers, number: int, rounds: int, names: Iterable[str] = 
     """Return the medians of each program. Every run gets a new simulator."""
 
     async def copy(name: str) -> Usage:
-        async with copying.town(number) as setup:
+        async with copying.copy_env(number) as setup:
             usage = await copying.measure(copying.PROGRAMS[name], setup, peers)
         _log(f"{name}: {usage}")
         return usage
@@ -43,7 +43,7 @@ def measure_unchanged(peers: Peers, number: int, rounds: int = UNCHANGED_ROUNDS)
     """Return the medians of each program for a synchronization without changes."""
 
     async def with_medmost() -> Results:
-        async with copying.town(number) as setup:
+        async with copying.copy_env(number) as setup:
             await copying.measure(copying.medmost_bulk, setup, peers)
             return await unchanged.medmost(setup, rounds)
 
@@ -63,7 +63,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="make bench-peers", description=__doc__)
     parser.add_argument("--number", type=int, default=NUMBER, help="the number of records")
     parser.add_argument("--rounds", type=int, default=1, help="the number of copies by each program")
-    parser.add_argument("--only", nargs="+", choices=[*copying.PROGRAMS, "unchanged"], help="what to measure")
+    parser.add_argument(
+        "--only", nargs="+", choices=[*copying.PROGRAMS, "unchanged"], help="the comparisons to run"
+    )
     parser.add_argument("--folder", type=Path, default=FOLDER, help="installation directory for the programs")
     args = parser.parse_args()
     peers, selected = Peers(args.folder), args.only or [*copying.PROGRAMS, "unchanged"]

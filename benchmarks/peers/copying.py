@@ -21,7 +21,7 @@ import yaml
 
 from benchmarks.measure import Stopwatch, Usage
 from benchmarks.peers.install import Peers
-from benchmarks.simulator import Bare, Simulator, bare, run_simulator
+from benchmarks.simulator import RawClient, Simulator, bare, run_simulator
 from medmost.domain.record import Side
 
 JOBS = Path(__file__).parent / "jobs"
@@ -36,7 +36,7 @@ TIMEOUT_SECONDS = 600.0
 
 
 @dataclass
-class Town:
+class CopyEnv:
     """Two synchronized systems, plus new slots that exist only in EMIAS.
 
     `job` contains the URLs and headers that a program needs to copy the slots.
@@ -44,7 +44,7 @@ class Town:
 
     stand: Simulator
     folder: Path
-    clients: dict[Side, Bare]
+    clients: dict[Side, RawClient]
     number: int
     job: dict[str, Any]
 
@@ -55,11 +55,11 @@ class Town:
         return file
 
 
-Program = Callable[[Town, Peers], Awaitable[None]]
+Program = Callable[[CopyEnv, Peers], Awaitable[None]]
 
 
 @asynccontextmanager
-async def town(number: int) -> AsyncIterator[Town]:
+async def copy_env(number: int) -> AsyncIterator[CopyEnv]:
     """Start both systems, synchronize them with medmost, and then create `number` slots in EMIAS."""
     with (
         tempfile.TemporaryDirectory(prefix="medmost-peers-") as folder,
@@ -73,7 +73,7 @@ async def town(number: int) -> AsyncIterator[Town]:
             }
             _disable_bulk_api(Path(folder))
             run_medmost(simulator, "sync")
-            yield Town(simulator, Path(folder), clients, number, await _create_slots(clients, number))
+            yield CopyEnv(simulator, Path(folder), clients, number, await _create_slots(clients, number))
 
 
 def _disable_bulk_api(folder: Path) -> None:
@@ -83,7 +83,7 @@ def _disable_bulk_api(folder: Path) -> None:
     (folder / SYSTEM_FILE).write_text(yaml.safe_dump(definition, allow_unicode=True), encoding="utf-8")
 
 
-async def measure(program: Program, setup: Town, peers: Peers) -> Usage:
+async def measure(program: Program, setup: CopyEnv, peers: Peers) -> Usage:
     """Return the resources that a program uses to copy the new slots.
 
     Raise `RuntimeError` if it creates a different number.
@@ -99,7 +99,7 @@ async def measure(program: Program, setup: Town, peers: Peers) -> Usage:
     return usage
 
 
-async def count_calls(setup: Town) -> int:
+async def count_calls(setup: CopyEnv) -> int:
     """Return the number of API requests that both systems have received."""
     total = 0
     for client in setup.clients.values():
@@ -109,7 +109,7 @@ async def count_calls(setup: Town) -> int:
     return total
 
 
-async def _create_slots(clients: dict[Side, Bare], number: int) -> dict[str, Any]:
+async def _create_slots(clients: dict[Side, RawClient], number: int) -> dict[str, Any]:
     """Create slots in EMIAS. Return the source and target URLs and the headers for both."""
     emias = clients[Side.EMIAS].session
     async with emias.get(f"{AT_EMIAS}?pageSize=1") as response:
@@ -139,17 +139,17 @@ async def _create_slots(clients: dict[Side, Bare], number: int) -> dict[str, Any
     }
 
 
-def _headers(client: Bare) -> dict[str, str]:
+def _headers(client: RawClient) -> dict[str, str]:
     return {str(name): value for name, value in client.session.headers.items()}
 
 
-async def _count(client: Bare) -> int:
+async def _count(client: RawClient) -> int:
     async with client.session.get(f"{AT_GOSUSLUGI}?page=0&size=1") as response:
         return int(orjson.loads(await response.read())["total"])
 
 
 # ---------------------------------------------------------------- the programs
-async def bare_calls(setup: Town, _: Peers) -> None:
+async def bare_calls(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with concurrent requests and no other work. This is the ceiling."""
     source, target = setup.clients[Side.EMIAS].session, setup.clients[Side.GOSUSLUGI].session
     slots: list[dict[str, Any]] = []
@@ -180,18 +180,18 @@ async def bare_calls(setup: Town, _: Peers) -> None:
     await asyncio.gather(*(write() for _ in range(IN_FLIGHT)))
 
 
-async def medmost(setup: Town, _: Peers) -> None:
+async def medmost(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with one request each, as the other programs do."""
     run_medmost(setup.stand, "sync", "--kind", "slot")
 
 
-async def medmost_bulk(setup: Town, _: Peers) -> None:
+async def medmost_bulk(setup: CopyEnv, _: Peers) -> None:
     """Copy the slots with the built-in system definition, which uses the bulk API."""
     (setup.folder / SYSTEM_FILE).unlink()
     run_medmost(setup.stand, "sync", "--kind", "slot")
 
 
-async def dlt(setup: Town, peers: Peers) -> None:
+async def dlt(setup: CopyEnv, peers: Peers) -> None:
     script = JOBS / "dlt_copy.py"
     # Split the data into as many files as dlt loads concurrently.
     peers.environ |= {
@@ -202,20 +202,20 @@ async def dlt(setup: Town, peers: Peers) -> None:
     peers.run(peers.python("dlt", script, str(setup.job_file), str(setup.folder / "dlt")), cwd=setup.folder)
 
 
-async def singer(setup: Town, peers: Peers) -> None:
+async def singer(setup: CopyEnv, peers: Peers) -> None:
     config = ["--config", str(setup.job_file)]
     tap = peers.python("singer", JOBS / "singer_tap.py", *config)
     target = peers.python("singer", JOBS / "singer_target.py", *config)
     peers.run(["bash", "-o", "pipefail", "-c", f"{shlex.join(tap)} | {shlex.join(target)}"], cwd=setup.folder)
 
 
-async def openfn(setup: Town, peers: Peers) -> None:
+async def openfn(setup: CopyEnv, peers: Peers) -> None:
     modules = str(peers.folder / "openfn/node_modules")
     paths = [str(JOBS / "openfn_run.mjs"), modules, str(JOBS / "openfn_copy.js"), str(setup.job_file)]
     peers.run(["node", "--no-warnings", "--experimental-vm-modules", *paths], cwd=setup.folder)
 
 
-async def node_red(setup: Town, peers: Peers) -> None:
+async def node_red(setup: CopyEnv, peers: Peers) -> None:
     """Run Node-RED until the flow reports completion, because it never exits on its own."""
     user_dir = setup.folder / "node-red"
     user_dir.mkdir()

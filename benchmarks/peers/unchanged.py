@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks.measure import Stopwatch, Usage
-from benchmarks.peers.copying import Town, count_calls, run_medmost
+from benchmarks.peers.copying import CopyEnv, count_calls, run_medmost
 from benchmarks.peers.install import Peers
 from medmost.domain.record import Side
 
@@ -57,7 +57,7 @@ def rclone(folder: Path, peers: Peers, number: int) -> Callable[[], object]:
     return lambda: peers.run(command)
 
 
-async def medmost(setup: Town, rounds: int) -> dict[str, Usage]:
+async def medmost(setup: CopyEnv, rounds: int) -> dict[str, Usage]:
     """Measure polling cycles and an audit after the new slots were copied.
 
     A cycle lists the records that changed within the overlap of the previous one. With the default overlap,

@@ -37,9 +37,9 @@ async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> i
                 return 2
             lines = dict(line.split("=", 1) for line in started.stdout.splitlines())
             state_url = lines["MEDMOST_POSTGRESQL_URL"]
-            (directory / "town").mkdir()
+            (directory / "simulator").mkdir()
             async with (
-                simulator_process(directory / "town", people=args.people, seed=seed) as systems,
+                simulator_process(directory / "simulator", people=args.people, seed=seed) as systems,
                 engines(
                     broker, state_url, servers, dict.fromkeys(("postgresql", broker), servers), prefix
                 ) as backends,

@@ -23,7 +23,7 @@ LEASE_SECONDS = 15.0
 TRANSACTION_TIMEOUT, START_TIMEOUT = 8.0, 30.0
 """Seconds allowed for catching a worker inside a transaction, and for a worker to start."""
 STARTED_MESSAGE = b"a worker runs"
-MOODS: tuple[Mode, ...] = ("delay", "drop", "half-open")
+PROXY_FAULTS: tuple[Mode, ...] = ("delay", "drop", "half-open")
 
 
 @dataclass
@@ -122,7 +122,7 @@ class Workers:
         """
         for worker in self.all:
             if not worker.running:
-                stats.others["worker that ended by itself"] += 1
+                stats.others["worker that exited unexpectedly"] += 1
                 if (
                     worker.code not in (0, 1)
                     or b"Traceback" in worker.log.read_bytes()[self._log_offsets[worker] :]
@@ -152,7 +152,7 @@ async def inject_fault(workers: Workers, rng: random.Random, stats: FaultCounts)
         stats.others["worker stopped for three leases"] += 1
         await workers.freeze(rng.choice(available), 3 * LEASE_SECONDS)
     elif roll < 0.93:
-        proxy, fault = rng.choice((engines.state, engines.queue)), rng.choice(MOODS)
+        proxy, fault = rng.choice((engines.state, engines.queue)), rng.choice(PROXY_FAULTS)
         stats.others[f"{'database' if proxy is engines.state else 'broker'} {fault}"] += 1
         proxy.mode = fault
         await asyncio.sleep(rng.uniform(1, 5))

@@ -43,11 +43,11 @@ class Proxy:
         return self._mode
 
     @mode.setter
-    def mode(self, mood: Mode) -> None:
-        self._mode = mood
-        if mood == "drop":
+    def mode(self, new_mode: Mode) -> None:
+        self._mode = new_mode
+        if new_mode == "drop":
             self.reset()
-        if mood != "half-open":
+        if new_mode != "half-open":
             for endpoint in self.endpoints:
                 endpoint.flush()
 

@@ -98,7 +98,7 @@ class Engines:
             )
             result = await asyncio.to_thread(run)
             if result.returncode:
-                raise RuntimeError(f"{name} did not come back: {result.stderr.strip()}")
+                raise RuntimeError(f"{name} did not restart: {result.stderr.strip()}")
         else:
             (self.state if name == "postgresql" else self.queue).reset()
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import msgspec
 import pytest
 
-from contract.system_ends import SystemHarness, change, creation, running
+from contract.system_harness import SystemHarness, change, creation, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.systems.contract import Write

@@ -192,7 +192,7 @@ async def test_unreachable_proxy_is_distinguished_from_unreachable_system() -> N
 async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
     bodies: list[dict[str, str]] = []
 
-    class Refuses:
+    class RejectingTransport:
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             assert request.headers["User-Agent"] == "clinic/1"
             bodies.append(dict(parse_qsl((request.body or b"").decode())))
@@ -206,7 +206,7 @@ async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
     http = HttpClient(
         Side.GOSUSLUGI,
         "https://esia.example.org",
-        Refuses(),
+        RejectingTransport(),
         gate,
         clock,
         parse_esia_error,

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.record import Side
 from medmost.features.acceptance.system_probe import SystemProbe
 from medmost.mapping.load import KindFolders, load_mappings

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import msgspec
 import pytest
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation
 from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe

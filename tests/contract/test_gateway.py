@@ -8,7 +8,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 from yarl import URL
 
-from contract.system_ends import SystemHarness, change, running
+from contract.system_harness import SystemHarness, change, running
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Side
 

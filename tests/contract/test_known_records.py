@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from contract.test_pagination_styles import RECORDS, Lister, connected
+from contract.test_pagination_styles import RECORDS, ListServer, connected
 from medmost.domain.errors import Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.record_headers import headers_only_for
@@ -37,7 +37,7 @@ FORMS = {
 
 
 async def fetch_pages(keywords: dict[str, Any], respond: Any) -> list[Page]:
-    return [page async for page in connected(Lister(respond), **keywords).changes("policy", None)]
+    return [page async for page in connected(ListServer(respond), **keywords).changes("policy", None)]
 
 
 async def list_records(

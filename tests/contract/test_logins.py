@@ -8,7 +8,7 @@ import msgspec
 import orjson
 import pytest
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias

@@ -11,7 +11,7 @@ import msgspec
 import orjson
 import pytest
 
-from contract.system_ends import MemoryVault, read_all
+from contract.system_harness import MemoryVault, read_all
 from medmost.domain.errors import Transient
 from medmost.systems.adapter.definition.load import SHIPPED, load_system, shipped
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -27,7 +27,7 @@ RECORDS = [
 DATE = "Wed, 23 Dec 2026 10:00:00 GMT"
 
 
-class Lister:
+class ListServer:
     """A server with two records per page, whose responses are built by `build_response`."""
 
     def __init__(self, respond: Any) -> None:
@@ -49,7 +49,7 @@ class Lister:
 
 
 def connected(
-    lister: Lister, page_size: int = 1000, file: dict[str, Any] | None = None, **keywords: Any
+    lister: ListServer, page_size: int = 1000, file: dict[str, Any] | None = None, **keywords: Any
 ) -> DeclarativeSystem:
     """Return a connector for `file`, or for EMIAS without a login and with these list keywords."""
     if file is None:
@@ -101,7 +101,7 @@ def link(after: int | None) -> dict[str, str]:
     ids=["header", "address", "number and a flag", "empty word"],
 )
 async def test_every_page_is_read(keywords: dict[str, Any], respond: Any) -> None:
-    lister = Lister(respond)
+    lister = ListServer(respond)
     latest_versions, last = await read_all(connected(lister, **keywords).changes("policy", None))
     assert len(latest_versions) == len(RECORDS)
     assert len(lister.requests) == 4
@@ -109,7 +109,7 @@ async def test_every_page_is_read(keywords: dict[str, Any], respond: Any) -> Non
 
 
 async def test_link_to_another_host_is_not_followed() -> None:
-    lister = Lister(
+    lister = ListServer(
         lambda rows, _after: ({"rows": rows, "next": "http://127.0.0.1:2/api/v1/policies?at=2"}, {})
     )
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
@@ -123,7 +123,7 @@ async def test_delete_during_unsorted_listing_skips_no_row() -> None:
     """Deleting a record during offset pagination shifts the later rows, and none may be skipped."""
     present = RECORDS[::-1]
 
-    class Shifting(Lister):
+    class ShiftingServer(ListServer):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             query = parse_qs(urlsplit(request.url).query)
             start, size = int(query["at"][0]), int(query["size"][0])
@@ -138,7 +138,7 @@ async def test_delete_during_unsorted_listing_skips_no_row() -> None:
         "items": "rows",
         "order": "any",
     }
-    system = connected(Shifting(None), 2, **keywords, pages={"by": "border"})
+    system = connected(ShiftingServer(None), 2, **keywords, pages={"by": "border"})
     latest_versions, _ = await read_all(system.changes("policy", None))
     assert set(latest_versions) == {record["id"] for record in RECORDS}
 
@@ -159,7 +159,7 @@ def test_items_can_be_response_root(tmp_path: Path) -> None:
 )
 async def test_next_poll_overlaps_start_of_previous_poll(pages: dict[str, Any]) -> None:
     """The overlap covers late commits. It is measured from the server time on the first page."""
-    lister = Lister(lambda rows, after: ({"rows": rows, "next": after}, {}))
+    lister = ListServer(lambda rows, after: ({"rows": rows, "next": after}, {}))
     system = connected(lister, items="rows", **pages)
     _, last = await read_all(system.changes("policy", None))
     lister.requests.clear()
@@ -180,7 +180,7 @@ async def test_times_are_requested_in_system_format(form: str, zone: str, fracti
         for n in range(9)
     ]
 
-    class Comparing(Lister):
+    class FilteringServer(ListServer):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             query = parse_qs(urlsplit(request.url).query)
             start, size = int(query["at"][0]), int(query["size"][0])
@@ -193,6 +193,6 @@ async def test_times_are_requested_in_system_format(form: str, zone: str, fracti
     file["record"]["changed"] = {"at": "updatedAt", "as": form}
     query = {"since": "{since}", "size": "{size}", "at": "{offset}"}
     file["list"] = {"ask": query, "items": "rows", "pages": {"by": "border"}}
-    system = connected(Comparing(None), 4, file=file)
+    system = connected(FilteringServer(None), 4, file=file)
     latest_versions, _ = await read_all(system.changes("policy", None))
     assert set(latest_versions) == {row["id"] for row in rows}

@@ -28,7 +28,7 @@ from support.memory.app import MemoryEnv, memory_env
 from unit.features.erasure.test_erasure import ANNA, populate_patients
 
 
-class Large(NamedTuple):
+class LargeInstallation(NamedTuple):
     """An installation with a long history, and a function that returns the scans since its previous call."""
 
     backend: MemoryEnv
@@ -41,7 +41,7 @@ class Large(NamedTuple):
 
 
 @pytest.fixture(params=["sqlite", "postgresql"])
-async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Large]:
+async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[LargeInstallation]:
     database, find = None, partial(query_plans.sqlite_scans, tmp_path / "state.db")
     if request.param == "postgresql":
         url = request.getfixturevalue("fresh_postgresql")()
@@ -59,10 +59,10 @@ async def large(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
             statements.clear()
             return find(recorded)
 
-        yield Large(here, app_of(here, tmp_path), statements, scans)
+        yield LargeInstallation(here, app_of(here, tmp_path), statements, scans)
 
 
-async def run_background_jobs(large: Large) -> None:
+async def run_background_jobs(large: LargeInstallation) -> None:
     """Run the jobs of `medmost run` until each has had its first round."""
     expected = (
         "FROM cursor",
@@ -87,7 +87,7 @@ async def run_background_jobs(large: Large) -> None:
     assert not [result for result in results if isinstance(result, Exception)]
 
 
-async def test_routine_work_scans_no_growing_table(large: Large) -> None:
+async def test_routine_work_scans_no_growing_table(large: LargeInstallation) -> None:
     scans_by_job = {}
     await large.operate("sync")
     scans_by_job["idle cycle"] = large.scans()
@@ -112,7 +112,7 @@ async def test_routine_work_scans_no_growing_table(large: Large) -> None:
 
 
 async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
-    large: Large, monkeypatch: pytest.MonkeyPatch
+    large: LargeInstallation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(reindex, "BATCH_SIZE", 20)
     cipher, database = large.backend.context.cipher, large.backend.database
@@ -124,7 +124,7 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
     assert large.scans() == {}
 
 
-async def test_pruning_scans_no_growing_table(large: Large) -> None:
+async def test_pruning_scans_no_growing_table(large: LargeInstallation) -> None:
     context, database = large.backend.context, large.backend.database
     context = replace(context, horizons=horizons_of({"result": 30}, context.mappings))
     query = "SELECT id FROM pair WHERE kind = 'result' AND state = 'level' AND id > 0"
@@ -137,7 +137,7 @@ async def test_pruning_scans_no_growing_table(large: Large) -> None:
     assert await database.read(lambda tx: tx.execute(query).fetchall()) == []
 
 
-async def test_scans_are_detected_with_and_without_an_index(large: Large) -> None:
+async def test_scans_are_detected_with_and_without_an_index(large: LargeInstallation) -> None:
     queries = {
         "SELECT id FROM pair WHERE bucket = 7",
         "SELECT id FROM pair WHERE kind = 'result' AND state = 'no_consent' AND bucket = 7",

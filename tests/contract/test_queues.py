@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from contract.queue_lines import TOPIC, QueueHarness, line
+from contract.queue_harness import TOPIC, QueueHarness, open_queue
 from medmost.domain.errors import Fatal, Transient
 from medmost.queue.contract import decode_message, encode_messages
 from medmost.queue.kafka import Kafka
@@ -49,7 +49,7 @@ def _collect_garbage() -> Iterator[None]:
 
 @pytest_asyncio.fixture(params=["embedded", "rabbitmq", "kafka"])
 async def pipeline(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[QueueHarness]:
-    async with line(request.param, tmp_path) as harness:
+    async with open_queue(request.param, tmp_path) as harness:
         yield harness
 
 

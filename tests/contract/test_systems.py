@@ -12,19 +12,19 @@ import msgspec
 import orjson
 import pytest
 
-from contract.fhir_end import KINDS, FhirHarness, fhir_end
-from contract.system_ends import SystemHarness, change, creation, read_all, running
+from contract.fhir_harness import KINDS, FhirHarness, open_fhir_harness
+from contract.system_harness import SystemHarness, change, creation, read_all, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.features.acceptance.system_probe import PAGE_SIZE, SystemProbe
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.load import SHIPPED, shipped
 
-AnyEnd = SystemHarness | FhirHarness
-REMOTES: dict[str, Callable[[], AbstractAsyncContextManager[AnyEnd]]] = {
+AnyHarness = SystemHarness | FhirHarness
+REMOTES: dict[str, Callable[[], AbstractAsyncContextManager[AnyHarness]]] = {
     "emias": partial(running, Side.EMIAS),
     "gosuslugi": partial(running, Side.GOSUSLUGI),
-    "fhir-r4": fhir_end,
+    "fhir-r4": open_fhir_harness,
 }
 FOREIGN = [pytest.mark.slow, pytest.mark.timeout(900)]
 """The server takes minutes to start on a busy machine, and other tests may be using it."""
@@ -37,12 +37,12 @@ FOREIGN = [pytest.mark.slow, pytest.mark.timeout(900)]
         if "\nextends:" not in path.read_text(encoding="utf-8")  # an overlay uses the same connector
     ]
 )
-async def remote(request: pytest.FixtureRequest) -> AsyncIterator[AnyEnd]:
+async def remote(request: pytest.FixtureRequest) -> AsyncIterator[AnyHarness]:
     async with REMOTES[request.param]() as harness:
         yield harness
 
 
-async def test_pagination_during_inserts_misses_nothing(remote: AnyEnd) -> None:
+async def test_pagination_during_inserts_misses_nothing(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter(page_size=7)
     known, inserted = [ref for ref in await remote.versions() if ref != policy.ref], 0
     latest_versions: dict[str, int] = {}
@@ -61,7 +61,7 @@ async def test_pagination_during_inserts_misses_nothing(remote: AnyEnd) -> None:
     assert {ref: max(latest_versions.get(ref, -1), later.get(ref, -1)) for ref in expected} == expected
 
 
-async def test_poll_resumes_from_stored_cursor(remote: AnyEnd) -> None:
+async def test_poll_resumes_from_stored_cursor(remote: AnyHarness) -> None:
     if isinstance(remote, FhirHarness):
         await remote.spread_in_time()
     await remote.wait_out_overlap()  # changes in the second that a poll starts belong to the next poll
@@ -77,7 +77,7 @@ async def test_poll_resumes_from_stored_cursor(remote: AnyEnd) -> None:
     assert not received <= set(remaining)
 
 
-async def test_idle_poll_makes_minimum_number_of_requests(remote: AnyEnd) -> None:
+async def test_idle_poll_makes_minimum_number_of_requests(remote: AnyHarness) -> None:
     await remote.has_every_kind()
     await remote.wait_out_overlap()
     system = remote.adapter(overlap=1)
@@ -88,7 +88,7 @@ async def test_idle_poll_makes_minimum_number_of_requests(remote: AnyEnd) -> Non
         assert await remote.calls() - before == remote.quiet_calls + remote.calls_for_parts.get(kind, 0)
 
 
-async def test_next_poll_returns_changes(remote: AnyEnd) -> None:
+async def test_next_poll_returns_changes(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter(overlap=1)
     await remote.wait_out_overlap()
     _, last = await read_all(system.changes("policy", None))
@@ -97,7 +97,7 @@ async def test_next_poll_returns_changes(remote: AnyEnd) -> None:
     assert latest_versions == {policy.ref: changed.version}
 
 
-async def test_every_kind_is_read_completely(remote: AnyEnd) -> None:
+async def test_every_kind_is_read_completely(remote: AnyHarness) -> None:
     await remote.has_every_kind()
     for kind in remote.kinds:
         expected = await remote.present(kind)
@@ -109,14 +109,14 @@ async def test_every_kind_is_read_completely(remote: AnyEnd) -> None:
         assert len(expected) > page_size
 
 
-async def test_invalid_cursor_restarts_from_beginning(remote: AnyEnd) -> None:
+async def test_invalid_cursor_restarts_from_beginning(remote: AnyHarness) -> None:
     await remote.wait_out_overlap()
     for cursor in ({"after": "yesterday"}, {"since": 5}, {"from": "x"}, {"what": None}):
         latest_versions, _ = await read_all(remote.adapter().changes("policy", cursor))
         assert latest_versions.items() >= (await remote.versions()).items()
 
 
-async def test_write_updates_current_version(remote: AnyEnd) -> None:
+async def test_write_updates_current_version(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     updated = await system.write(change(remote, policy, 7654321))
     reread = await system.read("policy", policy.ref)
@@ -128,7 +128,7 @@ async def test_write_updates_current_version(remote: AnyEnd) -> None:
     assert await remote.writes() == 1
 
 
-async def test_write_to_outdated_version_is_stale(remote: AnyEnd) -> None:
+async def test_write_to_outdated_version_is_stale(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     await system.write(change(remote, policy, 1111111))
     with pytest.raises(Stale):
@@ -138,7 +138,7 @@ async def test_write_to_outdated_version_is_stale(remote: AnyEnd) -> None:
     assert await remote.writes() == 1
 
 
-async def test_rejection_includes_system_code_and_reason(remote: AnyEnd) -> None:
+async def test_rejection_includes_system_code_and_reason(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     write = change(remote, policy, 1)
     invalid_doc, field = remote.invalid_document(write.doc)
@@ -149,7 +149,7 @@ async def test_rejection_includes_system_code_and_reason(remote: AnyEnd) -> None
     assert await remote.writes() == 0
 
 
-async def test_repeated_create_makes_one_record(remote: AnyEnd) -> None:
+async def test_repeated_create_makes_one_record(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     first = await system.write(creation(remote, policy, 500))
     second = await system.write(creation(remote, policy, 500))
@@ -158,12 +158,12 @@ async def test_repeated_create_makes_one_record(remote: AnyEnd) -> None:
     assert await remote.writes() == 1
 
 
-async def test_duplicate_policy_number_is_rejected(remote: AnyEnd) -> None:
+async def test_duplicate_policy_number_is_rejected(remote: AnyHarness) -> None:
     """If the system accepts it, medmost still avoids a duplicate by searching for the key first."""
     policy, system = await remote.some_policy(), remote.adapter()
     first = await system.write(creation(remote, policy, 500))
     second = msgspec.structs.replace(creation(remote, policy, 500, key="c2"), origin="mm-501")
-    if "a second policy with the same number is refused" in remote.unsupported:
+    if "a second policy with the same number is rejected" in remote.unsupported:
         duplicate = await system.write(second)
         assert duplicate.ref != first.ref
         assert await system.find("policy", natural=remote.key_of(first.doc)) == [first, duplicate]
@@ -173,12 +173,12 @@ async def test_duplicate_policy_number_is_rejected(remote: AnyEnd) -> None:
     assert caught.value.means == "duplicate"
 
 
-async def test_key_reused_with_different_body_is_rejected(remote: AnyEnd) -> None:
+async def test_key_reused_with_different_body_is_rejected(remote: AnyHarness) -> None:
     """A system that accepts it must return the first record and create no other."""
     policy, system = await remote.some_policy(), remote.adapter()
     first = await system.write(creation(remote, policy, 500))
     second = msgspec.structs.replace(creation(remote, policy, 501), origin="mm-500")
-    if "a key that comes again with another record is refused" in remote.unsupported:
+    if "a key that is reused for another record is rejected" in remote.unsupported:
         assert await system.write(second) == first
     else:
         with pytest.raises(Refused):
@@ -186,7 +186,7 @@ async def test_key_reused_with_different_body_is_rejected(remote: AnyEnd) -> Non
     assert await remote.writes() == 1
 
 
-async def test_create_with_lost_response_is_found_by_origin(remote: AnyEnd) -> None:
+async def test_create_with_lost_response_is_found_by_origin(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     await remote.drop_response("POST")
     with pytest.raises(Transient) as caught:
@@ -197,7 +197,7 @@ async def test_create_with_lost_response_is_found_by_origin(remote: AnyEnd) -> N
     assert await remote.writes() == 1
 
 
-async def test_update_with_lost_response_is_applied_once(remote: AnyEnd) -> None:
+async def test_update_with_lost_response_is_applied_once(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     await remote.drop_response("PUT")
     with pytest.raises(Transient) as caught:
@@ -206,14 +206,14 @@ async def test_update_with_lost_response_is_applied_once(remote: AnyEnd) -> None
     assert await remote.writes() == 1
 
 
-async def test_unknown_ref_reads_as_none_and_cannot_be_deleted(remote: AnyEnd) -> None:
+async def test_unknown_ref_reads_as_none_and_cannot_be_deleted(remote: AnyHarness) -> None:
     system = remote.adapter()
     assert await system.read("policy", "no-such-id") is None
     with pytest.raises(Refused):
         await system.delete("policy", "no-such-id", 1, "k1")
 
 
-async def test_deleted_record_leaves_a_tombstone(remote: AnyEnd) -> None:
+async def test_deleted_record_leaves_a_tombstone(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     _, last = await read_all(system.changes("policy", None))
     created = await system.write(creation(remote, policy, 700))
@@ -231,7 +231,7 @@ async def test_deleted_record_leaves_a_tombstone(remote: AnyEnd) -> None:
     assert tombstone in listed
 
 
-async def test_record_is_found_by_origin_and_key(remote: AnyEnd) -> None:
+async def test_record_is_found_by_origin_and_key(remote: AnyHarness) -> None:
     policy, system = await remote.some_policy(), remote.adapter()
     created = await system.write(creation(remote, policy, 800))
     unknown = remote.copy_of(policy, 801)
@@ -241,7 +241,7 @@ async def test_record_is_found_by_origin_and_key(remote: AnyEnd) -> None:
     assert await system.find("policy", natural=remote.key_of(unknown)) == []
 
 
-async def test_system_passes_trial(remote: AnyEnd) -> None:
+async def test_system_passes_trial(remote: AnyHarness) -> None:
     """Run the checks of `medmost system try --write`."""
     mappings = KINDS if isinstance(remote, FhirHarness) else load_mappings()
     file = shipped("fhir-r4" if isinstance(remote, FhirHarness) else remote.side.value)

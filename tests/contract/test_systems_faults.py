@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from contract.system_ends import SystemHarness, change, read_all, running
+from contract.system_harness import SystemHarness, change, read_all, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
@@ -87,11 +87,11 @@ async def test_error_with_status_200_is_not_success(remote: SystemHarness, metho
     policy, system = await remote.some_policy(), remote.adapter()
     await remote.faults({"method": method, "effect": "status", "code": 200})
     if method == "PUT":
-        under_way = system.write(change(remote, policy, 3333333))
+        pending_write = system.write(change(remote, policy, 3333333))
     else:
-        under_way = system.delete("policy", policy.ref, policy.version, "k1")
+        pending_write = system.delete("policy", policy.ref, policy.version, "k1")
     with pytest.raises(Transient) as caught:
-        await under_way
+        await pending_write
     assert caught.value.arrived
     assert await remote.effects() == []
 

@@ -7,7 +7,7 @@ from datetime import datetime
 import msgspec
 import pytest
 
-from contract.system_ends import TODAY, SystemHarness, read_all, running
+from contract.system_harness import TODAY, SystemHarness, read_all, running
 from medmost.domain.errors import Refused, Stale, Transient
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.moscow_time import MOSCOW

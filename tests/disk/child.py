@@ -102,7 +102,7 @@ def content_digest(tx: sqlite3.Connection) -> str:
 # ---------------------------------------------------------------- the workload
 async def run_workload(folder: Path, mark: Callable[[], None]) -> None:
     """Create, edit and delete records in the two systems, and synchronize the changes."""
-    async with open_town(folder) as app:
+    async with open_test_app(folder) as app:
         mark()
         for number in range(3):
             app.emias.put("policy", emias_policy(number))
@@ -143,7 +143,7 @@ def gosuslugi_policy(number: int) -> dict[str, Any]:
 
 
 @asynccontextmanager
-async def open_town(folder: Path) -> Any:
+async def open_test_app(folder: Path) -> Any:
     """Open the application with persistent systems and a database that logs acknowledged commits."""
     from support.memory import app as app_module
 
@@ -172,7 +172,7 @@ async def inspect(folder: Path) -> list[str]:
         problems += check_acknowledged(folder, content_digest(connection))
     if problems:
         return problems
-    async with open_town(folder) as app:
+    async with open_test_app(folder) as app:
         await app.synchronize(8)
         problems += await app.database.read(lambda tx: journal.verify(tx, app.context.cipher))
         problems += check_in_sync(app)

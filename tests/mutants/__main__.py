@@ -68,7 +68,7 @@ TESTS_BY_MODULE = {
         "unit/domain/test_pairing.py",
     ],
     "identity": ["unit/domain/test_consent_rules.py", "unit/domain/test_identity.py"],
-    "guard": ["unit/domain/test_guard.py"],
+    "guard": ["unit/domain/test_safety_stops.py"],
     "history": ["unit/domain/test_history.py", "unit/domain/test_merge.py", ORACLE_TESTS[2]],
 }
 SYNC_MODULES = {
@@ -102,7 +102,7 @@ SYNC_TESTS = [
             "request_in_progress",
             "rejection_meanings",
             "slot_waits",
-            "visit_hours",
+            "slot_availability",
             "receive",
             "deliverer",
             "deferred_orders",
@@ -118,7 +118,10 @@ SYNC_TESTS = [
             "created_records",
         )
     ),
-    *(find_test_file(name, "e2e") for name in ("moves", "new_policy", "booked_slots", "outdated_rejections")),
+    *(
+        find_test_file(name, "e2e")
+        for name in ("rescheduling", "new_policy", "booked_slots", "outdated_rejections")
+    ),
 ]
 STEPWISE_TESTS = [
     find_test_file(name)
@@ -133,8 +136,8 @@ DEDICATED_TESTS = {
     "reassignment_rules": ["unit/sync/inbound/test_reassigned_pairs.py"],
     "replan": ["unit/sync/pairs/test_replanning.py"],
     "waits": ["unit/sync/pairs/test_waits.py"],
-    "slot_waits": ["unit/sync/pairs/test_visit_hours.py"],
-    "policy_changes": ["unit/sync/inbound/test_person_policies.py"],
+    "slot_waits": ["unit/sync/pairs/test_slot_availability.py"],
+    "policy_changes": ["unit/sync/inbound/test_policy_changes.py"],
     "deliver": ["unit/sync/outbound/test_delivering.py", "unit/sync/outbound/test_deliverer.py"],
     "patient_guard": ["unit/sync/guards/test_patient_guard.py", "unit/sync/guards/test_held_patients.py"],
     "quarantine": ["unit/sync/guards/test_held_patients.py"],
@@ -161,7 +164,7 @@ OWN_TESTS = {
     "find_pair": "finding_pairs",
     "claim": "claiming",
     "results": "applying_results",
-    "slot_waits": "visit_hours",
+    "slot_waits": "slot_availability",
     "patient_guard": "held_patients",
     "quarantine": "held_patients",
 }

@@ -67,7 +67,7 @@ def url(fresh_postgresql: FreshDatabase) -> str:
 
 
 @pytest.fixture
-async def two(url: str) -> AsyncIterator[tuple[PostgresqlDatabase, PostgresqlDatabase]]:
+async def database_pair(url: str) -> AsyncIterator[tuple[PostgresqlDatabase, PostgresqlDatabase]]:
     first, second = await PostgresqlDatabase(url).open(), await PostgresqlDatabase(url).open()
     yield first, second
     await first.close()
@@ -96,14 +96,14 @@ async def test_each_process_gets_a_unique_writer_name(url: str) -> None:
 
 
 async def test_concurrent_writers_never_allocate_the_same_id(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    ids = await asyncio.gather(*(database.write(new_pair) for database in two * 20))
+    ids = await asyncio.gather(*(database.write(new_pair) for database in database_pair * 20))
     assert sorted(ids) == list(range(1, 41))
 
 
 async def test_delivery_is_claimed_by_only_one_process(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     def fill(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy")) for id_ in range(1, 101)])
@@ -114,22 +114,24 @@ async def test_delivery_is_claimed_by_only_one_process(
         deliveries.save(tx, rows)
         return [row.pair for row in rows]
 
-    await two[0].write(fill)
+    await database_pair[0].write(fill)
     claimed = [
-        id_ for ids in await asyncio.gather(*(database.write(claim) for database in two * 10)) for id_ in ids
+        id_
+        for ids in await asyncio.gather(*(database.write(claim) for database in database_pair * 10))
+        for id_ in ids
     ]
     assert sorted(claimed) == list(range(1, 101))
 
 
-@pytest.mark.parametrize("what", ["claim", "wake"])
-async def test_stale_statistics_do_not_defeat_the_limit(url: str, what: str) -> None:
+@pytest.mark.parametrize("operation", ["claim", "wake"])
+async def test_stale_statistics_do_not_defeat_the_limit(url: str, operation: str) -> None:
     """If the planner assumes that the table has one row, it may repeat the limited subquery for each row."""
 
     def fill(tx: Transaction, ids: range) -> None:
         pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy")) for id_ in ids])
         rows = [due(id_) for id_ in ids]
         for row in rows:
-            row.state = "due" if what == "claim" else "waiting"
+            row.state = "due" if operation == "claim" else "waiting"
         deliveries.save(tx, rows)
 
     database = await PostgresqlDatabase(url).open()
@@ -138,7 +140,7 @@ async def test_stale_statistics_do_not_defeat_the_limit(url: str, what: str) -> 
         server.execute("VACUUM ANALYZE delivery")
         server.execute("VACUUM ANALYZE pair")
     await database.write(lambda tx: fill(tx, range(2, 51)))
-    if what == "claim":
+    if operation == "claim":
         count = len(
             await database.write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0))
         )
@@ -148,12 +150,12 @@ async def test_stale_statistics_do_not_defeat_the_limit(url: str, what: str) -> 
     assert count == 5
 
 
-async def test_claim_skips_locked_pairs(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
+async def test_claim_skips_locked_pairs(database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
     def fill(tx: Transaction) -> None:
         pairs.save(tx, CIPHER, [PairRow(Pair(id=id_, kind="policy")) for id_ in (1, 2)])
         deliveries.save(tx, [due(1), due(2)])
 
-    await two[0].write(fill)
+    await database_pair[0].write(fill)
     held, done = threading.Event(), threading.Event()
 
     def work_on_first(tx: Transaction) -> None:
@@ -161,22 +163,26 @@ async def test_claim_skips_locked_pairs(two: tuple[PostgresqlDatabase, Postgresq
         held.set()
         assert done.wait(60)
 
-    working = asyncio.create_task(two[0].write(work_on_first))
+    working = asyncio.create_task(database_pair[0].write(work_on_first))
     assert await asyncio.to_thread(held.wait, 60)
-    claimed = await two[1].write(lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0))
+    claimed = await database_pair[1].write(
+        lambda tx: deliveries.claim(tx, "emias", (0, "policy"), limit=5, until=9.0)
+    )
     done.set()
     await working
     assert [delivery.pair for delivery in claimed] == [2]
 
 
-async def test_only_one_process_holds_a_lease(two: tuple[PostgresqlDatabase, PostgresqlDatabase]) -> None:
+async def test_only_one_process_holds_a_lease(
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
+) -> None:
     for now in range(0, 1000, 100):
         takes = [
             partial(leader.acquire_lease, name="poll", holder=database.writer, now=now, seconds=50.0)
-            for database in two
+            for database in database_pair
         ]
         tokens = await asyncio.gather(
-            *(database.write(take) for database, take in zip(two, takes, strict=True))
+            *(database.write(take) for database, take in zip(database_pair, takes, strict=True))
         )
         assert sum(token is not None for token in tokens) == 1
 
@@ -194,9 +200,9 @@ def idle_apps(databases: Iterable[PostgresqlDatabase], clock: StoreClock) -> lis
 
 
 async def test_migration_shares_the_rate_limit_with_workers(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
-    migrating, worker = idle_apps(two, StoreClock())
+    migrating, worker = idle_apps(database_pair, StoreClock())
     stop = asyncio.Event()
     working = asyncio.create_task(worker.engine.leaders.run_until(stop, delivers=True))
     async with hold_run_lease(migrating, "migration", Migrate()):
@@ -205,35 +211,35 @@ async def test_migration_shares_the_rate_limit_with_workers(
             await asyncio.sleep(0.05)
         assert migrating.engine.leaders.delivery_process_count == 2
     count = partial(leader.count_leases, beginning=leader.DELIVERY_LEASE_PREFIX, now=time.time())
-    assert await two[0].read(count) == 1, "the worker gets the full rate limit back"
+    assert await database_pair[0].read(count) == 1, "the worker gets the full rate limit back"
     stop.set()
     await working
 
 
 async def test_run_is_marked_lost_after_its_process_exits(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     clock, audit = ManualClock(), AuditNow()
-    apps = idle_apps(two, clock)
+    apps = idle_apps(database_pair, clock)
 
     async def state_seen_by_second_process() -> str:
         """Start another audit in the second process and return the state of the first audit."""
         async with hold_run_lease(apps[1], "audit", audit):
-            (run,) = await two[1].read(lambda tx: runs.newest(tx, "audit"))
+            (run,) = await database_pair[1].read(lambda tx: runs.newest(tx, "audit"))
         return run.state
 
     async with hold_run_lease(apps[0], "audit", audit):
-        await two[0].write(lambda tx: runs.start(tx, "audit", "", {}, clock.now()))
+        await database_pair[0].write(lambda tx: runs.start(tx, "audit", "", {}, clock.now()))
         assert await state_seen_by_second_process() == "running"
         clock.at += leader.LEASE_SECONDS + 1  # the first process stops renewing its lease
         assert await state_seen_by_second_process() == "lost"
 
 
 async def test_deadlocked_transaction_is_retried(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     """Two transactions lock two rows in opposite order. The server aborts one, and both finally succeed."""
-    await two[0].write(lambda tx: [settings.set_setting(tx, name, "0") for name in "ab"])
+    await database_pair[0].write(lambda tx: [settings.set_setting(tx, name, "0") for name in "ab"])
     barrier = threading.Barrier(2)
     attempts = []
 
@@ -245,29 +251,36 @@ async def test_deadlocked_transaction_is_retried(
         increment(tx, second)
 
     await asyncio.gather(
-        two[0].write(lambda tx: lock_in_order(tx, "a", "b")),
-        two[1].write(lambda tx: lock_in_order(tx, "b", "a")),
+        database_pair[0].write(lambda tx: lock_in_order(tx, "a", "b")),
+        database_pair[1].write(lambda tx: lock_in_order(tx, "b", "a")),
     )
     assert len(attempts) == 3
-    assert await two[0].read(lambda tx: (settings.setting(tx, "a"), settings.setting(tx, "b"))) == ("2", "2")
+    assert await database_pair[0].read(lambda tx: (settings.setting(tx, "a"), settings.setting(tx, "b"))) == (
+        "2",
+        "2",
+    )
 
 
 async def test_concurrent_compaction_preserves_counts(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     async def insert_and_compact(database: PostgresqlDatabase) -> None:
         for _ in range(10):
             await database.write(new_pair)
             await database.write(lambda tx: tx.execute(state_counts.COMPACT))
 
-    await asyncio.gather(*(insert_and_compact(database) for database in two))
-    assert await two[0].read(lambda tx: state_counts.by_kind(tx, "pair")) == {"policy": {"level": 20}}
-    remaining = await two[0].read(lambda tx: tx.execute("SELECT COUNT(*) FROM tally_change").fetchone()[0])
+    await asyncio.gather(*(insert_and_compact(database) for database in database_pair))
+    assert await database_pair[0].read(lambda tx: state_counts.by_kind(tx, "pair")) == {
+        "policy": {"level": 20}
+    }
+    remaining = await database_pair[0].read(
+        lambda tx: tx.execute("SELECT COUNT(*) FROM tally_change").fetchone()[0]
+    )
     assert remaining <= 2
 
 
 async def test_counts_are_not_planned_for_each_query(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     def count_plans(tx: Transaction) -> tuple[int, int]:
         for _ in range(20):
@@ -276,7 +289,7 @@ async def test_counts_are_not_planned_for_each_query(
         ((generic, custom),) = tx.execute(query, ("SELECT kind, state, number FROM tally",)).fetchall()
         return generic, custom
 
-    generic, custom = await two[0].read(count_plans)
+    generic, custom = await database_pair[0].read(count_plans)
     assert generic > 0
     assert custom == 0
 
@@ -296,17 +309,17 @@ async def test_command_leaves_compact_and_exact_counts(url: str) -> None:
 
 
 async def test_journal_chains_of_two_writers_are_valid(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     await asyncio.gather(
         *(
             database.write(lambda tx, name=database.writer: journal.append(tx, name, 1.0, {"act": "t"}, []))  # type: ignore[misc]  # lambda defaults are untyped
-            for database in two * 5
+            for database in database_pair * 5
         )
     )
-    await two[0].write(lambda tx: journal.checkpoint(tx, CIPHER, 2.0))
-    assert await two[0].read(lambda tx: journal.verify(tx, CIPHER)) == []
-    assert {writer: seq for writer, (seq, _) in (await two[0].read(journal.heads)).items()} == {
+    await database_pair[0].write(lambda tx: journal.checkpoint(tx, CIPHER, 2.0))
+    assert await database_pair[0].read(lambda tx: journal.verify(tx, CIPHER)) == []
+    assert {writer: seq for writer, (seq, _) in (await database_pair[0].read(journal.heads)).items()} == {
         "main": 5,
         "main-2": 5,
     }
@@ -392,10 +405,10 @@ class _DisconnectsAtCommit(PostgresqlDatabase):
         super()._commit(connection)
 
 
-@pytest.mark.parametrize("heard", [True, False], ids=["committed", "not committed"])
-async def test_unacknowledged_commit_is_applied_once(url: str, heard: bool) -> None:
+@pytest.mark.parametrize("committed", [True, False], ids=["committed", "not committed"])
+async def test_unacknowledged_commit_is_applied_once(url: str, committed: bool) -> None:
     database = await _DisconnectsAtCommit(url).open()
-    database.commit_arrives, attempts = heard, []
+    database.commit_arrives, attempts = committed, []
 
     def count(tx: Transaction) -> None:
         attempts.append(tx)
@@ -403,7 +416,7 @@ async def test_unacknowledged_commit_is_applied_once(url: str, heard: bool) -> N
 
     await database.write(count)
     assert await database.read(lambda tx: settings.setting(tx, "n")) == "1"
-    assert len(attempts) == (1 if heard else 2)
+    assert len(attempts) == (1 if committed else 2)
     await database.close()
 
 
@@ -625,10 +638,10 @@ async def test_import_into_a_nonempty_database_is_rejected(tmp_path: Path, url: 
 
 
 async def test_other_process_follows_a_key_rotation(
-    two: tuple[PostgresqlDatabase, PostgresqlDatabase],
+    database_pair: tuple[PostgresqlDatabase, PostgresqlDatabase],
 ) -> None:
     """It loads the new keys in its next transaction, and continues even after its master key is retired."""
-    ciphers = [Cipher(bytes(range(32))) for _ in two]
+    ciphers = [Cipher(bytes(range(32))) for _ in database_pair]
     new = LocalKey(bytes(32))
 
     def write(tx: Transaction, cipher: Cipher, id_: int) -> None:
@@ -642,30 +655,34 @@ async def test_other_process_follows_a_key_rotation(
         return row.pair.gosuslugi.ref
 
     async def both_find(upto: int) -> None:
-        for database, cipher in zip(two, ciphers, strict=True):
+        for database, cipher in zip(database_pair, ciphers, strict=True):
             assert [
                 await database.read(partial(find, cipher=cipher, id_=number)) for number in range(1, upto)
             ] == [f"ref-{number}" for number in range(1, upto)]
 
-    for database, cipher in zip(two, ciphers, strict=True):
+    for database, cipher in zip(database_pair, ciphers, strict=True):
         await database.write(partial(settings.check_key, cipher=cipher))
         database.keys = key_ring.CipherKeys(cipher)
-    await two[0].write(partial(write, cipher=ciphers[0], id_=1))
+    await database_pair[0].write(partial(write, cipher=ciphers[0], id_=1))
     by = RotationAuthor("officer", "main", 1.0)
     master_keys = [ciphers[0].master_key, new]
-    await two[0].write(lambda tx: rotation.start_rotation(tx, ciphers[0], ["policy"], master_keys, by))
-    await two[1].write(partial(write, cipher=ciphers[1], id_=2))
+    await database_pair[0].write(
+        lambda tx: rotation.start_rotation(tx, ciphers[0], ["policy"], master_keys, by)
+    )
+    await database_pair[1].write(partial(write, cipher=ciphers[1], id_=2))
     await both_find(3)
-    await rotation.convert_all_indexes(two[0], ciphers[0], lambda _: None, rests=lambda: False)
+    await rotation.convert_all_indexes(database_pair[0], ciphers[0], lambda _: None, rests=lambda: False)
     await both_find(3)
     kid = ciphers[0].kid
-    assert await rotation.reencrypt_all(two[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
+    assert (
+        await rotation.reencrypt_all(database_pair[0], ciphers[0], lambda *_: None, rests=lambda: False) == 1
+    )
     ciphers[0].master_key = new
-    assert await two[0].write(lambda tx: rotation.end(tx, ciphers[0], kid, [new], by))
-    await two[1].write(partial(write, cipher=ciphers[1], id_=3))
+    assert await database_pair[0].write(lambda tx: rotation.end(tx, ciphers[0], kid, [new], by))
+    await database_pair[1].write(partial(write, cipher=ciphers[1], id_=3))
     await both_find(4)
     with pytest.raises(Fatal, match="another key"):
-        await two[1].write(partial(settings.check_key, cipher=Cipher(bytes(range(32)))))
+        await database_pair[1].write(partial(settings.check_key, cipher=Cipher(bytes(range(32)))))
 
 
 async def test_process_logs_that_it_waits_for_a_migration(url: str) -> None:

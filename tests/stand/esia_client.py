@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from cryptography.x509.oid import NameOID
 
-from stand.running import Client, Reply
+from stand.harness import Client, Reply
 
 REDIRECT_URI = "http://system.example/back"
 SCOPE = "openid fullname"

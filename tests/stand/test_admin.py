@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, emias_visit, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}

@@ -8,9 +8,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
+from stand.http_browser import ParsedPage, Visitor, new_session
 from stand.tiny import ANNA, BORIS, DAY, gosuslugi_visit
-from stand.visiting import ParsedPage, Visitor, new_session
 
 SLOTS_PAGE = "/cabinet/booking/1.2.643.5.1.13.13.12.2.77.1001/1400001"
 PAGES = [

@@ -13,8 +13,8 @@ import pytest
 
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.world import World, build_world
-from stand.running import Body, Client, running_simulator
-from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
+from stand.harness import Body, Client, running_simulator
+from stand.test_webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA
 from support.paths import ROOT
 
@@ -48,8 +48,8 @@ async def client(request: pytest.FixtureRequest) -> AsyncIterator[Client]:
         yield simulator[request.param]
 
 
-async def test_custom_collection_supports_every_operation(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
-    await subscribe(client, ear.url, ["prescriptions"])
+async def test_custom_collection_supports_every_operation(client: Client, receiver: WebhookReceiver) -> None:  # noqa: F811  # a fixture
+    await subscribe(client, receiver.url, ["prescriptions"])
     created = await client.create("prescriptions", prescription(client, "Р-1"), "key-1")
     repeated = await client.create("prescriptions", prescription(client, "Р-1"), "key-1")
     assert (created.status, repeated.json["id"]) == (201, created.json["id"])
@@ -77,7 +77,7 @@ async def test_custom_collection_supports_every_operation(client: Client, ear: E
     assert [row["id"] for row in exported if client.names.deleted in row] == [ref]
     assert len(exported) == 3
     assert {effect["collection"] for effect in await client.effects()} == {"prescriptions"}
-    webhooks = await ear.wait(5)
+    webhooks = await receiver.wait(5)
     assert {webhook.payload["collection"] for webhook in webhooks} == {"prescriptions"}
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from medmost_stand.simulator import SystemName
-from stand.running import Client, Running, running_simulator
+from stand.harness import Client, Running, running_simulator
 
 SYSTEMS: list[SystemName] = ["emias", "gosuslugi"]
 

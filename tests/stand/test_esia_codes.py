@@ -13,7 +13,7 @@ from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia.errors import ERRORS
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from stand.esia_client import REDIRECT_URI, System, back, now, raw, unread, url_safe
-from stand.running import Reply, running_simulator
+from stand.harness import Reply, running_simulator
 from stand.test_order_api import CONSENT
 
 ANNA_OID = 1000300000
@@ -30,7 +30,7 @@ DOCUMENTED_CODES = (
 SERVER_ONLY_CODES = {
     "ESIA-007007": "an unexpected error is the server's own",
     "ESIA-007008": "overload and maintenance are the server's own",
-    "ESIA-007046": "nobody at the stand has one-time passwords",
+    "ESIA-007046": "the simulator has no one-time passwords",
 }
 Trigger = Callable[[System], Awaitable[str]]
 TRIGGERS: dict[str, list[Trigger]] = {}

@@ -20,7 +20,7 @@ import pytest
 from medmost_stand.auth.credentials import gost_pair
 from medmost_stand.auth.signature import public_key_pem
 from stand.esia_client import REDIRECT_URI, rsa_pair
-from stand.running import running_simulator
+from stand.harness import running_simulator
 
 SCRIPT = Path(__file__).with_name("connector_script.py")
 # The package declares no dependencies, and its `decode(verify=False)` call fails with PyJWT 2.

@@ -11,7 +11,7 @@ import pytest
 
 from medmost_stand.auth.credentials import ecdsa_pair, gost_pair
 from stand.esia_client import REDIRECT_URI, SCOPE, System, back, cms, now, raw, rsa_pair, unread, url_safe
-from stand.running import running_simulator
+from stand.harness import running_simulator
 
 ANNA_OID = 1000300000
 Kind = Literal["gost", "ecdsa"]

@@ -11,7 +11,7 @@ import pytest
 from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia import documents, employers, persons
 from stand.esia_client import System, back
-from stand.running import running_simulator
+from stand.harness import running_simulator
 
 TODAY = date(2026, 11, 23)
 

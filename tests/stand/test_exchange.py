@@ -8,7 +8,7 @@ import pytest
 
 from medmost_stand.clock import MOSCOW
 from medmost_stand.simulator import SystemName
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from stand.running import Body, Client, running_simulator
-from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
+from stand.harness import Body, Client, running_simulator
+from stand.test_webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -53,15 +53,15 @@ async def export_records(client: Client) -> dict[str, Body]:
     return {row["id"]: row for row in (await client.call("GET", "/stand/export/policies")).lines}
 
 
-async def test_renamed_field_appears_in_reads_and_webhooks(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
-    await subscribe(client, ear.url)
+async def test_renamed_field_appears_in_reads_and_webhooks(client: Client, receiver: WebhookReceiver) -> None:  # noqa: F811  # a fixture
+    await subscribe(client, receiver.url)
     await client.faults(rename_rule(client))
     old, new = NUMBER[client.name], RENAMED[client.name]
     fetched = (await client.get("policies", first_policy_id(client))).json
     assert (fetched[new], old in fetched) == (ANNA, False)
     assert {row[new] for row in (await rows(client)).values()} == {ANNA, BORIS}
     await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert (webhook.payload["record"][new], old in webhook.payload["record"]) == (ANNA, False)
     assert await fired_count(client) == 3
     assert (await export_records(client))[first_policy_id(client)][old] == ANNA

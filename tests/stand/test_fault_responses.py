@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 import aiohttp
 import pytest
 
-from stand.running import Body, Client, Reply, running_simulator
-from stand.test_webhooks import Ear, ear, subscribe  # noqa: F401  # pytest finds the fixture by this name
+from stand.harness import Body, Client, Reply, running_simulator
+from stand.test_webhooks import WebhookReceiver, receiver, subscribe  # noqa: F401  # pytest finds the fixture by this name
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -158,16 +158,19 @@ async def test_write_with_a_stale_etag_is_rejected(client: Client) -> None:
     assert (await client.put("policies", first_policy_id(client), fetched.json, 2)).status == 200
 
 
-async def test_lowered_versions_apply_to_reads_writes_and_webhooks(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
+async def test_lowered_versions_apply_to_reads_writes_and_webhooks(
+    client: Client,
+    receiver: WebhookReceiver,  # noqa: F811  # a fixture
+) -> None:
     for _ in range(3):
         await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
-    await subscribe(client, ear.url)
+    await subscribe(client, receiver.url)
     await client.faults({"effect": "versions-back", "by": 2})
     fetched = await client.get("policies", first_policy_id(client))
     assert (fetched.headers["ETag"], fetched.json[client.names.version]) == ('"2"', 2)
     updated = await client.put("policies", first_policy_id(client), fetched.json, 2)
     assert (updated.status, updated.json[client.names.version]) == (200, 3)
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert (webhook.payload["version"], webhook.payload["record"][client.names.version]) == (3, 3)
     await client.faults()
     assert (await client.get("policies", first_policy_id(client))).json[client.names.version] == 5
@@ -197,11 +200,11 @@ async def test_read_returns_another_patients_record(client: Client) -> None:
     assert (fetched.json["id"], fetched.json[NUMBER[client.name]]) == (first_policy_id(client), BORIS)
 
 
-async def test_webhook_contains_another_patients_record(client: Client, ear: Ear) -> None:  # noqa: F811  # a fixture
-    await subscribe(client, ear.url)
+async def test_webhook_contains_another_patients_record(client: Client, receiver: WebhookReceiver) -> None:  # noqa: F811  # a fixture
+    await subscribe(client, receiver.url)
     await client.faults({"effect": "other-person", "collection": "policies", "keep_id": True})
     await client.as_user("PUT", f"policies/{first_policy_id(client)}", POLICY[client.name](ANNA))
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert (webhook.payload["id"], webhook.payload["record"][NUMBER[client.name]]) == (
         first_policy_id(client),
         BORIS,

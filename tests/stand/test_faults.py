@@ -7,7 +7,7 @@ from typing import Any
 import aiohttp
 import pytest
 
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from stand.running import Body, Client, running_simulator
+from stand.harness import Body, Client, running_simulator
 
 V1, V2 = "http://www.rt-eu.ru/med/er/", "http://www.rt-eu.ru/med/er/v2_0"
 SESSION = "3f1c6c0e-93a1-4f3f-8f9f-3a8d3f1f0a11"

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from stand.running import Client, Reply, running_simulator
+from stand.harness import Client, Reply, running_simulator
 
 BASE = "/api/gusmev/proxy/geps-api-ext/api/messages/v1"
 

@@ -16,7 +16,7 @@ from medmost_stand.data.rejection import RequestRejected
 from medmost_stand.gosuslugi.fer.client import HubSession
 from medmost_stand.gosuslugi.fer.envelope import V1, V2, build_response, parse
 from medmost_stand.gosuslugi.fer.faults import HubFaultInjector
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 
 ANNA, BORIS = "7756410834100001", "7756410834100019"
 

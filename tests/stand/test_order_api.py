@@ -17,7 +17,7 @@ import pytest
 from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.esia.permissions import encode_permissions
 from stand.esia_client import System, back, cms
-from stand.running import Reply, running_simulator
+from stand.harness import Reply, running_simulator
 from stand.tiny import ANNA, ORDER
 
 API_ORDER = "http://lk.gosuslugi.ru/api-order"

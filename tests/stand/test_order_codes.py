@@ -8,7 +8,7 @@ import pytest
 from medmost_stand.auth.credentials import ecdsa_pair
 from medmost_stand.gosuslugi.orders.settings import CODES
 from stand.esia_client import System
-from stand.running import Reply, running_simulator
+from stand.harness import Reply, running_simulator
 from stand.test_order_api import DEPARTMENTAL, FILES, OTHER, Applicant, applicant, meta
 
 DOCUMENTED_CODES = set(
@@ -18,7 +18,7 @@ DOCUMENTED_CODES = set(
     service_not_found""".split()
 )
 SERVER_ONLY_CODES = {
-    "access_denied_user_legal": "the stand gives an API key to the owner of the system only",
+    "access_denied_user_legal": "the simulator issues an API key only to the system's owner",
     "bad_delegation": "no parameter for a delegation is documented",
     "config_delegation": "no parameter for a delegation is documented",
     "internal_error": "the server's own",

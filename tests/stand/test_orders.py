@@ -6,7 +6,7 @@ from typing import Any
 import orjson
 import pytest
 
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 from stand.tiny import ANNA, ORDER
 
 ROW = {

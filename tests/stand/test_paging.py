@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 from stand.tiny import ANNA, BORIS, emias_policy, gosuslugi_policy
 
 

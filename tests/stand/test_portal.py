@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from stand.running import Body, Client, running_simulator
+from stand.harness import Body, Client, running_simulator
 
 RPC = "/api/emc/appointment-eip/v1/"
 REDIRECT_URI = "http://127.0.0.1:1/back"

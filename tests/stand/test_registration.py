@@ -10,9 +10,9 @@ import pytest
 
 from medmost_stand.auth.credentials import gost_pair
 from medmost_stand.main import settings_of
-from stand.registering import INN, OGRN, ORGANIZATION, Applicant, basic
-from stand.running import Client, Reply, running_simulator
-from stand.visiting import Visitor, new_session
+from stand.harness import Client, Reply, running_simulator
+from stand.http_browser import Visitor, new_session
+from stand.registration import INN, OGRN, ORGANIZATION, Applicant, basic
 
 G, E = "/api/partners/v1", "/api/integration/v1/points"
 ANNA, BORIS = basic("anna", "Demo-1"), basic("boris", "Demo-1")

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from medmost_stand.world.laboratory import PANELS
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
+from stand.http_browser import ParsedPage, Visitor, new_session
 from stand.tiny import ANNA, DAY, emias_visit
-from stand.visiting import ParsedPage, Visitor, new_session
 
 PATIENT = "/registry/policies/e-policies-0"
 BLOOD = next(panel for panel in PANELS if panel.category == "laboratory")

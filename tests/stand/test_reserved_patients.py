@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from medmost_stand.simulator import SystemName
-from stand.running import Client, Running, running_simulator
-from stand.visiting import Visitor, new_session
+from stand.harness import Client, Running, running_simulator
+from stand.http_browser import Visitor, new_session
 
 PERSONAL = ("policies", "visits", "results", "vaccinations")
 ACTION_COUNT = 600

@@ -11,7 +11,7 @@ import pytest
 
 from medmost_stand.auth.credentials import ecdsa_pair, gost_pair
 from medmost_stand.auth.signature import signed_by
-from stand.running import Client, Reply, running_simulator
+from stand.harness import Client, Reply, running_simulator
 
 CONTENT = b"3c7e2a5e-0000-4000-8000-000000000001"
 

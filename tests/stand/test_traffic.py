@@ -20,7 +20,7 @@ from medmost_stand.traffic import tape
 from medmost_stand.traffic.masking import HIDDEN, Mask, luhn_check, snils_check
 from medmost_stand.traffic.recorder import Recorder
 from medmost_stand.traffic.replay import Replay
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 
 MASK = Mask(b"a key of this test")
 KEY = b"k" * 32

@@ -12,7 +12,7 @@ from medmost_stand.world import Citizen, World, build_world
 from medmost_stand.world.differences.identities import AMBIGUOUS, CONTESTED
 from medmost_stand.world.model import Body
 from medmost_stand.worlds import Population, _citizen_to_dict
-from stand.running import running_simulator
+from stand.harness import running_simulator
 
 TODAY = date(2026, 11, 23)
 EQUAL = {

@@ -14,7 +14,7 @@ from aiohttp import web
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from medmost_stand.simulator import SystemName
-from stand.running import Client, running_simulator
+from stand.harness import Client, running_simulator
 from stand.tiny import ANNA, emias_policy, gosuslugi_policy
 
 POLICY = {"emias": emias_policy, "gosuslugi": gosuslugi_policy}
@@ -40,7 +40,7 @@ class ReceivedWebhook:
         return True
 
 
-class Ear:
+class WebhookReceiver:
     """A webhook receiver that records requests and responds with a configurable status."""
 
     def __init__(self) -> None:
@@ -62,8 +62,8 @@ class Ear:
 
 
 @pytest.fixture
-async def ear() -> AsyncIterator[Ear]:
-    receiver = Ear()
+async def receiver() -> AsyncIterator[WebhookReceiver]:
+    receiver = WebhookReceiver()
     app = web.Application()
     app.router.add_post("/hooks", receiver.handle)
     runner = web.AppRunner(app, access_log=None)
@@ -112,10 +112,12 @@ async def wait_for_empty_outbox(client: Client) -> None:
             await asyncio.sleep(0.01)
 
 
-async def test_change_sends_a_signed_webhook_with_the_record(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_change_sends_a_signed_webhook_with_the_record(
+    client: Client, receiver: WebhookReceiver
+) -> None:
+    await subscribe(client, receiver.url)
     record = await change_policy(client)
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert webhook.has_valid_signature
     assert webhook.headers["webhook-id"].startswith("msg_")
     assert webhook.payload == {
@@ -128,18 +130,18 @@ async def test_change_sends_a_signed_webhook_with_the_record(client: Client, ear
     await wait_for_empty_outbox(client)
 
 
-async def test_webhook_is_sent_promptly(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_webhook_is_sent_promptly(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     started = time.monotonic()
     await change_policy(client)
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert webhook.at - started < 0.5  # five times the 0.1 s target, for a loaded machine
 
 
-async def test_delete_webhook_has_no_record(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_delete_webhook_has_no_record(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     await client.as_user("DELETE", f"policies/{client.name[0]}-policies-1")
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert (webhook.payload["event"], webhook.payload["version"], "record" in webhook.payload) == (
         "deleted",
         2,
@@ -147,41 +149,41 @@ async def test_delete_webhook_has_no_record(client: Client, ear: Ear) -> None:
     )
 
 
-async def test_large_record_is_omitted_from_the_webhook(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_large_record_is_omitted_from_the_webhook(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     body = POLICY[client.name](ANNA, long="я" * 9000)
     await client.as_user("PUT", f"policies/{client.name[0]}-policies-0", body)
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert "record" not in webhook.payload
 
 
-async def test_only_subscribed_collections_send_webhooks(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url, ["visits"])
+async def test_only_subscribed_collections_send_webhooks(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url, ["visits"])
     await change_policy(client)
     assert await outbox_size(client) == 0
-    assert ear.received == []
+    assert receiver.received == []
 
 
-async def test_clients_own_write_also_sends_a_webhook(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_clients_own_write_also_sends_a_webhook(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     await client.create("policies", POLICY[client.name]("7700000000000077"))
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert webhook.payload["version"] == 1
 
 
-async def test_webhook_is_retried_until_accepted(client: Client, ear: Ear) -> None:
+async def test_webhook_is_retried_until_accepted(client: Client, receiver: WebhookReceiver) -> None:
     statuses = iter([500, 401, 302, 200])
-    ear.next_status = lambda: next(statuses)
-    await subscribe(client, ear.url)
+    receiver.next_status = lambda: next(statuses)
+    await subscribe(client, receiver.url)
     await change_policy(client)
-    webhooks = await ear.wait(4, 20)
+    webhooks = await receiver.wait(4, 20)
     await wait_for_empty_outbox(client)
     assert len({webhook.headers["webhook-id"] for webhook in webhooks}) == 1
     assert all(webhook.has_valid_signature for webhook in webhooks)
 
 
 async def test_webhooks_stay_queued_until_an_unreachable_subscription_is_deleted(
-    client: Client, ear: Ear
+    client: Client, receiver: WebhookReceiver
 ) -> None:
     await subscribe(client, "http://127.0.0.1:1/hooks")
     for _ in range(3):
@@ -192,12 +194,12 @@ async def test_webhooks_stay_queued_until_an_unreachable_subscription_is_deleted
     assert await outbox_size(client) == 0
 
 
-async def test_each_url_has_one_subscription(client: Client, ear: Ear) -> None:
-    first = await subscribe(client, ear.url, ["visits"])
-    second = await subscribe(client, ear.url, ["policies"])
+async def test_each_url_has_one_subscription(client: Client, receiver: WebhookReceiver) -> None:
+    first = await subscribe(client, receiver.url, ["visits"])
+    second = await subscribe(client, receiver.url, ["policies"])
     assert first["id"] == second["id"]
     listed = (await client.call("GET", f"{client.names.base}/subscriptions")).json[client.names.rows]
-    assert listed == [{"id": first["id"], "url": ear.url, "collections": ["policies"], "active": True}]
+    assert listed == [{"id": first["id"], "url": receiver.url, "collections": ["policies"], "active": True}]
     assert SECRET not in str(listed)
 
 
@@ -217,56 +219,56 @@ async def test_invalid_subscription_is_rejected(client: Client, invalid: dict[st
     assert response.status == {"emias": 422, "gosuslugi": 400}[client.name]
 
 
-async def test_duplicated_webhooks_have_the_same_id(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_duplicated_webhooks_have_the_same_id(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     await client.faults({"effect": "webhook-duplicate", "times": 5})
     await change_policy(client)
-    webhooks = await ear.wait(6)
+    webhooks = await receiver.wait(6)
     assert len({(webhook.headers["webhook-id"], webhook.body) for webhook in webhooks}) == 1
 
 
-async def test_forged_webhook_has_an_invalid_signature(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_forged_webhook_has_an_invalid_signature(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     await client.faults({"effect": "webhook-forged"})
     await change_policy(client)
-    webhooks = await ear.wait(2)
+    webhooks = await receiver.wait(2)
     assert sorted(webhook.has_valid_signature for webhook in webhooks) == [False, True]
 
 
-async def test_lost_webhook_is_never_sent(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_lost_webhook_is_never_sent(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     await client.faults({"effect": "webhook-lost", "count": 2})
     for _ in range(3):
         await change_policy(client)
-    (webhook,) = await ear.wait(1)
+    (webhook,) = await receiver.wait(1)
     assert webhook.payload["version"] == 4
     assert await outbox_size(client) <= 1
 
 
-async def test_shuffled_webhooks_arrive_out_of_order(client: Client, ear: Ear) -> None:
-    await subscribe(client, ear.url)
+async def test_shuffled_webhooks_arrive_out_of_order(client: Client, receiver: WebhookReceiver) -> None:
+    await subscribe(client, receiver.url)
     await client.faults({"effect": "webhook-shuffle"})
     for _ in range(12):
         await change_policy(client)
-    versions = [webhook.payload["version"] for webhook in await ear.wait(12)]
+    versions = [webhook.payload["version"] for webhook in await receiver.wait(12)]
     assert sorted(versions) == list(range(2, 14))
     assert versions != sorted(versions)
 
 
-async def test_unsent_webhooks_survive_a_restart(tmp_path: Path, ear: Ear) -> None:
+async def test_unsent_webhooks_survive_a_restart(tmp_path: Path, receiver: WebhookReceiver) -> None:
     for name in ("emias", "gosuslugi"):
         directory = tmp_path / name
         directory.mkdir()
-        ear.received.clear()
-        ear.next_status = lambda: 503
+        receiver.received.clear()
+        receiver.next_status = lambda: 503
         async with running_simulator(only=name, state=directory) as simulator:
             client = simulator.clients[name]
-            await subscribe(client, ear.url)
+            await subscribe(client, receiver.url)
             await change_policy(client)
-            await ear.wait(1)
-        ear.next_status = lambda: 200
-        count = len(ear.received)
+            await receiver.wait(1)
+        receiver.next_status = lambda: 200
+        count = len(receiver.received)
         async with running_simulator(only=name, state=directory) as simulator:
-            await ear.wait(count + 1)
+            await receiver.wait(count + 1)
             await wait_for_empty_outbox(simulator.clients[name])
-        assert len({webhook.headers["webhook-id"] for webhook in ear.received}) == 1
+        assert len({webhook.headers["webhook-id"] for webhook in receiver.received}) == 1

@@ -220,7 +220,7 @@ def _contradictions(a: Person, b: Person, snils: Agreement, birth: Agreement) ->
     return tuple(name for name, agreement in comparisons.items() if agreement == "differ")
 
 
-# ---------------------------------------------------------------- how single attributes compare
+# ---------------------------------------------------------------- attribute comparison
 def _compare_values(x: str | None, y: str | None) -> Agreement:
     if x is None or y is None:
         return "unknown"

@@ -129,7 +129,7 @@ def is_rejected_record(kind: Kind, fields: Fields) -> bool:
     )
 
 
-# ---------------------------------------------------------------- records at one side only
+# ---------------------------------------------------------------- records that exist on one side
 def _merge_presence(pair: Pair, kind: Kind, result: MergeResult) -> None:
     """Merge a pair that is missing a record by planning a create or propagating the delete."""
     gosuslugi, emias = pair.gosuslugi, pair.emias
@@ -195,7 +195,7 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> 
         result.writes[target] = PlannedWrite("delete", {})
 
 
-# ---------------------------------------------------------------- fields, both sides present
+# ---------------------------------------------------------------- fields of records on both sides
 def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
     """Merge the fields of a record that exists on both sides, except those of an unconfirmed write."""
     g_fields, e_fields = pair.gosuslugi.current, pair.emias.current

@@ -86,7 +86,7 @@ class Problem(msgspec.Struct, frozen=True):
     """A validation error for one field. It describes the type of the value, never the value itself."""
 
     field: str
-    reason: str  # stable: missing, format, unknown_code, type, range
+    reason: str  # a stable code: missing, format, unknown_code, type, range
     value_class: str  # e.g. "text of 12 letters", "missing", "number"
     allowed: str = ""
 

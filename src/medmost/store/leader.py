@@ -180,7 +180,7 @@ def acquire_lease(
         insert = "INSERT INTO lease (name, holder, until, token) VALUES (?,?,?,1) ON CONFLICT DO NOTHING"
         return 1 if tx.execute(insert, (name, holder, now + seconds)).rowcount == 1 else None
     if _is_held_by_other(row, holder, now):
-        return None  # do not lock the row: the holder must be able to renew at any time
+        return None  # no row lock, so that the holder can renew at any time
     row = tx.execute(f"{query} /*+ FOR UPDATE SKIP LOCKED */", (name,)).fetchone()
     if row is None or _is_held_by_other(row, holder, now):
         return None

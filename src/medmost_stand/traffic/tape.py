@@ -78,7 +78,7 @@ def public_query(query: str, mask: Mask | None) -> list[tuple[str, str]]:
     """Return the masked query parameters in order. If `mask` is None, only secrets are hidden."""
     hidden = mask or Mask(b"", frozenset(name for name, _ in parse_qsl(query)))
     return [
-        (name, HIDDEN if name == "code" else hidden.text(value, name))  # an OAuth code opens a session
+        (name, HIDDEN if name == "code" else hidden.text(value, name))  # an OAuth code is a credential
         for name, value in parse_qsl(query, keep_blank_values=True)
     ]
 

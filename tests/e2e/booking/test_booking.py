@@ -50,7 +50,7 @@ async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp
             ]
             return bool(fresh) and all(visit["status"] in ("REJECTED", "CANCELLED") for visit in fresh)
 
-        await until(is_withdrawn, "the visit that nobody heard of is called off", 30)
+        await until(is_withdrawn, "the unconfirmed visit is canceled", 30)
         summary = await run_operation(systems, "bookings.show")
         counts = {(entry["act"], entry["outcome"]): entry["number"] for entry in summary["counts"]}
         assert counts == {("book", "done"): 1, ("cancel", "done"): 1, ("book", "hung_up"): 1}
@@ -114,7 +114,7 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
             )
 
         async with medmost(systems, poll=(1, 2), **BY_HUB):
-            await until(called_off, "the visit that nobody heard of is called off", 60)
+            await until(called_off, "the unconfirmed visit is canceled", 60)
 
 
 async def fetch_systems_page(service: Running, systems: Systems) -> str:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from support.databases import FreshDatabase
-from support.e2e.hub_workers import play
+from support.e2e.hub_workers import run_scenario
 from support.e2e.processes import simulator_process
 
 
@@ -15,7 +15,7 @@ from support.e2e.processes import simulator_process
 async def test_killed_workers_honor_responses_to_hub(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with simulator_process(tmp_path, people=30, seed=4) as systems:
         systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
-        history = await play(systems, seconds=15, seed=4)
+        history = await run_scenario(systems, seconds=15, seed=4)
         assert history.errors == [], "\n".join([str(history), *history.lines])
         assert history.outcomes
         assert history.kills

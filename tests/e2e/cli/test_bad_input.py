@@ -24,7 +24,7 @@ import pytest_asyncio
 from aiohttp import web
 
 from support.e2e.acting import policies_at_both, wait_for_initial_sync
-from support.e2e.between import HttpProxy, http_proxy
+from support.e2e.http_proxy import HttpProxy, http_proxy
 from support.e2e.processes import (
     SYSTEMS,
     Body,
@@ -100,7 +100,7 @@ class Environment:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def bad(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
     async with AsyncExitStack() as stack:
         systems = await stack.enter_async_context(
             simulator_process(tmp_path_factory.mktemp("bad"), people=40, seed=13)
@@ -130,7 +130,7 @@ async def bad(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environ
 
 
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def isolate_test(bad: Environment) -> AsyncIterator[None]:
+async def isolate_test(env: Environment) -> AsyncIterator[None]:
     """Isolate each test.
 
     Before the test, wait until no poll is imminent, because medmost polls sooner after an outage. Afterward,
@@ -138,14 +138,14 @@ async def isolate_test(bad: Environment) -> AsyncIterator[None]:
     """
 
     async def is_idle() -> bool:
-        kinds = (await bad.running.status())["kinds"].values()
+        kinds = (await env.running.status())["kinds"].values()
         return all(kind["next_poll_seconds"] > 60 for kind in kinds)
 
     await until(is_idle, "no kind about to be read")
     yield
     for system in SYSTEMS:
-        await bad.systems.faults(system, {"effect": "webhook-lost"})
-        bad.proxies[system].reset()
+        await env.systems.faults(system, {"effect": "webhook-lost"})
+        env.proxies[system].reset()
 
 
 class NotificationServer:
@@ -203,38 +203,38 @@ def corrupt_field(name: str, value: Any) -> Callable[[Body], Body]:
 
 
 @for_each_system
-async def test_invalid_records_do_not_block_page(bad: Environment, system: str) -> None:
+async def test_invalid_records_do_not_block_page(env: Environment, system: str) -> None:
     """One page has valid records, a missing field, an unknown code and an impossible date."""
-    invalid, (_, valid) = [bad.policy() for _ in INVALID_FIELDS[system]], bad.policy()
-    before = (await bad.running.status())["kinds"]["policy"]["invalid"]
+    invalid, (_, valid) = [env.policy() for _ in INVALID_FIELDS[system]], env.policy()
+    before = (await env.running.status())["kinds"]["policy"]["invalid"]
     counter = f'medmost_observations_total{{kind="policy",outcome="invalid",system="{system}"}}'
-    initial_count = (await bad.running.metrics()).get(counter, 0.0)
+    initial_count = (await env.running.metrics()).get(counter, 0.0)
     for (_, refs), (name, value, _) in zip(invalid, INVALID_FIELDS[system], strict=True):
-        bad.proxies[system].edits[refs[system]] = corrupt_field(name, value)
-    blocked_values = [await bad.change(system, refs[system]) for _, refs in invalid]
-    expected = await bad.change(system, valid[system])
+        env.proxies[system].edits[refs[system]] = corrupt_field(name, value)
+    blocked_values = [await env.change(system, refs[system]) for _, refs in invalid]
+    expected = await env.change(system, valid[system])
 
-    result = await bad.sync()
+    result = await env.sync()
     assert result["errors"] == {}
     policy = result["status"]["kinds"]["policy"]
     assert policy["invalid"] == before + 3
     assert {refs[system] for _, refs in invalid} <= {entry[system] for entry in policy["named"]["invalid"]}
     # The valid record on the same page was synchronized.
-    assert await bad.propagated_value(OTHER[system], valid[OTHER[system]]) == expected
+    assert await env.propagated_value(OTHER[system], valid[OTHER[system]]) == expected
     for (number, refs), (_, value, problem), change in zip(
         invalid, INVALID_FIELDS[system], blocked_values, strict=True
     ):
-        assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != change
-        pair = await bad.get_pair(number)
+        assert await env.propagated_value(OTHER[system], refs[OTHER[system]]) != change
+        pair = await env.get_pair(number)
         assert (pair["state"], pair["sides"][system]["problems"]) == ("invalid", [problem])
-        assert len(value or "") < 2 or value not in str(pair) + bad.running.logged()
-    assert await bad.count(counter, initial_count) >= initial_count + 3
+        assert len(value or "") < 2 or value not in str(pair) + env.running.logged()
+    assert await env.count(counter, initial_count) >= initial_count + 3
 
-    bad.proxies[system].reset()
-    repaired = [await bad.change(system, refs[system]) for _, refs in invalid]
-    result = await bad.sync()
+    env.proxies[system].reset()
+    repaired = [await env.change(system, refs[system]) for _, refs in invalid]
+    result = await env.sync()
     assert result["status"]["kinds"]["policy"]["invalid"] == before
-    assert [await bad.propagated_value(OTHER[system], refs[OTHER[system]]) for _, refs in invalid] == repaired
+    assert [await env.propagated_value(OTHER[system], refs[OTHER[system]]) for _, refs in invalid] == repaired
 
 
 # ---------------------------------------------------------------- invalid pages
@@ -255,38 +255,38 @@ INVALID_PAGES: dict[str, tuple[Body | None, Any, str]] = {
 
 @for_each_system
 @pytest.mark.parametrize("case", INVALID_PAGES)
-async def test_invalid_page_stops_polling_cycle(bad: Environment, system: str, case: str) -> None:
+async def test_invalid_page_stops_polling_cycle(env: Environment, system: str, case: str) -> None:
     fault, body, code = INVALID_PAGES[case]
-    _, refs = bad.policy() if len(bad.policies) > 8 else bad.policies[0]
-    cursor = bad.cursor(system)
-    expected = await bad.change(system, refs[system])
+    _, refs = env.policy() if len(env.policies) > 8 else env.policies[0]
+    cursor = env.cursor(system)
+    expected = await env.change(system, refs[system])
     drop_webhooks = {"effect": "webhook-lost"}
     if fault is not None:
-        await bad.systems.faults(system, drop_webhooks, fault | {"method": "GET", "path": LIST_PATHS[system]})
+        await env.systems.faults(system, drop_webhooks, fault | {"method": "GET", "path": LIST_PATHS[system]})
     elif body is not None:
-        bad.proxies[system].respond_with("GET", LIST_PATHS[system], 200, body)
+        env.proxies[system].respond_with("GET", LIST_PATHS[system], 200, body)
     else:
-        bad.proxies[system].edits[refs[system]] = lambda record: {
+        env.proxies[system].edits[refs[system]] = lambda record: {
             k: v for k, v in record.items() if k != "id"
         }
-    result = await bad.sync()
+    result = await env.sync()
     assert result["errors"] == {f"policy {system}": code}
-    assert bad.cursor(system) == cursor
-    assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != expected
+    assert env.cursor(system) == cursor
+    assert await env.propagated_value(OTHER[system], refs[OTHER[system]]) != expected
     if code == "MM-SYS-PAGE":
-        await until(lambda: _was_notified(bad, system, code), "a notice of the page")
-    await bad.systems.faults(system, drop_webhooks)
-    bad.proxies[system].reset()
-    result = await bad.sync()
+        await until(lambda: _was_notified(env, system, code), "a notice of the page")
+    await env.systems.faults(system, drop_webhooks)
+    env.proxies[system].reset()
+    result = await env.sync()
     assert result["errors"] == {}
-    assert bad.cursor(system) != cursor
-    assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) == expected
+    assert env.cursor(system) != cursor
+    assert await env.propagated_value(OTHER[system], refs[OTHER[system]]) == expected
 
 
-async def _was_notified(bad: Environment, system: str, code: str) -> bool:
+async def _was_notified(env: Environment, system: str, code: str) -> bool:
     name = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}[system]
     return any(
-        name in item["title"] + item["message"] and code in item["message"] for item in bad.notifications
+        name in item["title"] + item["message"] and code in item["message"] for item in env.notifications
     )
 
 
@@ -306,34 +306,34 @@ REJECTIONS: dict[str, tuple[int, Body, str]] = {
 
 
 @for_each_system
-async def test_rejected_write_is_not_retried_until_record_changes(bad: Environment, system: str) -> None:
+async def test_rejected_write_is_not_retried_until_record_changes(env: Environment, system: str) -> None:
     """`system` rejects a change that was made in the other system."""
     status, body, path = REJECTIONS[system]
-    number, refs = bad.policy()
-    rejection = bad.proxies[system].respond_with("PUT", path, status, body)
-    await bad.change(OTHER[system], refs[OTHER[system]])
-    result = await bad.sync()
+    number, refs = env.policy()
+    rejection = env.proxies[system].respond_with("PUT", path, status, body)
+    await env.change(OTHER[system], refs[OTHER[system]])
+    result = await env.sync()
     numbers = result["status"]["kinds"]["policy"]
     assert numbers["refused"] == 1
     assert numbers["named"]["refused"] == [refs]
     assert not any(result["status"]["deliveries"].values())
     assert rejection.hits == 1
-    pair = await bad.get_pair(number)
+    pair = await env.get_pair(number)
     assert pair["state"] == "refused"
     message = body.get("message") or body["error"]["description"]
     assert message in pair["refused"]
     assert rejection.status in (400, 422)
     code = body.get("code") or body["error"]["code"]
     assert code in pair["refused"]
-    await until(lambda: _was_notified(bad, system, code), "a notice of the refusal")
-    assert message not in str(bad.notifications)
-    await bad.sync()
+    await until(lambda: _was_notified(env, system, code), "a notification of the rejection")
+    assert message not in str(env.notifications)
+    await env.sync()
     assert rejection.hits == 1  # the record is unchanged, so the write is not retried
-    bad.proxies[system].reset()
-    expected = await bad.change(OTHER[system], refs[OTHER[system]])
-    result = await bad.sync()
+    env.proxies[system].reset()
+    expected = await env.change(OTHER[system], refs[OTHER[system]])
+    result = await env.sync()
     assert result["status"]["kinds"]["policy"]["refused"] == 0
-    assert await bad.propagated_value(system, refs[system]) == expected
+    assert await env.propagated_value(system, refs[system]) == expected
 
 
 # ---------------------------------------------------------------- webhooks
@@ -362,65 +362,65 @@ class WebhookSender:
             return response.status
 
 
-def webhook_sender(bad: Environment, system: str) -> WebhookSender:
-    secret = (bad.systems.folder / "secrets" / f"{system}.webhook").read_text().strip()
+def webhook_sender(env: Environment, system: str) -> WebhookSender:
+    secret = (env.systems.folder / "secrets" / f"{system}.webhook").read_text().strip()
     return WebhookSender(
-        f"{bad.systems.console}/hooks/{system}", base64.b64decode(secret.removeprefix("whsec_"))
+        f"{env.systems.console}/hooks/{system}", base64.b64decode(secret.removeprefix("whsec_"))
     )
 
 
-async def webhook_body(bad: Environment, system: str, ref: str) -> bytes:
+async def webhook_body(env: Environment, system: str, ref: str) -> bytes:
     """Return the webhook body that `system` would send for the current version of a record."""
-    record = await bad.systems.record(system, "policies", ref) or {}
+    record = await env.systems.record(system, "policies", ref) or {}
     version = record["version"] if system == "emias" else record["редакция"]
     payload = {"collection": "policies", "id": ref, "version": version, "event": "changed", "record": record}
     return orjson.dumps(payload)
 
 
 @for_each_system
-async def test_webhook_with_bad_signature_or_timestamp_is_rejected(bad: Environment, system: str) -> None:
-    number, refs = bad.policy()
-    sender, before = webhook_sender(bad, system), await bad.running.metrics()
-    blocked_value = await bad.change(system, refs[system])
-    message = await webhook_body(bad, system, refs[system])
+async def test_webhook_with_bad_signature_or_timestamp_is_rejected(env: Environment, system: str) -> None:
+    number, refs = env.policy()
+    sender, before = webhook_sender(env, system), await env.running.metrics()
+    blocked_value = await env.change(system, refs[system])
+    message = await webhook_body(env, system, refs[system])
     assert await sender.send(message, id_="msg_forged", secret=b"guessed by somebody else") == 401
     assert await sender.send(message, id_="msg_stale", age=3600) == 401
     assert await sender.send(message, id_="msg_future", age=-3600) == 401
-    await bad.running.wait_until_idle()
-    assert await bad.propagated_value(OTHER[system], refs[OTHER[system]]) != blocked_value
-    assert (await bad.get_pair(number))["state"] == "level"
+    await env.running.wait_until_idle()
+    assert await env.propagated_value(OTHER[system], refs[OTHER[system]]) != blocked_value
+    assert (await env.get_pair(number))["state"] == "level"
     counter = f'medmost_webhooks_total{{outcome="bad_signature",system="{system}"}}'
-    assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + 3
-    await bad.sync()
+    assert await env.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + 3
+    await env.sync()
 
 
 @for_each_system
-async def test_replayed_webhook_is_ignored(bad: Environment, system: str) -> None:
-    _, refs = bad.policy()
-    sender, before = webhook_sender(bad, system), await bad.running.metrics()
-    expected = await bad.change(system, refs[system])
-    message = await webhook_body(bad, system, refs[system])
+async def test_replayed_webhook_is_ignored(env: Environment, system: str) -> None:
+    _, refs = env.policy()
+    sender, before = webhook_sender(env, system), await env.running.metrics()
+    expected = await env.change(system, refs[system])
+    message = await webhook_body(env, system, refs[system])
     assert 200 <= await sender.send(message, id_=f"msg_{system}") < 300
 
     async def arrived() -> bool:
-        return await bad.propagated_value(OTHER[system], refs[OTHER[system]]) == expected
+        return await env.propagated_value(OTHER[system], refs[OTHER[system]]) == expected
 
     await until(arrived, "the webhook's change")
-    last_effects = {name: await bad.systems.last_effect(name) for name in SYSTEMS}
+    last_effects = {name: await env.systems.last_effect(name) for name in SYSTEMS}
     for _ in range(3):
         assert 200 <= await sender.send(message, id_=f"msg_{system}") < 300
     # Send the same message with a new ID.
     assert 200 <= await sender.send(message, id_=f"msg_{system}_again") < 300
-    await bad.running.wait_until_idle()
+    await env.running.wait_until_idle()
     for name in SYSTEMS:
-        assert await bad.systems.effects(name, last_effects[name]) == []
+        assert await env.systems.effects(name, last_effects[name]) == []
     counter = f'medmost_webhooks_total{{outcome="duplicate",system="{system}"}}'
-    assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + 3
+    assert await env.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + 3
 
 
 @for_each_system
-async def test_signed_webhook_with_invalid_body_is_rejected(bad: Environment, system: str) -> None:
-    sender, before = webhook_sender(bad, system), await bad.running.metrics()
+async def test_signed_webhook_with_invalid_body_is_rejected(env: Environment, system: str) -> None:
+    sender, before = webhook_sender(env, system), await env.running.metrics()
     invalid_bodies = (
         b"<html>",
         b"[]",
@@ -432,7 +432,7 @@ async def test_signed_webhook_with_invalid_body_is_rejected(bad: Environment, sy
     for number, body in enumerate(invalid_bodies):
         assert await sender.send(body, id_=f"msg_{system}_{number}") == 400
     counter = f'medmost_webhooks_total{{outcome="malformed",system="{system}"}}'
-    assert await bad.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + len(
+    assert await env.count(counter, before.get(counter, 0.0)) == before.get(counter, 0.0) + len(
         invalid_bodies
     )
 
@@ -449,9 +449,9 @@ async def test_signed_webhook_with_invalid_body_is_rejected(bad: Environment, sy
     ],
 )
 async def test_invalid_request_returns_problem_details(
-    bad: Environment, method: str, path: str, status: int, code: str
+    env: Environment, method: str, path: str, status: int, code: str
 ) -> None:
-    async with bad.running.session.request(method, bad.running.url + path, json={}) as response:
+    async with env.running.session.request(method, env.running.url + path, json={}) as response:
         problem = orjson.loads(await response.read())
         assert response.status == problem["status"] == status
         assert response.content_type == "application/problem+json"
@@ -459,9 +459,9 @@ async def test_invalid_request_returns_problem_details(
     assert problem["detail"].endswith(".")
 
 
-async def test_oversized_webhook_is_rejected(bad: Environment) -> None:
-    async with bad.running.session.post(
-        bad.running.url + "/hooks/emias", data=io.BytesIO(b"x" * 2_000_000)
+async def test_oversized_webhook_is_rejected(env: Environment) -> None:
+    async with env.running.session.post(
+        env.running.url + "/hooks/emias", data=io.BytesIO(b"x" * 2_000_000)
     ) as response:
         assert response.status == 413
         assert orjson.loads(await response.read())["code"] == "MM-WEB-TOO-LARGE"

@@ -200,7 +200,7 @@ async def test_resolution_of_stale_conflict_is_rejected(work: Workspace) -> None
     await run_operation(work.systems, "conflicts.resolve", id=new_conflict["id"], take="gosuslugi")
     await until(
         lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Старая", "Старая")),
-        "the answer to the newer question",
+        "the decision on the newer conflict",
     )
 
 
@@ -217,7 +217,7 @@ async def test_resolution_with_wrong_field_or_id_is_rejected(work: Workspace) ->
     assert await work.last_names(gosuslugi_ref, emias_ref) == ("Лево", "Право")
     await run_operation(work.systems, "conflicts.resolve", id=conflict["id"], take="gosuslugi")
     await until(
-        lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Лево", "Лево")), "the answer that fits"
+        lambda: _has_last_names(work, gosuslugi_ref, emias_ref, ("Лево", "Лево")), "the valid decision"
     )
 
 

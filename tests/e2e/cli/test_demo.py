@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from tools.ports import free_port
 
-from stand.visiting import Visitor, new_session
+from stand.http_browser import Visitor, new_session
 
 pytestmark = pytest.mark.slow
 STARTUP_TIMEOUT_SECONDS = 120.0

@@ -26,7 +26,7 @@ def _outside_make(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name, raising=False)
 
 
-def fixed_words(screen: str) -> list[str]:
+def static_text(screen: str) -> list[str]:
     """Return the words of the start screen, without the addresses, paths and accounts that vary."""
     return [word for word in screen.split() if not re.search(r"/|moskvich|Demo-", word)]
 
@@ -53,8 +53,8 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
 
         lines = await until(read_banner, "the addresses", 120)
         documented = re.findall(r"```text\n(.*?)```", read_guide("first-hour", "ru"), re.DOTALL)[0]
-        expected = fixed_words(documented)
-        assert fixed_words(lines)[-len(expected) :] == expected
+        expected = static_text(documented)
+        assert static_text(lines)[-len(expected) :] == expected
         code, output = await run_shell(
             cancel_script.replace("8802", str(emias)) + "\necho; echo $id", tmp_path, dict(os.environ)
         )

@@ -68,7 +68,7 @@ async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> No
             register.endpoint = make_handler(service)
             document = (await until(lambda: list_documents(systems, "unsigned"), "a document", 60))[0]
             await sign(systems, tmp_path, document)
-            (sent,) = await until(lambda: list_documents(systems, "sent"), "the register to hear of it", 60)
+            (sent,) = await until(lambda: list_documents(systems, "sent"), "the registry to receive it", 60)
             assert sent["id"] == document["id"]
             await until(lambda: is_registered(register), "the register to take its card", 60)
             await register.work()

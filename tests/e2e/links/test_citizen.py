@@ -35,9 +35,9 @@ class Deployment:
         """Create a lab result in EMIAS and, if `arrives` is set, wait until it reaches Gosuslugi."""
         oid = (await find_record(self.systems, "emias", "schedules") or {})["lpuOid"]
         created = await self.systems.as_user("emias", "POST", "results", analysis(number, oid))
-        return await self.comes(created["documentId"]) if arrives else bool(created)
+        return await self.wait_for_result(created["documentId"]) if arrives else bool(created)
 
-    async def comes(self, document: str) -> bool:
+    async def wait_for_result(self, document: str) -> bool:
         async def fetch_result() -> Body | None:
             return await find_record(self.systems, "gosuslugi", "results", **{"Номер документа": document})
 
@@ -85,7 +85,7 @@ async def test_parent_links_the_childs_policy(deployment: Deployment) -> None:
             if "ребёнок" in page.text:
                 break
         else:
-            pytest.fail("nobody of this town has a child: choose another seed")
+            pytest.fail("no citizen in this data set has a child; choose another seed")
         deployment.free.remove(parent)
         states = re.findall(r'data-state="(\w+)"', page.text)
         at = states.index("free", 1)

@@ -314,7 +314,7 @@ async def test_revocation_stops_queued_deliveries(linking: Linking) -> None:
         status = await linking.running.status()
         return bool(status["deliveries"]["waiting"] and status["deliveries"]["due"])
 
-    await until(queued, "one delivery refused for now, one held by a pause")
+    await until(queued, "one delivery temporarily rejected, one held by a pause")
     before = await systems.last_effect("gosuslugi")
     await ok(systems, "link", "revoke", str(link))
     await run_operation(systems, "pause", kind="vaccination", paused=False)

@@ -8,7 +8,7 @@ from typing import Any
 from medmost.features.links.bulk_import import link_waiting
 from support.console.server import ConsoleEnv, console_env
 
-KNOWN, STRANGE = "7756410834123459", "7756410834123467"
+KNOWN, UNKNOWN = "7756410834123459", "7756410834123467"
 
 
 def row(number: int, policy: str = KNOWN, born: str = "08.11.1979") -> dict[str, Any]:
@@ -42,7 +42,7 @@ async def test_rows_are_decided_when_emias_recovers(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
         await create_policy(env)
         env.backend.emias.start_outage()
-        rows = [row(1), row(2, STRANGE), row(3, born="09.11.1979"), row(4, "123")]
+        rows = [row(1), row(2, UNKNOWN), row(3, born="09.11.1979"), row(4, "123")]
         code, response = await env.operate("link.import", rows=rows, wait=True, again=True)
         assert (code, response["linked"]) == (1, [])
         assert [(rejection["line"], rejection["code"]) for rejection in response["refused"]] == [

@@ -39,7 +39,7 @@ async def wait_for_policies(service: Running) -> Body:
         status = (await service.status())["kinds"]["policy"]
         return status if status["level"] > 50 and not status["behind"] and not status["brake"] else None
 
-    status = await until(policy_status, "policies level", TIMEOUT_SECONDS)
+    status = await until(policy_status, "policies in sync", TIMEOUT_SECONDS)
     await service.wait_until_idle(TIMEOUT_SECONDS)
     return status
 
@@ -116,7 +116,7 @@ async def test_renamed_field_is_reported_and_patched(tmp_path: Path) -> None:
             async def is_propagated() -> bool:
                 return await phones_at_gosuslugi(systems, expected) == expected
 
-            await until(is_propagated, "every other field is carried", TIMEOUT_SECONDS)
+            await until(is_propagated, "every other field is propagated", TIMEOUT_SECONDS)
             proposed = await command(
                 systems, "mapping", "drift", "--patch", str(systems.folder / "kinds"), "--json"
             )

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from contract.system_ends import SystemHarness, running
+from contract.system_harness import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.features.checks.connectivity import ERROR_FINDINGS, check

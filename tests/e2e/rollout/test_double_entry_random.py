@@ -19,7 +19,7 @@ VALUES = {
 """The correct value and a mistyped value for each field."""
 
 
-class Day:
+class DataEntryDay:
     """A simulated day of data entry.
 
     `planted` maps the last digits of a policy number to the fields that should be reported as different.
@@ -95,7 +95,7 @@ async def test_every_mistake_is_found_once(tmp_path: Path, seed: int | None) -> 
     seed = random.SystemRandom().randrange(10**6) if seed is None else seed
     async with clerks(tmp_path) as team:
         await team.stage("policy", "double-entry")
-        day = Day(team, seed)
+        day = DataEntryDay(team, seed)
         for _ in range(60):
             await (day.enter() if day.rng.random() < 0.7 else day.change())
         await team.read()

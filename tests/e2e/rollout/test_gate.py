@@ -20,7 +20,7 @@ from medmost.store.controls import stages as kind_stages
 from medmost.store.history import events as event_log
 from medmost.store.history import journal
 from medmost.systems.contract import Write
-from support.e2e.clerks import MISTAKEN
+from support.e2e.clerks import FAULTY_MAPPING
 from support.memory.double_entry import DEMO, Clerks, E, G, clerks
 
 TWO_APPROVERS = GateSettings(profile="demo", people=2, patience=0)
@@ -109,7 +109,7 @@ async def test_promotion_requires_second_user(tmp_path: Path) -> None:
 async def test_incorrect_mapping_blocks_promotion(tmp_path: Path) -> None:
     kinds = tmp_path / "kinds"
     kinds.mkdir()
-    (kinds / "policy.yaml").write_text(MISTAKEN)
+    (kinds / "policy.yaml").write_text(FAULTY_MAPPING)
     async with clerks(tmp_path, overlay=kinds) as team:
         await team.stage("policy", "double-entry")
         await enter_policies(team, REQUIRED_MATCHES)

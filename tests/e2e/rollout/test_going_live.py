@@ -14,7 +14,7 @@ import orjson
 import pytest
 
 from support.e2e.acting import ok
-from support.e2e.clerks import MISTAKEN, Clerks, wait_for_output
+from support.e2e.clerks import FAULTY_MAPPING, Clerks, wait_for_output
 from support.e2e.migrating import migrate
 from support.e2e.newcomer import answers_file, empty_simulator
 from support.e2e.processes import KINDS, SYSTEMS, Body, Systems, command, medmost
@@ -44,7 +44,7 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
         clerks = Clerks(systems, seed)
         await register(systems)
         await run_migration(systems, seed)
-        mapping.write_text(MISTAKEN)
+        mapping.write_text(FAULTY_MAPPING)
         async with medmost(systems, poll=(1, 1), name="mistaken"):
             await ok(systems, "stage", "set", "policy", "double-entry", USER="anna")
             await clerks.enter(5, wrong_field="sex")
@@ -57,7 +57,7 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
             await clerks.review()
             await wait_for_open_gate(systems, REQUIRED_MATCHES + 5)
             await promote(systems, ["roll-out:1"])
-        mapping.write_text(MISTAKEN)
+        mapping.write_text(FAULTY_MAPPING)
         async with medmost(systems, poll=(1, 1), name="mistaken-again"):
             await clerks.enter(6, wrong_field="sex", skip_synced=True)
             await wait_for_output(

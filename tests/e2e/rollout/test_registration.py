@@ -23,8 +23,8 @@ from medmost.domain.errors import MedmostError
 from medmost.features.access.config_editor import Installation
 from medmost.features.access.registration import register
 from medmost.features.access.service import RegistrationStatus, apply_answers, registration_status
-from stand.running import Running as InProcess
-from stand.running import running_simulator
+from stand.harness import Running as InProcess
+from stand.harness import running_simulator
 from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_simulator
 from support.e2e.processes import KINDS, Systems, command, until
 

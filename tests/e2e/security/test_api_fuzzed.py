@@ -37,7 +37,7 @@ class ApiServer:
 
 
 @pytest.fixture(scope="module")
-def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
+def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
     stack = AsyncExitStack()
 
     async def start() -> ApiServer:
@@ -65,13 +65,13 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("mode", MODES, ids=lambda mode: mode.value)
 @pytest.mark.parametrize("role", list(Role))
-def test_api_conforms_to_openapi_schema(served: ApiServer, role: Role, mode: GenerationMode) -> None:
-    headers, bodies = {"Authorization": f"Bearer {served.tokens[role]}"}, list[str]()
+def test_api_conforms_to_openapi_schema(api_server: ApiServer, role: Role, mode: GenerationMode) -> None:
+    headers, bodies = {"Authorization": f"Bearer {api_server.tokens[role]}"}, list[str]()
 
     def call(case: Any) -> Any:
         if len(bodies) % 3 and mode == GenerationMode.POSITIVE:  # mostly request objects that exist
             for name, value in (case.path_parameters or {}).items():
-                candidates = served.known_values.get(name, [value])
+                candidates = api_server.known_values.get(name, [value])
                 case.path_parameters[name] = candidates[len(bodies) % len(candidates)]
         response = case.call(headers=headers, timeout=20)
         bodies.append(response.text)
@@ -79,7 +79,7 @@ def test_api_conforms_to_openapi_schema(served: ApiServer, role: Role, mode: Gen
 
     examples = MAX_EXAMPLES if role in (Role.SENIOR, Role.ADMIN) else 1 + FULL
     operation_count, failures = contract_violations(
-        f"{served.url}/api/openapi.json", mode, examples, call, SIGN_OUT_OPERATIONS
+        f"{api_server.url}/api/openapi.json", mode, examples, call, SIGN_OUT_OPERATIONS
     )
     assert operation_count > 50
     assert not failures, "\n\n".join(failures)

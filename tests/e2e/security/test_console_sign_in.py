@@ -33,8 +33,8 @@ class Clock:
 class SignInEnv:
     """A running console with a real database and a controllable clock."""
 
-    def __init__(self, url: str, clock: Clock, state: Path, app: Litestar, asked: list[str]) -> None:
-        self.url, self.clock, self.state, self.app, self.operations = url, clock, state, app, asked
+    def __init__(self, url: str, clock: Clock, state: Path, app: Litestar, operations: list[str]) -> None:
+        self.url, self.clock, self.state, self.app, self.operations = url, clock, state, app, operations
 
     @asynccontextmanager
     async def browser(self) -> AsyncIterator[aiohttp.ClientSession]:
@@ -68,9 +68,9 @@ async def opened(
 
 
 @pytest.fixture
-async def door(tmp_path: Path) -> AsyncIterator[SignInEnv]:
-    async with opened(tmp_path) as door:
-        yield door
+async def env(tmp_path: Path) -> AsyncIterator[SignInEnv]:
+    async with opened(tmp_path) as env:
+        yield env
 
 
 async def get_status(client: aiohttp.ClientSession, path: str = "/") -> int:
@@ -78,8 +78,8 @@ async def get_status(client: aiohttp.ClientSession, path: str = "/") -> int:
         return response.status
 
 
-async def test_anonymous_user_is_redirected_to_sign_in(door: SignInEnv) -> None:
-    async with door.browser() as client:
+async def test_anonymous_user_is_redirected_to_sign_in(env: SignInEnv) -> None:
+    async with env.browser() as client:
         async with client.get("/", headers={"Accept": "text/html"}) as response:
             assert response.url.path == "/sign-in"
             assert "Вход в веб-консоль" in await response.text()
@@ -88,20 +88,20 @@ async def test_anonymous_user_is_redirected_to_sign_in(door: SignInEnv) -> None:
             assert (await response.json(content_type=None))["code"] == "MM-WEB-SIGN-IN"
 
 
-async def test_user_signs_in_and_out(door: SignInEnv) -> None:
-    async with door.browser() as client:
+async def test_user_signs_in_and_out(env: SignInEnv) -> None:
+    async with env.browser() as client:
         assert await sign_in(client, "operator") == 303
         assert await get_status(client) == 200
         csrf_token = await csrf(client)
         async with client.post("/sign-out", data={"_csrf": csrf_token}) as response:
             assert response.url.path == "/sign-in"
         assert await get_status(client) == 303
-    assert door.journal() == [("sign-in", "operator"), ("sign-out", "operator")]
+    assert env.journal() == [("sign-in", "operator"), ("sign-out", "operator")]
 
 
-async def test_wrong_password_and_unknown_user_get_same_response(door: SignInEnv) -> None:
+async def test_wrong_password_and_unknown_user_get_same_response(env: SignInEnv) -> None:
     pages = []
-    async with door.browser() as client:
+    async with env.browser() as client:
         for name in ("operator", "nobody"):
             form = {"name": name, "password": "wrong-password"}
             async with client.post("/sign-in", data=form) as response:
@@ -110,22 +110,22 @@ async def test_wrong_password_and_unknown_user_get_same_response(door: SignInEnv
     assert pages[0] == pages[1]
     assert "Неверное имя пользователя или пароль" in pages[0]
     # An unknown username is not journaled, because it may be a password typed into the wrong field.
-    assert door.journal() == [("sign-in.refused", "operator")]
+    assert env.journal() == [("sign-in.refused", "operator")]
 
 
-async def test_repeated_failures_lock_sign_in_temporarily(door: SignInEnv) -> None:
-    async with door.browser() as client:
+async def test_repeated_failures_lock_sign_in_temporarily(env: SignInEnv) -> None:
+    async with env.browser() as client:
         for _ in range(MAX_FAILURES_PER_ADDRESS):
             assert await sign_in(client, "operator", "wrong-password") == 401
         assert await sign_in(client, "operator") == 429
         assert await sign_in(client, "viewer") == 303
-        door.clock.at += WINDOW_SECONDS + 1
+        env.clock.at += WINDOW_SECONDS + 1
         assert await sign_in(client, "operator") == 303
 
 
 async def test_lockout_does_not_affect_other_addresses(tmp_path: Path) -> None:
     """The client address is the last in `X-Forwarded-For`, because only that one comes from the proxy."""
-    async with opened(tmp_path, secure=True) as door, door.browser() as client:
+    async with opened(tmp_path, secure=True) as env, env.browser() as client:
 
         async def attempt(address: str, password: str) -> int:
             form, headers = (
@@ -148,18 +148,18 @@ async def test_lockout_does_not_affect_other_addresses(tmp_path: Path) -> None:
         (IDLE_TIMEOUT_SECONDS - 1, int(MAX_SESSION_SECONDS // (IDLE_TIMEOUT_SECONDS - 1)) + 1),
     ],
 )
-async def test_session_has_idle_and_absolute_timeouts(door: SignInEnv, step: float, steps: int) -> None:
-    async with door.browser() as client:
+async def test_session_has_idle_and_absolute_timeouts(env: SignInEnv, step: float, steps: int) -> None:
+    async with env.browser() as client:
         assert await sign_in(client, "operator") == 303
         for _ in range(steps - 1):
-            door.clock.at += step
+            env.clock.at += step
             assert await get_status(client) == 200
-        door.clock.at += step
+        env.clock.at += step
         assert await get_status(client) == 303
 
 
-async def test_cross_site_request_is_rejected(door: SignInEnv) -> None:
-    async with door.browser() as client:
+async def test_cross_site_request_is_rejected(env: SignInEnv) -> None:
+    async with env.browser() as client:
         assert await sign_in(client, "operator") == 303
         csrf_token = await csrf(client)
         for headers, form in (
@@ -182,8 +182,8 @@ async def test_cross_site_request_is_rejected(door: SignInEnv) -> None:
 @pytest.mark.parametrize(
     "external_url", ["https://evil.example/", "//evil.example/", "/\\evil.example", "javascript:alert(1)"]
 )
-async def test_sign_in_redirects_only_to_local_paths(door: SignInEnv, external_url: str) -> None:
-    async with door.browser() as client:
+async def test_sign_in_redirects_only_to_local_paths(env: SignInEnv, external_url: str) -> None:
+    async with env.browser() as client:
         form = {"name": "viewer", "password": "Stand-pult-1", "next": external_url}
         async with client.post("/sign-in", data=form, allow_redirects=False) as response:
             assert response.headers["location"] == "/"
@@ -192,7 +192,7 @@ async def test_sign_in_redirects_only_to_local_paths(door: SignInEnv, external_u
 async def test_session_cookie_is_host_only(tmp_path: Path) -> None:
     for secure, name in ((False, "medmost="), (True, "__Host-medmost=")):
         (tmp_path / name).mkdir()
-        async with opened(tmp_path / name, secure=secure) as door, door.browser() as client:
+        async with opened(tmp_path / name, secure=secure) as env, env.browser() as client:
             form = {"name": "viewer", "password": "Stand-pult-1"}
             async with client.post("/sign-in", data=form, allow_redirects=False) as response:
                 cookie = response.headers["set-cookie"]
@@ -204,12 +204,12 @@ async def test_session_cookie_is_host_only(tmp_path: Path) -> None:
         assert ("Secure" in cookie) == secure
 
 
-async def test_sensitive_action_requires_reauthentication(door: SignInEnv) -> None:
-    async with door.browser() as client:
+async def test_sensitive_action_requires_reauthentication(env: SignInEnv) -> None:
+    async with env.browser() as client:
         assert await sign_in(client, "admin") == 303
         csrf_token = await csrf(client)
-        headers = {"Accept": "text/html", "Referer": f"{door.url}/users?said=user"}
-        door.clock.at += REAUTH_AFTER_SECONDS + 1
+        headers = {"Accept": "text/html", "Referer": f"{env.url}/users?said=user"}
+        env.clock.at += REAUTH_AFTER_SECONDS + 1
         async with client.post(
             "/users", data={"_csrf": csrf_token}, headers=headers, allow_redirects=False
         ) as response:
@@ -244,7 +244,7 @@ class BusyBackend(FakeBackend):
 
 
 async def test_invalid_api_requests_return_problem_details(tmp_path: Path) -> None:
-    async with opened(tmp_path, context=BusyBackend()) as door, door.browser() as client:
+    async with opened(tmp_path, context=BusyBackend()) as env, env.browser() as client:
         assert await sign_in(client, "senior") == 303
         headers = {"X-CSRF-Token": await csrf(client)}
         for method, path, body in (
@@ -259,9 +259,9 @@ async def test_invalid_api_requests_return_problem_details(tmp_path: Path) -> No
             async with client.request(method, path, json=body, headers=headers) as response:
                 assert response.status == 400, f"{method} {path}: {response.status}"
                 assert (await response.json(content_type=None))["code"] == "MM-WEB-REQUEST"
-        assert door.operations == []
+        assert env.operations == []
         async with client.get("/api/v1/conflicts?after=x") as response:
             assert response.status == 400
         async with client.get("/api/v1/conflicts?after=1&kind=policy") as response:
             assert response.status == 503
-        assert door.operations == ["conflicts.page"]
+        assert env.operations == ["conflicts.page"]

@@ -217,7 +217,7 @@ async def test_startup_waits_for_sealed_vault(
             async def is_waiting() -> bool:
                 return "waiting for the state's key" in process.tail()
 
-            await until(is_waiting, "medmost says that it waits", 40)
+            await until(is_waiting, "medmost reports that it is waiting", 40)
             call(vault, "PUT", "sys/unseal", {"key": vault["unseal"]})
             await wait_until_ready(f"{systems.console}/health/live", process)
         finally:

@@ -127,7 +127,7 @@ async def test_role_access_matches_matrix(tmp_path: Path, role: str) -> None:
 
 # ---------------------------------------------------------------- access to other users' records
 @pytest.fixture
-async def here(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
+async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
     async with console_env(tmp_path) as server:
         yield server
 
@@ -144,8 +144,8 @@ async def send_request(client: Client, method: str, path: str, **form: str) -> t
         return response.status, await response.text()
 
 
-async def test_clerk_accesses_only_own_organization(here: ConsoleEnv) -> None:
-    now = here.backend.context.clock.now()
+async def test_clerk_accesses_only_own_organization(env: ConsoleEnv) -> None:
+    now = env.backend.context.clock.now()
 
     def add_comparisons(tx: Transaction) -> dict[str, int]:
         """Add two comparisons per organization, one to review and one to correct.
@@ -175,8 +175,8 @@ async def test_clerk_accesses_only_own_organization(here: ConsoleEnv) -> None:
         }
         return {organization: saved_ids[organization, "undecided"] for organization in (OWN_ORG, OTHER_ORG)}
 
-    ids = await here.backend.database.write(add_comparisons)
-    async with here.browser("clerk") as client:
+    ids = await env.backend.database.write(add_comparisons)
+    async with env.browser("clerk") as client:
         for line in sorted(lines("own organization's"), key=lambda line: "{id_:int}" in line["route"]):
             method, route = line["method"], line["route"]
             if "{id_:int}" in route:
@@ -201,11 +201,11 @@ async def test_clerk_accesses_only_own_organization(here: ConsoleEnv) -> None:
 
 
 @pytest.mark.parametrize("line", lines("proposed by others"), ids=lambda line: line["route"])
-async def test_user_cannot_approve_own_proposal(here: ConsoleEnv, line: dict[str, str]) -> None:
-    await here.create_conflicts(1)
+async def test_user_cannot_approve_own_proposal(env: ConsoleEnv, line: dict[str, str]) -> None:
+    await env.create_conflicts(1)
     for proposer in ("senior", PROPOSER):
         if "bulk" in line["route"]:
-            _, proposal = await here.operate(
+            _, proposal = await env.operate(
                 "bulk.propose", act="conflicts.resolve", take="emias", actor=proposer
             )
             number = proposal["id"]
@@ -214,21 +214,21 @@ async def test_user_cannot_approve_own_proposal(here: ConsoleEnv, line: dict[str
                 0,
                 Proposal(kind="policy", stage="shadow", proposed_by=proposer, proposed_at=1.0),
             )
-            await here.backend.database.write(
+            await env.backend.database.write(
                 lambda tx, stage_proposal=stage_proposal: trials.propose(tx, stage_proposal)
             )
-        async with here.browser("senior") as client:
+        async with env.browser("senior") as client:
             status, text = await send_request(client, line["method"], address(line["route"], number))
         assert ("-SAME" in text) == (proposer == "senior"), text
         assert (status == 403) == (proposer == "senior")
 
 
-async def test_session_routes_affect_only_own_session(here: ConsoleEnv) -> None:
-    async with here.browser("viewer") as other_user:
+async def test_session_routes_affect_only_own_session(env: ConsoleEnv) -> None:
+    async with env.browser("viewer") as other_user:
         for line in lines("one's own"):
             if line["route"].startswith("/link/"):
                 continue  # citizen routes are tested in e2e/links/test_citizen.py
-            async with here.browser("senior") as client:
+            async with env.browser("senior") as client:
                 _, text = await send_request(client, line["method"], line["route"], password=PASSWORD)
                 assert "viewer" not in text
             assert (await send_request(other_user, "GET", "/api/v1/session"))[0] == 200, (

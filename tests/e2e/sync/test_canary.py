@@ -25,8 +25,8 @@ from support.e2e.acting import (
     vaccination,
     wait_for_initial_sync,
 )
-from support.e2e.between import HttpProxy, http_proxy
 from support.e2e.canary import Canary, as_bytes, forms, traces, traces_in_folder
+from support.e2e.http_proxy import HttpProxy, http_proxy
 from support.e2e.processes import (
     SYSTEMS,
     Running,
@@ -213,7 +213,7 @@ async def cause_failures(env: CanaryEnv, portal: str) -> None:
     await until(lambda: subject(env, "нет связи"), "the notice of an outage", 40)
     await systems.faults("emias")
     await until(lambda: subject(env, "связь восстановлена"), "its all-clear", 40)
-    await until(lambda: subject(env, "отказ"), "the notice of a refusal")
+    await until(lambda: subject(env, "отказ"), "the notification of a rejection")
 
 
 async def create_conflict(env: CanaryEnv, portal: str) -> None:

@@ -16,7 +16,7 @@ import pytest_asyncio
 from medmost_stand.faults.table import DOCUMENT_EFFECTS, EFFECTS
 from support.e2e.acting import plain, policies_at_both
 from support.e2e.assert_in_sync import wait_until_in_sync
-from support.e2e.every_fault import PLAYED, SETTINGS, FaultEnv, every_fault, wait_for_recovery
+from support.e2e.every_fault import FAULT_PARAMETERS, SETTINGS, FaultEnv, every_fault, wait_for_recovery
 from support.e2e.processes import SYSTEMS, Body, Systems, link_all_citizens, medmost, simulator_process
 
 SECONDS, MIXTURE = 3.0, 20.0
@@ -32,7 +32,7 @@ SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def fault_env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[FaultEnv]:
     """Start both systems and medmost, and wait until they are in sync."""
-    async with simulator_process(tmp_path_factory.mktemp("town"), people=20, seed=SEED) as systems:
+    async with simulator_process(tmp_path_factory.mktemp("simulator"), people=20, seed=SEED) as systems:
         linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
         async with medmost(systems, poll=(1, 1), **SETTINGS) as service:
             await wait_until_in_sync(systems, service, linked)
@@ -46,7 +46,7 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
 
     Simulated users perform ten actions per second. Two environments run concurrently.
     """
-    parts = (tuple(PLAYED)[:BEFORE], MIXTURE), (tuple(PLAYED)[BEFORE:], 0.0)
+    parts = (tuple(FAULT_PARAMETERS)[:BEFORE], MIXTURE), (tuple(FAULT_PARAMETERS)[BEFORE:], 0.0)
     for number in range(len(parts)):
         (tmp_path / str(number)).mkdir()
     with capsys.disabled():
@@ -127,4 +127,4 @@ async def batch(systems: Systems, system: str, operations: list[Body]) -> list[i
 
 def test_every_simulator_fault_is_covered() -> None:
     # The excluded faults are covered by the batch and document tests.
-    assert set(PLAYED) == set(EFFECTS) - {"bulk-partial"} - DOCUMENT_EFFECTS
+    assert set(FAULT_PARAMETERS) == set(EFFECTS) - {"bulk-partial"} - DOCUMENT_EFFECTS

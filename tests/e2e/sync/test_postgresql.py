@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from support.databases import FreshDatabase
-from support.e2e.comparing import compare_all
+from support.e2e.compare_exports import compare_all
 from support.e2e.processes import (
     COLLECTIONS,
     SYSTEMS,
@@ -22,7 +22,7 @@ from support.e2e.processes import (
 from support.e2e.production import running, worker
 
 pytestmark = pytest.mark.slow
-WITHIN = 180.0
+TIMEOUT_SECONDS = 180.0
 
 
 async def only_planted_stays_apart(systems: Systems) -> None:
@@ -49,14 +49,14 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
     async with simulator_process(tmp_path, people=25, seed=31) as systems:
         systems.environ["MEDMOST_STATE__URL"] = fresh_postgresql()
         await link_all_citizens(systems)
-        migrated = await command(systems, "migrate", "--json", within=WITHIN)
+        migrated = await command(systems, "migrate", "--json", within=TIMEOUT_SECONDS)
         assert migrated.code == 0, str(migrated)
         await only_planted_stays_apart(systems)
         await one_write_per_difference(systems)
         for arguments in (("audit", "--json"), ("status", "--json"), ("journal", "verify")):
-            result = await command(systems, *arguments, within=WITHIN)
+            result = await command(systems, *arguments, within=TIMEOUT_SECONDS)
             assert result.code == 0, str(result)
-        planned = await command(systems, "migrate", "--dry-run", "--json", within=WITHIN)
+        planned = await command(systems, "migrate", "--dry-run", "--json", within=TIMEOUT_SECONDS)
         assert (planned.code, planned.json()["planned"]) == (0, 0), (
             "nothing is planned for systems that are in sync"
         )
@@ -68,15 +68,15 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
 async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with simulator_process(tmp_path, people=25, seed=32) as systems:
         linked = {citizen["policy_number"] for citizen in await link_all_citizens(systems)}
-        migrated = await command(systems, "migrate", "--json", within=WITHIN)
+        migrated = await command(systems, "migrate", "--json", within=TIMEOUT_SECONDS)
         assert migrated.code == 0, str(migrated)
         before = {system: await systems.last_effect(system) for system in SYSTEMS}
         url = fresh_postgresql()
-        moved = await command(systems, "state", "move", url, within=WITHIN)
+        moved = await command(systems, "state", "move", url, within=TIMEOUT_SECONDS)
         assert moved.code == 0, str(moved)
         systems.environ["MEDMOST_STATE__URL"] = url
         for arguments in (("migrate", "--json"), ("audit", "--json"), ("journal", "verify")):
-            result = await command(systems, *arguments, within=WITHIN)
+            result = await command(systems, *arguments, within=TIMEOUT_SECONDS)
             assert result.code == 0, str(result)
         assert {system: await systems.effects(system, before[system]) for system in SYSTEMS} == {
             system: [] for system in SYSTEMS
@@ -89,7 +89,7 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
             if body.get("policyNumber") in linked and ref not in diff.only["emias"] | diff.unreadable["emias"]
         )
         await systems.change("emias", "results", ref, title="Общий анализ крови, повторный")
-        result = await command(systems, "sync", within=WITHIN)
+        result = await command(systems, "sync", within=TIMEOUT_SECONDS)
         assert result.code == 0, str(result)
         written = await systems.effects("gosuslugi", before["gosuslugi"])
         assert [(effect["collection"], effect["method"]) for effect in written] == [("results", "PUT")]

@@ -343,7 +343,9 @@ async def check_restart_after_kill(
     )
     written = len(await systems.effects("emias", client="medmost"))
     await systems.change("gosuslugi", "policies", gosuslugi_ref, Телефон="+7(916)2223355")
-    await until(lambda: has_phone(systems, emias_ref, "+79162223355"), "the effect before the answer")
+    await until(
+        lambda: has_phone(systems, emias_ref, "+79162223355"), "the write is applied before the response"
+    )
     await service.process.kill()
     await systems.faults("emias")
     await service.process.start()

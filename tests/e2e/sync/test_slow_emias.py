@@ -19,18 +19,18 @@ from support.e2e.hub_workers import StatusReceiver
 from support.e2e.processes import Body, Systems, medmost, simulator_process, until
 
 pytestmark = pytest.mark.slow
-WITHIN, SLACK = 2.0, 0.5
+DEADLINE_SECONDS, TOLERANCE_SECONDS = 2.0, 0.5
 """The response deadline and the tolerance, in seconds. Time spent waiting for a CPU does not count."""
 SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__EMIAS__DEADLINE": "4",
-    "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": str(WITHIN),
+    "MEDMOST_SYSTEMS__GOSUSLUGI__FER__ANSWER_WITHIN": str(DEADLINE_SECONDS),
 }
 FAULTS: dict[str, list[Body]] = {
-    "never answers": [{"effect": "latency", "ms": 60_000}],
+    "never responds": [{"effect": "latency", "ms": 60_000}],
     "drips a byte a second": [{"effect": "slow-drip", "ms": 1000}],
-    "answers too late": [{"effect": "latency", "ms": 2500}],
-    "refuses too late": [{"effect": "latency", "ms": 2500}, {"effect": "status", "code": 422}],
+    "responds too late": [{"effect": "latency", "ms": 2500}],
+    "rejects too late": [{"effect": "latency", "ms": 2500}, {"effect": "status", "code": 422}],
     "asks for patience": [{"effect": "status", "code": 503, "retry_after": 5}],
     "does it and cuts the line": [{"effect": "answer-lost"}],
     "cuts the line before": [{"effect": "request-lost"}],
@@ -146,5 +146,7 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
                 async def all_true() -> bool:
                     return not await untrue()
 
-                await until(all_true, f"all as it was told: {citizen.booked}", 90)
-    assert {step: took for step, took in citizen.took.items() if took > WITHIN + SLACK} == {}
+                await until(all_true, f"all bookings match the responses: {citizen.booked}", 90)
+    assert {
+        step: took for step, took in citizen.took.items() if took > DEADLINE_SECONDS + TOLERANCE_SECONDS
+    } == {}

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from support.e2e.comparing import compare_all
+from support.e2e.compare_exports import compare_all
 from support.e2e.page import browser
 from support.e2e.processes import (
     SYSTEMS,

@@ -11,11 +11,11 @@ from medmost.domain.record import Side
 from medmost.mapping import load_mappings
 from medmost.mapping.load import KindFolders
 from support.e2e.processes import Systems, command, link_all_citizens, medmost, simulator_process, until
-from support.fakes.odd_clinics import PASSWORD, Register, serving
+from support.fakes.unusual_clinics import PASSWORD, Register, serving
 from support.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
-FILES = ROOT / "tests" / "contract" / "odd_clinics"
+FILES = ROOT / "tests" / "contract" / "unusual_clinics"
 
 
 def install_clinic(systems: Systems, url: str) -> None:

@@ -45,7 +45,7 @@ async def linked_order(systems: Systems) -> str:
         result = await command(systems, "link", "import", str(file))
         assert result.code == 0, result.out + result.err
         return id_
-    raise AssertionError("every order is answered")
+    raise AssertionError("every order has a response")
 
 
 async def add_status(systems: Systems, ref: str, status: int, title: str, at: str) -> str:
@@ -92,7 +92,7 @@ async def test_statuses_arrive_once_despite_faults(tmp_path: Path) -> None:
         async def fetch_rejected() -> Any:
             return (await try_operation(systems, "pairs.list", state="refused", kind="request"))[1]
 
-        (waiting,) = await until(fetch_rejected, "the refusal came through the queue", 90)
+        (waiting,) = await until(fetch_rejected, "the rejection arrived through the queue", 90)
         assert "Статус не поддерживается" in waiting["refused"]
         await run_operation(systems, "pairs.release", pair=waiting["pair"])
 

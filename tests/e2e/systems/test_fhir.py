@@ -18,7 +18,7 @@ from medmost.domain.record import Side
 from medmost.mapping.load import load_mappings
 from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
 from services.brokers import broker, exclusive_server
-from support.e2e.fhir_kills import play
+from support.e2e.fhir_kills import run_scenario
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 KILLS, POPULATION, SEED = 10, 30, 5
@@ -112,7 +112,9 @@ async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) ->
 
 
 async def test_each_change_is_delivered_once_despite_ten_kills(tmp_path: Path) -> None:
-    stats = await play(tmp_path, "medplum", broker("medplum"), people=POPULATION, kills=KILLS, seed=SEED)
+    stats = await run_scenario(
+        tmp_path, "medplum", broker("medplum"), people=POPULATION, kills=KILLS, seed=SEED
+    )
     assert stats.errors == []
     assert stats.kills == KILLS
     assert stats.marked > 0

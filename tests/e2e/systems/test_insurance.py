@@ -79,7 +79,7 @@ async def test_linked_policies_are_checked_and_mismatch_requires_review(tmp_path
             async def waits() -> Any:
                 return (await try_operation(systems, "pairs.list", state="insurance"))[1]
 
-            rows = await until(waits, "the clerk hears of the policy that EMIAS does not know", 60)
+            rows = await until(waits, "the clerk is notified of the policy that is missing from EMIAS", 60)
             assert [row["kind"] for row in rows] == ["policy"]
             assert set((await configure_register(systems))["asked"]) == {first, second}
             card = await run_operation(systems, "pairs.card", pair=rows[0]["pair"])

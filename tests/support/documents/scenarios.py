@@ -53,7 +53,7 @@ class Killed(BaseException):
 
 
 @dataclass
-class Day:
+class ScenarioResult:
     """The events of a scenario and the invariant violations at its end."""
 
     faults: Counter[str] = field(default_factory=Counter)
@@ -65,7 +65,7 @@ class Day:
 class _Process:
     """One run of medmost. It crashes at a random step, after which every step raises `Killed`."""
 
-    def __init__(self, env: MemoryEnv, day: Day, rng: random.Random, register: Register) -> None:
+    def __init__(self, env: MemoryEnv, day: ScenarioResult, rng: random.Random, register: Register) -> None:
         self.dead, self.kills_disabled = False, False
         self._day, self._rnd = day, rng
         database: Any = env.database
@@ -155,9 +155,9 @@ def _digits(number: str) -> str:
     return "".join(filter(str.isdigit, number))
 
 
-async def play(seed: int, folder: Path, steps: int = 40) -> Day:
+async def run_scenario(seed: int, folder: Path, steps: int = 40) -> ScenarioResult:
     """Run one scenario."""
-    rng, clock, day, register = random.Random(seed), ManualClock(), Day(), Register()
+    rng, clock, day, register = random.Random(seed), ManualClock(), ScenarioResult(), Register()
     patients, codes, faults_disabled = _Patients(rng), sorted(load_error_actions()), False
 
     def has_fault(fault: str) -> bool:
@@ -234,7 +234,7 @@ def main(first: int, days: int, report: Callable[[str], None]) -> int:
     faults, kills, failed = Counter[str](), Counter[str](), 0
     for seed in range(first, first + days):
         with TemporaryDirectory() as folder:
-            day = asyncio.run(play(seed, Path(folder)))
+            day = asyncio.run(run_scenario(seed, Path(folder)))
         faults, kills, failed = faults + day.faults, kills + day.kills, failed + bool(day.errors)
         if day.errors:
             report("\n".join([f"seed {seed}:", *day.errors, *day.history]))

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from stand.visiting import Visitor, new_session
+from stand.http_browser import Visitor, new_session
 from support.e2e.processes import SERVER_FIELDS, Body, Running, Systems, command, until
 from support.field_tables import MOSCOW
 

@@ -10,7 +10,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 
-from support.e2e.comparing import DELETED, compare
+from support.e2e.compare_exports import DELETED, compare
 from support.e2e.processes import COLLECTIONS, SYSTEMS, Body, ProgressTimeout, Running, Systems
 from support.field_tables import KEYS, read
 

@@ -17,7 +17,7 @@ TYPOS: dict[str, dict[str, Body]] = {  # the mistyped value by field and system
     "first_name": {"gosuslugi": {"Имя": "Алина"}, "emias": {"firstName": "Алина"}},
     "sex": {"gosuslugi": {"Пол": "Мужской"}, "emias": {"sex": "M"}},
 }
-MISTAKEN = """
+FAULTY_MAPPING = """
 extends: policy
 fields:
   - name: sex
@@ -120,9 +120,9 @@ class Clerks:
         """Wait until exactly the planted mistakes are listed, and record a verdict for each."""
         expected = {side: [field] for side, (field, _) in self.planted.items()}
 
-        def has_all_differences(told: Any) -> bool:
+        def has_all_differences(report: Any) -> bool:
             """On a slow machine, a late entry may be listed temporarily."""
-            return {row["key"][-4:]: row["fields"] for row in told["rows"]} == expected
+            return {row["key"][-4:]: row["fields"] for row in report["rows"]} == expected
 
         rows = (
             await wait_for_output(
@@ -130,5 +130,5 @@ class Clerks:
             )
         )["rows"]
         verdicts = sorted((self.planted.pop(row["key"][-4:])[1], str(row["id"])) for row in rows)
-        for verdict, group in groupby(verdicts, key=lambda answer: answer[0]):
+        for verdict, group in groupby(verdicts, key=lambda item: item[0]):
             await ok(self.systems, "entries", "judge", verdict, *(id_ for _, id_ in group))

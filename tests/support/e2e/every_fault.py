@@ -37,13 +37,13 @@ SETTINGS = {
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
 }
 SYNC_TIMEOUT_SECONDS = 90.0
-LONGER = 10
+MAX_PERIODS = 10
 """The maximum number of periods for a fault that has not fired yet, because medmost may be backing off."""
 BASE = {"gosuslugi": "/api/exchange/v1", "emias": "/api/v1"}
 PHONE = {"gosuslugi": "Телефон", "emias": "phone"}
 STATUS = {"gosuslugi": "Статус", "emias": "status"}
 
-PLAYED: dict[str, Body] = {
+FAULT_PARAMETERS: dict[str, Body] = {
     "latency": {"ms": 400},
     "status": {"code": 503, "share": 0.5},
     "request-lost": {"share": 0.3},
@@ -94,7 +94,8 @@ Visits are ambiguous if EMIAS moved one to a time that the same patient had just
 def rule(system: str, effect: str, seed: int) -> Body:
     """Return the rule that injects a fault into the exchange API of one system."""
     params = {
-        name: value[system] if isinstance(value, dict) else value for name, value in PLAYED[effect].items()
+        name: value[system] if isinstance(value, dict) else value
+        for name, value in FAULT_PARAMETERS[effect].items()
     }
     path = {} if effect.startswith("webhook-") else {"path": f"{BASE[system]}/*"}
     return {"effect": effect, "seed": seed, **path, **params}
@@ -126,7 +127,7 @@ class FaultEnv:
     life: float
 
 
-async def play(
+async def inject_faults(
     env: FaultEnv, effects: list[str], seconds: float, seed: int, *, left: Collection[str] = ()
 ) -> FaultResult:
     """Inject faults during user activity, and then stop both.
@@ -139,7 +140,7 @@ async def play(
         await systems.faults(system, *(rule(system, effect, seed) for effect in effects))
         await systems.life(system, activity_rate / 2)
     fired = 0
-    for _ in range(LONGER):
+    for _ in range(MAX_PERIODS):
         await asyncio.sleep(seconds)  # duration of the fault
         fired = sum([await systems.fired(system) for system in SYSTEMS])
         if fired:
@@ -159,7 +160,7 @@ async def wait_for_recovery(env: FaultEnv, effects: Collection[str]) -> tuple[fl
     systems = env.systems
     reviewed: list[str] = []
     person = asyncio.create_task(
-        release_what_is_held(systems, reviewed, audits=not ALTERS_RECORDS.isdisjoint(effects))
+        release_holds(systems, reviewed, audits=not ALTERS_RECORDS.isdisjoint(effects))
     )
     try:
         sync_seconds = await wait_until_in_sync(systems, env.running, env.linked, SYNC_TIMEOUT_SECONDS)
@@ -179,7 +180,7 @@ async def wait_for_recovery(env: FaultEnv, effects: Collection[str]) -> tuple[fl
     return sync_seconds, sorted(set(reviewed))
 
 
-async def release_what_is_held(systems: Systems, reviewed: list[str], *, audits: bool) -> None:
+async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) -> None:
     """Act as an operator who releases safety stops, schema drift and held pairs, until canceled.
 
     If `audits` is true, also run one repairing audit, as the runbook advises after a system has returned
@@ -201,7 +202,7 @@ async def release_what_is_held(systems: Systems, reviewed: list[str], *, audits:
         for state, filters in HELD.items():
             _, held_pairs = await try_operation(systems, "pairs.list", state=state, **filters)
             if state == "ambiguous":
-                await cancel_visits(systems, only_at_portal(held_pairs))
+                await cancel_visits(systems, gosuslugi_only_refs(held_pairs))
             for item in held_pairs:
                 reviewed.append(state)
                 await operate_if_current(systems, "pairs.release", pair=item["pair"])
@@ -232,11 +233,11 @@ async def cancel_double_bookings(systems: Systems) -> None:
     """Keep canceling the bookings for a time to which EMIAS has moved the same patient."""
     while True:
         _, held_pairs = await try_operation(systems, "pairs.list", state="ambiguous", kind="visit")
-        await cancel_visits(systems, only_at_portal(held_pairs))
+        await cancel_visits(systems, gosuslugi_only_refs(held_pairs))
         await asyncio.sleep(1)
 
 
-def only_at_portal(pairs: Collection[Body]) -> list[str]:
+def gosuslugi_only_refs(pairs: Collection[Body]) -> list[str]:
     """Return the IDs of the bookings that do not exist in EMIAS."""
     return [pair["gosuslugi"]["ref"] for pair in pairs if pair["emias"]["ref"] is None]
 
@@ -270,7 +271,7 @@ async def every_fault(
     people: int,
     seed: int,
     together: int = 1,
-    only: Collection[str] = tuple(PLAYED),
+    only: Collection[str] = tuple(FAULT_PARAMETERS),
 ) -> list[FaultResult]:
     """Inject each fault for `seconds`, and then six faults together for `mixture` seconds, unless it is 0.
 
@@ -292,11 +293,13 @@ async def every_fault(
                 recent_effects = (
                     effects[(position - 1) // together * together : position] if ends_group else ()
                 )
-                results.append(await play(env, [effect], seconds, rng.randrange(10**6), left=recent_effects))
+                results.append(
+                    await inject_faults(env, [effect], seconds, rng.randrange(10**6), left=recent_effects)
+                )
                 report(results[-1])
             if mixture:
-                mixed = rng.sample(sorted(set(PLAYED) - NEEDS_OPERATOR), 6)
-                results.append(await play(env, mixed, mixture, rng.randrange(10**6), left=mixed))
+                mixed = rng.sample(sorted(set(FAULT_PARAMETERS) - NEEDS_OPERATOR), 6)
+                results.append(await inject_faults(env, mixed, mixture, rng.randrange(10**6), left=mixed))
                 report(results[-1])
             duplicates = await duplicate_writes(systems)
             assert duplicates == [], duplicates
@@ -315,7 +318,7 @@ def main() -> None:
     parser.add_argument("--together", type=int, default=1)
     parser.add_argument("--life", type=float, default=10.0)
     parser.add_argument("--people", type=int, default=40)
-    parser.add_argument("--only", nargs="+", choices=PLAYED, default=list(PLAYED))
+    parser.add_argument("--only", nargs="+", choices=FAULT_PARAMETERS, default=list(FAULT_PARAMETERS))
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
     args = vars(parser.parse_args())
     report(f"seed {args['seed']}")

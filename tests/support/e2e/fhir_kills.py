@@ -36,7 +36,7 @@ from support.e2e.processes import (
 )
 
 OMS = "https://fhir.ru/ig/core/systems/oms"
-MARK = "urn:medmost:origin"
+ORIGIN_SYSTEM = "urn:medmost:origin"
 ROUND = 20
 """The maximum number of kills between two verifications. Each kill needs two policies of its own."""
 FAST = {"MEDMOST_POLL__MIN": "1", "MEDMOST_POLL__MAX": "1"}
@@ -106,7 +106,7 @@ class Clinic:
             identifier["value"]
             for patient in rows
             for identifier in patient.get("identifier", ())
-            if identifier["system"] == MARK
+            if identifier["system"] == ORIGIN_SYSTEM
         ]
 
 
@@ -187,7 +187,9 @@ class Round:
         return duplicates
 
 
-async def play(folder: Path, server: str, url: str, *, people: int, kills: int, seed: int) -> RunResult:
+async def run_scenario(
+    folder: Path, server: str, url: str, *, people: int, kills: int, seed: int
+) -> RunResult:
     """Fill the empty server, synchronize both systems, and then kill medmost `kills` times."""
     stats, rng, started_at = RunResult(), random.Random(seed), time.monotonic()
     await fill(url, people, seed)
@@ -234,7 +236,7 @@ async def main() -> int:
         async with fhir_server(Path(name), None, args.server) as url:
             directory = Path(name, "run")
             directory.mkdir()
-            stats = await play(
+            stats = await run_scenario(
                 directory, args.server, url, people=args.people, kills=args.kills, seed=args.seed
             )
     for line in stats.errors:

@@ -61,9 +61,9 @@ class RunResult:
 
     def __str__(self) -> str:
         return (
-            f"{dict(self.calls)}; told in the end {dict(Counter(self.outcomes.values()))}; "
+            f"{dict(self.calls)}; final outcomes {dict(Counter(self.outcomes.values()))}; "
             f"{self.kills} kills; "
-            f"slowest answer {self.slowest:.1f} s; {len(self.errors)} wrong"
+            f"slowest response {self.slowest:.1f} s; {len(self.errors)} wrong"
         )
 
 
@@ -190,7 +190,7 @@ class StatusReceiver:
 
 
 # Scenario
-class Play:
+class BookingScenario:
     """A scenario in which citizens book and cancel through both workers during faults and kills."""
 
     def __init__(
@@ -225,7 +225,7 @@ class Play:
             if not worker.process.running:
                 await worker.start()
         with suppress(AssertionError):
-            await until(self._right, "all as it was told", QUIET_SECONDS)
+            await until(self._right, "all bookings match the responses", QUIET_SECONDS)
         self.result.errors += await self._errors()
         return self.result
 
@@ -403,13 +403,13 @@ def _seconds(timestamp: str) -> int:
     return int(datetime.fromisoformat(timestamp).timestamp())
 
 
-async def play(systems: Systems, seconds: float, seed: int) -> RunResult:
+async def run_scenario(systems: Systems, seconds: float, seed: int) -> RunResult:
     """Run the scenario for `seconds` with the database that is configured in `systems.environ`."""
     callbacks = StatusReceiver()
     async with callbacks.served() as url:
         hub = {"MEDMOST_SYSTEMS__GOSUSLUGI__FER__HUB_URL": url}
         async with workers(systems, **hub) as worker_pair:
-            return await Play(systems, worker_pair, seed, callbacks).run(seconds)
+            return await BookingScenario(systems, worker_pair, seed, callbacks).run(seconds)
 
 
 def main(seconds: float, seed: int, *, verbose: bool) -> int:
@@ -419,7 +419,7 @@ def main(seconds: float, seed: int, *, verbose: bool) -> int:
         with tempfile.TemporaryDirectory() as directory:
             async with simulator_process(Path(directory), people=30, seed=seed) as systems:
                 systems.environ["MEDMOST_STATE__URL"] = url
-                return await play(systems, seconds, seed)
+                return await run_scenario(systems, seconds, seed)
 
     brokers.choose_state_directory()
     try:

@@ -59,7 +59,7 @@ class RunResult:
             f"{self.kills} kills, {self.unconfirmed} with a write on the wire; {self.user_actions} "
             "acts of people, "
             f"{self.verified} of them followed by value; {writes}; "
-            f"level {self.sync_seconds:.1f} s after the last "
+            f"in sync {self.sync_seconds:.1f} s after the last "
             f"fault; {self.seconds:.0f} s in all; {len(self.errors)} troubles"
         )
 
@@ -117,7 +117,7 @@ async def kill_once(
         await wire.busy(within=8)
     await wire.poll()
     if not process.running:
-        stats.errors.append(f"medmost ended by itself with {process.code}")
+        stats.errors.append(f"medmost exited unexpectedly with {process.code}")
         return
     timestamp = time.time()
     await process.kill()

@@ -171,7 +171,10 @@ async def main() -> int:
     )
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**6))
     parser.add_argument(
-        "--limits", choices=("usual", "none"), default="none", help="of the stand's calls a minute"
+        "--limits",
+        choices=("usual", "none"),
+        default="none",
+        help="the simulator's limit of calls per minute",
     )
     args = parser.parse_args()
     sys.stdout.write(f"seed {args.seed}\n")

@@ -43,7 +43,7 @@ def faults(share: float, seed: int) -> list[dict]:
     return [*rules, {"effect": "answer-lost", "path": "/emdr", "share": share}]
 
 
-async def play(folder: Path, *, patients: int, kills: int, share: float, seed: int) -> list[str]:
+async def run_scenario(folder: Path, *, patients: int, kills: int, share: float, seed: int) -> list[str]:
     """Link patients, correct their lab results repeatedly and kill medmost in between.
 
     Return a description of each error found at the end.
@@ -108,7 +108,7 @@ async def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     args, start = parser.parse_args(), time.monotonic()
     with tempfile.TemporaryDirectory(prefix="medmost-register-") as name:
-        errors = await play(Path(name), **vars(args))
+        errors = await run_scenario(Path(name), **vars(args))
     for line in errors:
         sys.stdout.write(f"  {line}\n")
     sys.stdout.write(

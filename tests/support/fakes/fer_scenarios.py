@@ -39,7 +39,7 @@ OpenDatabases = Callable[[], AsyncIterator[Database]]
 
 
 @dataclass
-class Day:
+class ScenarioResult:
     """The events of a scenario and the invariant violations at its end."""
 
     # The last outcome that the hub received, by patient and slot.
@@ -72,9 +72,9 @@ async def medmosts(
         yield instances
 
 
-async def play(seed: int, open_databases: OpenDatabases | None = None) -> Day:
+async def run_scenario(seed: int, open_databases: OpenDatabases | None = None) -> ScenarioResult:
     """Run one scenario. `open_databases` yields a connection to a shared database for each medmost."""
-    rng, clock, day = random.Random(seed), ManualClock(), Day()
+    rng, clock, day = random.Random(seed), ManualClock(), ScenarioResult()
     async with medmosts(clock, open_databases) as instances:
         env: MemoryEnv = instances[0][0]
         for number, person in enumerate(PATIENTS):
@@ -146,7 +146,7 @@ class _Emias:
 
 
 async def _citizen(
-    day: Day, instances: Any, emias: _Emias, rng: random.Random, slots: list[str], busy: set[Any]
+    day: ScenarioResult, instances: Any, emias: _Emias, rng: random.Random, slots: list[str], busy: set[Any]
 ) -> None:
     """Book a slot, sometimes with two concurrent requests, and sometimes cancel it."""
     patient, slot = rng.choice(PATIENTS), rng.choice(slots)
@@ -179,7 +179,9 @@ async def _citizen(
         busy.discard((patient, slot))
 
 
-async def _book(day: Day, hub: HubCalls, rng: random.Random, patient: str, slot: str) -> tuple[str, str]:
+async def _book(
+    day: ScenarioResult, hub: HubCalls, rng: random.Random, patient: str, slot: str
+) -> tuple[str, str]:
     """Send a booking request, during which the hub may disconnect or the process may crash.
 
     Return the outcome ("yes", "no", or "nothing" after a crash) and the booking ID or error code.
@@ -236,7 +238,7 @@ async def _run_idle(clock: ManualClock, envs: list[MemoryEnv]) -> None:
                         continue
 
 
-def _check_invariants(day: Day, envs: list[MemoryEnv], slots: list[str]) -> None:
+def _check_invariants(day: ScenarioResult, envs: list[MemoryEnv], slots: list[str]) -> None:
     """Compare the reported outcomes with EMIAS. Any instance may have notified the hub of a cancellation."""
     env, notifications = envs[0], [entry for instance in envs for entry in _notifications(instance)]
     bookings = Counter[tuple[str, int]]()
@@ -279,7 +281,7 @@ def main() -> int:
     structlog.configure(processors=[_drop_log_event])
     outcomes, failed, killed = Counter[str](), 0, 0
     for seed in range(options.seed, options.seed + options.days):
-        day = asyncio.run(play(seed))
+        day = asyncio.run(run_scenario(seed))
         outcomes.update(day.outcomes.values())
         killed += day.killed
         if day.errors:

@@ -110,9 +110,9 @@ class MemoryEnv:
         clock, run_until_idle = self.context.clock, self.engine.run_until_idle
         assert isinstance(clock, SkippingClock)
 
-        async def run_without_waiting(patience: float | None = None) -> None:
+        async def run_without_waiting(timeout: float | None = None) -> None:
             await run_until_idle(0.0)
-            deadline = clock.now() + (self.context.wait_timeout if patience is None else patience)
+            deadline = clock.now() + (self.context.wait_timeout if timeout is None else timeout)
             while (due_at := await self.database.read(deliveries.next_wake)) and due_at <= deadline:
                 clock.skipped_seconds += max(due_at - clock.now(), 0.01)
                 await run_until_idle(0.0)

@@ -8,7 +8,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.record import Fields, Observation, Reading, Side
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.language import SystemFile

@@ -14,7 +14,7 @@ VALID_KEY = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(pri
 
 
 @pytest.mark.parametrize(
-    "strange",
+    "invalid_key",
     [
         {"kty": "EC", "crv": "BP-256", "x": "AA", "y": "AA", "kid": "2"},
         {"kty": "EC", "crv": "P-256", "x": "AA", "y": "AA"},
@@ -27,9 +27,9 @@ VALID_KEY = RSAKey.generate_key(2048, {"kid": "good", "use": "sig"}).as_dict(pri
     ],
     ids=["curve", "point", "type", "no numbers", "use", "empty", "none", "text"],
 )
-def test_invalid_key_is_skipped(strange: Any) -> None:
-    assert [key.kid for key in parse_signing_keys([strange, VALID_KEY])] == ["good"]
-    assert [key.kid for key in parse_signing_keys([VALID_KEY, strange])] == ["good"]
+def test_invalid_key_is_skipped(invalid_key: Any) -> None:
+    assert [key.kid for key in parse_signing_keys([invalid_key, VALID_KEY])] == ["good"]
+    assert [key.kid for key in parse_signing_keys([VALID_KEY, invalid_key])] == ["good"]
 
 
 @pytest.mark.parametrize("keys", [None, [], [{"kty": "AKP"}], "text"])

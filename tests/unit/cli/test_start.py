@@ -11,7 +11,7 @@ import typer
 from medmost.cli.lazy_commands import prune_commands
 from medmost.cli.main import app
 
-HEAVY = (
+SLOW_IMPORTS = (
     "asyncio",
     "cryptography",
     "lxml",
@@ -27,7 +27,7 @@ HEAVY = (
 
 
 def test_command_list_imports_no_heavy_modules() -> None:
-    code = f"import sys, medmost.cli.main; print([name for name in {HEAVY!r} if name in sys.modules])"
+    code = f"import sys, medmost.cli.main; print([name for name in {SLOW_IMPORTS!r} if name in sys.modules])"
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert result.stdout.strip() == "[]"
 
@@ -49,7 +49,7 @@ def test_invoked_command_is_fully_loaded_and_others_are_listed(called: list[str]
         assert list(getattr(command, "commands", ())) == list(getattr(expected, "commands", ()))
 
 
-UNUSED = (*HEAVY, "pydantic", "markdown_it", "pygments")
+UNUSED = (*SLOW_IMPORTS, "pydantic", "markdown_it", "pygments")
 
 
 def test_help_imports_no_markdown_or_traceback_modules() -> None:

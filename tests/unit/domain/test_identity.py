@@ -66,13 +66,13 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "no birthday": ({"birth_date": None}, {}, "ambiguous birth_date"),
     "a number and a birthday alone": ({**NO_NAMES, "snils": None}, {}, "ambiguous last_name first_name"),
     "a surname only": ({"first_name": None, "snils": None}, {}, "ambiguous first_name"),
-    "a former number": ({"policy_number": OTHER_ENP, "former": frozenset({ENP})}, {}, "same"),
-    "a former number here and there": (
+    "a previous number": ({"policy_number": OTHER_ENP, "former": frozenset({ENP})}, {}, "same"),
+    "a previous number in both records": (
         {"policy_number": OTHER_ENP, "former": frozenset({ENP})},
         {"policy_number": THIRD_ENP, "former": frozenset({ENP})},
         "ambiguous policy_number",
     ),
-    "a number nobody told us of": ({"policy_number": OTHER_ENP}, {}, "ambiguous policy_number"),
+    "an unknown number": ({"policy_number": OTHER_ENP}, {}, "ambiguous policy_number"),
     "a temporary certificate": ({"policy_number": "123456789"}, {}, "ambiguous policy_number"),
     "a temporary certificate of another": (
         {"policy_number": "123456789", "snils": OTHER_SNILS, "first_name": "Арина"},
@@ -125,7 +125,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
         "ambiguous first_name",
     ),
     "a twin with both of the other's": ({"first_name": "Арина"}, {}, "ambiguous first_name"),
-    "somebody else's SNILS": (
+    "another person's SNILS": (
         {**TWIN, "snils": SNILS, "birth_date": "1990-01-01"},
         {},
         "ambiguous policy_number birth_date first_name",

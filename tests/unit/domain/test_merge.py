@@ -357,7 +357,7 @@ PRESENCE: dict[str, tuple[SideState, SideState, Kind, str]] = {
     "gone at Gosuslugi, untouched at EMIAS": (deleted(BASE), live(BASE, BASE), PLAIN, "delete emias"),
     "gone at EMIAS, untouched at Gosuslugi": (live(BASE, BASE), deleted(BASE), PLAIN, "delete gosuslugi"),
     "gone at EMIAS, changed at Gosuslugi": (live({"f": "b"}, BASE), deleted(BASE), PLAIN, "edit/delete"),
-    "gone at EMIAS, never level": (live(BASE), deleted(), PLAIN, "edit/delete"),
+    "deleted in EMIAS, never in sync": (live(BASE), deleted(), PLAIN, "edit/delete"),
     "gone at EMIAS with a write unanswered": (
         live(BASE, BASE),
         deleted(BASE, sent=sent("put", f="b")),
@@ -365,7 +365,7 @@ PRESENCE: dict[str, tuple[SideState, SideState, Kind, str]] = {
         "edit/delete",
     ),
     "gone at both": (deleted(BASE), deleted(BASE), PLAIN, "over"),
-    "gone at both, an answer missing": (
+    "deleted in both, a write unconfirmed": (
         deleted(BASE),
         deleted(BASE, sent=sent("create", f="a")),
         PLAIN,

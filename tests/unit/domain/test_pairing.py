@@ -533,11 +533,11 @@ def test_write_can_drop_fields_it_did_not_change(now: dict[str, Any] | None, los
 def test_update_produces_the_next_version_with_all_its_values(
     sent: Sent | None, version: int, value: str, expected: bool
 ) -> None:
-    thing = kind()
-    thing = msgspec.structs.replace(
-        thing, fields=(*thing.fields, msgspec.structs.replace(thing.fields[0], name="g"))
+    record_kind = kind()
+    record_kind = msgspec.structs.replace(
+        record_kind, fields=(*record_kind.fields, msgspec.structs.replace(record_kind.fields[0], name="g"))
     )
-    assert pairing.is_result_of_update(side("a", sent=sent), thing, version, {"f": value}) is expected
+    assert pairing.is_result_of_update(side("a", sent=sent), record_kind, version, {"f": value}) is expected
 
 
 @pytest.mark.parametrize("sent", [None, msgspec.structs.replace(put(), op="delete", fields={})])

@@ -30,9 +30,9 @@ def test_backoff_window_doubles_up_to_cap() -> None:
     assert [backoff.window(n) for n in (1, 2, 3, 4, 8, 9)] == [30, 60, 120, 240, 3600, 3600]
 
 
-@given(tries=st.integers(1, 50), draw=DRAW, wish=st.floats(0, 86_400))
-def test_retry_after_is_minimum_delay(tries: int, draw: float, wish: float) -> None:
-    assert Backoff().wait(tries, draw, wish) >= wish
+@given(tries=st.integers(1, 50), draw=DRAW, retry_after=st.floats(0, 86_400))
+def test_retry_after_is_minimum_delay(tries: int, draw: float, retry_after: float) -> None:
+    assert Backoff().wait(tries, draw, retry_after) >= retry_after
 
 
 def test_zero_retry_after_is_not_treated_as_missing() -> None:

@@ -62,49 +62,59 @@ DELETED = {"presence": "gone", "current": None, "version": 2}
 OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
     # operation, EMIAS state, phases in which the write is resolved, outcome
     "a put at the version it was made for": ("put", {"version": 1}, "ended", "late"),
-    "a put that arrived": ("put", {"current": {"f": "b"}}, "flying asked ended", "arrived"),
-    "a put that did not, another field moved": ("put", {"current": {"f": "a"}}, "asked ended", "late"),
-    "a put over a third value": ("put", {"current": {"f": "x"}}, "asked ended", "review_fields"),
-    "a put at what cannot be read": ("put", {"current": None}, "", ""),
-    "a put at a record that is gone": ("put", DELETED, "asked ended", ""),
-    "a create nobody has seen": ("create", {"presence": "never", "current": None, "version": -1}, "", ""),
-    "a create that is there": ("create", {"current": {"f": "b"}, "origin": "mark"}, "asked ended", "arrived"),
-    "a create that has the version of a former one": (
+    "a put that arrived": ("put", {"current": {"f": "b"}}, "in_flight returned ended", "arrived"),
+    "a put that did not, another field moved": ("put", {"current": {"f": "a"}}, "returned ended", "late"),
+    "a put over a third value": ("put", {"current": {"f": "x"}}, "returned ended", "review_fields"),
+    "a put of an unreadable record": ("put", {"current": None}, "", ""),
+    "a put at a record that is gone": ("put", DELETED, "returned ended", ""),
+    "a create that was not observed": (
+        "create",
+        {"presence": "never", "current": None, "version": -1},
+        "",
+        "",
+    ),
+    "a create that was applied": (
+        "create",
+        {"current": {"f": "b"}, "origin": "mark"},
+        "returned ended",
+        "arrived",
+    ),
+    "a create that has the version of a previous one": (
         "create",
         {"version": 1, "current": {"f": "b"}, "origin": "mark"},
-        "asked ended",
+        "returned ended",
         "arrived",
     ),
     "a create changed since": (
         "create",
         {"current": {"f": "x"}, "origin": "mark", "baseline": None},
-        "asked ended",
+        "returned ended",
         "baseline",
     ),
-    "a create that met the system's own": (
+    "a create that matched an existing record": (
         "create",
         {"current": {"f": "b"}, "origin": None},
-        "asked ended",
+        "returned ended",
         "",
     ),
     "a create that is gone": ("create", DELETED, "ended", ""),
-    "a delete that is done": ("delete", DELETED, "flying asked ended", "recreate_side"),
+    "a delete that is done": ("delete", DELETED, "in_flight returned ended", "recreate_side"),
     "a delete at the version it was made for": ("delete", {"version": 1}, "ended", ""),
-    "a delete at a newer version": ("delete", {"current": {"f": "x"}}, "asked ended", ""),
-    "a delete at what cannot be read": ("delete", {"current": None}, "asked ended", ""),
+    "a delete at a newer version": ("delete", {"current": {"f": "x"}}, "returned ended", ""),
+    "a delete of an unreadable record": ("delete", {"current": None}, "returned ended", ""),
 }
 PHASES = {
-    "flying": (True, False),
-    "asked": (False, False),
+    "in_flight": (True, False),
+    "returned": (False, False),
     "ended": (False, True),
-    "flying, ended": (True, True),
+    "in_flight, ended": (True, True),
 }
 
 
 @pytest.mark.parametrize("phase", PHASES)
-@pytest.mark.parametrize(("op", "remote", "resolved_in", "learned"), OUTCOMES.values(), ids=OUTCOMES)
+@pytest.mark.parametrize(("op", "remote", "resolved_in", "outcome"), OUTCOMES.values(), ids=OUTCOMES)
 def test_unconfirmed_write_is_resolved_as_early_as_possible(
-    phase: str, op: Any, remote: dict[str, Any], resolved_in: str, learned: str
+    phase: str, op: Any, remote: dict[str, Any], resolved_in: str, outcome: str
 ) -> None:
     in_flight, ended = PHASES[phase]
     pair = make_pair(side("?", **remote), write(op))
@@ -112,22 +122,22 @@ def test_unconfirmed_write_is_resolved_as_early_as_possible(
     state = pair.emias
     is_resolved = ("ended" if ended else phase) in resolved_in.split()
     assert (state.sent is None) is is_resolved
-    arrived = learned == "arrived" and (is_resolved or in_flight) and op != "delete"
-    assert ((state.baseline or {}).get("f") == "b") is (arrived or (is_resolved and learned == "baseline"))
-    assert (state.late_values == {"f": ["b"]}) is (is_resolved and learned == "late")
-    assert (pair.review_fields == ["f"]) is (is_resolved and learned == "review_fields")
-    assert (state.presence == "never" and state.ref is None) is (learned == "recreate_side")
+    arrived = outcome == "arrived" and (is_resolved or in_flight) and op != "delete"
+    assert ((state.baseline or {}).get("f") == "b") is (arrived or (is_resolved and outcome == "baseline"))
+    assert (state.late_values == {"f": ["b"]}) is (is_resolved and outcome == "late")
+    assert (pair.review_fields == ["f"]) is (is_resolved and outcome == "review_fields")
+    assert (state.presence == "never" and state.ref is None) is (outcome == "recreate_side")
 
 
 NEW_ROW = {"id": None, "status_id": 2, "at": "2026-11-23T10:00:00+03:00"}
 REMOTE_VALUES: dict[str, tuple[Style, Any, Any, bool]] = {
     # style, sent value, current remote value, whether the write was applied
-    "in its own letters": (Style.REPLACE, "Иванова", "ИВАНОВА", True),
-    "a reason in its own letters": (Style.FOLLOWS, "Не пришла", "НЕ ПРИШЛА", True),
+    "in a different case": (Style.REPLACE, "Иванова", "ИВАНОВА", True),
+    "a reason in a different case": (Style.FOLLOWS, "Не пришла", "НЕ ПРИШЛА", True),
     "a number": (Style.REPLACE, 7, 7, True),
     "no history": (Style.GROW, None, None, True),
-    "a row where no history is shown": (Style.GROW, [NEW_ROW], None, False),
-    "a row with an id of its own": (Style.GROW, [NEW_ROW], [{**NEW_ROW, "id": "7"}], True),
+    "a row if no history is returned": (Style.GROW, [NEW_ROW], None, False),
+    "a row with a server-assigned ID": (Style.GROW, [NEW_ROW], [{**NEW_ROW, "id": "7"}], True),
     "another row": (Style.GROW, [NEW_ROW], [{**NEW_ROW, "id": "7", "status_id": 3}], False),
     "another state": (Style.FORWARD, "arrived", "booked", False),
 }

@@ -172,7 +172,7 @@ def test_name_preserves_spelling_and_normalizes_whitespace(raw: str, name: str |
 
 
 @given(st.text(alphabet=st.characters(exclude_categories=["Cs"])))
-def test_normalization_is_idempotent(shown: str) -> None:
+def test_normalization_is_idempotent(value: str) -> None:
     for normalizer in (
         normalize.text,
         normalize.name,
@@ -181,7 +181,7 @@ def test_normalization_is_idempotent(shown: str) -> None:
         normalize.phone,
         normalize.email,
     ):
-        normalized = normalizer(shown)
+        normalized = normalizer(value)
         assert normalized is None or normalizer(normalized) == normalized
 
 

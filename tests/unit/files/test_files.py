@@ -18,11 +18,11 @@ from medmost.files.access import inherit_owner, invalid_character_hint, make_dir
 from medmost.store.backends.sqlite_lock import StateLock
 
 NOBODY_UID = 65534
-as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can play two users")
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
 
 
 @pytest.fixture
-def place() -> Iterator[Path]:
+def shared_directory() -> Iterator[Path]:
     """Yield a directory that every user can access."""
     directory = Path(tempfile.mkdtemp())
     directory.chmod(0o755)
@@ -64,7 +64,7 @@ def test_missing_file_is_reported(tmp_path: Path) -> None:
 
 
 def test_missing_file_in_another_users_directory_is_reported_as_missing(
-    place: Path, ordinary_user: None
+    shared_directory: Path, ordinary_user: None
 ) -> None:
     with pytest.raises(FileNotFoundError) as caught:
         Path("/usr/none").read_text()
@@ -86,7 +86,7 @@ def test_error_without_a_file_is_not_converted() -> None:
     assert to_file_error(ConnectionRefusedError(111, "refused")) is None
 
 
-def test_permission_error_suggests_chmod(place: Path, ordinary_user: None) -> None:
+def test_permission_error_suggests_chmod(shared_directory: Path, ordinary_user: None) -> None:
     with tempfile.TemporaryDirectory() as temp_dir:
         file = Path(temp_dir) / "file"
         file.touch(mode=0o400)
@@ -95,29 +95,29 @@ def test_permission_error_suggests_chmod(place: Path, ordinary_user: None) -> No
 
 @as_root
 def test_ownership_error_names_the_owner_and_suggests_chown(
-    place: Path, request: pytest.FixtureRequest
+    shared_directory: Path, request: pytest.FixtureRequest
 ) -> None:
-    state = place / "state.db"
+    state = shared_directory / "state.db"
     state.with_name("state.db.lock").touch(mode=0o600)
     request.getfixturevalue("ordinary_user")
     with pytest.raises(Fatal, match="MM-STATE-WRITE") as caught:
         StateLock(state).acquire()
     assert "root" in caught.value.ru
     assert f"chown nobody {state}.lock" in caught.value.ru
-    assert "chown" not in reason(place / "copy.db", sqlite3.OperationalError("unable to open"))[0]
+    assert "chown" not in reason(shared_directory / "copy.db", sqlite3.OperationalError("unable to open"))[0]
 
 
 @as_root
-def test_files_created_by_root_belong_to_the_service_user(place: Path) -> None:
-    os.chown(place, NOBODY_UID, NOBODY_UID)
-    write_defaults(place)
-    make_directory(place / "backups" / "old", 0o700)
-    lock = StateLock(place / "state.db")
+def test_files_created_by_root_belong_to_the_service_user(shared_directory: Path) -> None:
+    os.chown(shared_directory, NOBODY_UID, NOBODY_UID)
+    write_defaults(shared_directory)
+    make_directory(shared_directory / "backups" / "old", 0o700)
+    lock = StateLock(shared_directory / "state.db")
     lock.acquire()
     lock.release()
-    (place / "other").touch()
-    inherit_owner(place / "other")
-    assert {path.stat().st_uid for path in place.rglob("*")} == {NOBODY_UID}
+    (shared_directory / "other").touch()
+    inherit_owner(shared_directory / "other")
+    assert {path.stat().st_uid for path in shared_directory.rglob("*")} == {NOBODY_UID}
 
 
 @pytest.mark.parametrize(

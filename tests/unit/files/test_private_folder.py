@@ -12,7 +12,7 @@ import pytest
 
 from medmost.files.tempdir import DIRECTORY_PREFIX, PrivateDirectory, delete_abandoned_directories
 
-WORKS = """
+HOLDER_SCRIPT = """
 import sys, time
 from medmost.files.tempdir import PrivateDirectory
 directory = PrivateDirectory()
@@ -26,7 +26,9 @@ def test_directory_left_by_a_killed_process_is_deleted(
 ) -> None:
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     environ = {**os.environ, "TMPDIR": str(tmp_path)}
-    with subprocess.Popen([sys.executable, "-c", WORKS], stdout=subprocess.PIPE, env=environ) as process:
+    with subprocess.Popen(
+        [sys.executable, "-c", HOLDER_SCRIPT], stdout=subprocess.PIPE, env=environ
+    ) as process:
         assert process.stdout is not None
         directory = Path(process.stdout.readline().decode().strip())
         assert directory.parent == tmp_path

@@ -94,7 +94,7 @@ def test_built_in_titles_leave_texts_unchanged() -> None:
 
 @pytest.mark.usefixtures("fhir")
 @pytest.mark.parametrize(
-    ("text", "shown"),
+    ("text", "expected"),
     [
         ("ЕМИАС", "Сервер FHIR"),
         ("ЕМИАС сейчас не отвечает", "Сервер FHIR сейчас не отвечает"),
@@ -104,5 +104,5 @@ def test_built_in_titles_leave_texts_unchanged() -> None:
         ("Госуслуги", "Госуслуги"),
     ],
 )
-def test_title_replaces_the_built_in_name(text: str, shown: str) -> None:
-    assert apply_system_titles(text) == shown
+def test_title_replaces_the_built_in_name(text: str, expected: str) -> None:
+    assert apply_system_titles(text) == expected

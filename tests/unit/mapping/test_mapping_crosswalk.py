@@ -12,7 +12,7 @@ from medmost.mapping import load_mappings
 from medmost.mapping.crosswalk import load_crosswalks, read_crosswalk
 from medmost.mapping.version import kind_hash
 
-USING = """\
+CROSSWALK_OVERLAY = """\
 extends: schedule
 fields:
   - name: speciality_code
@@ -36,7 +36,7 @@ def table(overlay: Path, text: str, name: str = "speciality") -> Path:
 
 
 def test_several_system_codes_map_to_one_value(overlay: Path) -> None:
-    (overlay / "schedule.yaml").write_text(USING)
+    (overlay / "schedule.yaml").write_text(CROSSWALK_OVERLAY)
     mapping = load_mappings(overlay)["schedule"]
     read = [
         mapping.read(Side.EMIAS, {"arSpecialityId": wire_value}).fields["speciality_code"]
@@ -51,13 +51,13 @@ def test_several_system_codes_map_to_one_value(overlay: Path) -> None:
 
 
 def test_unknown_code_makes_its_field_invalid(overlay: Path) -> None:
-    (overlay / "schedule.yaml").write_text(USING)
+    (overlay / "schedule.yaml").write_text(CROSSWALK_OVERLAY)
     problems = load_mappings(overlay)["schedule"].read(Side.EMIAS, {"arSpecialityId": 999}).problems
     assert ("speciality_code", "unknown_code") in [(problem.field, problem.reason) for problem in problems]
 
 
 def test_custom_table_overrides_shipped_table(overlay: Path) -> None:
-    (overlay / "schedule.yaml").write_text(USING)
+    (overlay / "schedule.yaml").write_text(CROSSWALK_OVERLAY)
     before = load_mappings(overlay)["schedule"]
     table(overlay, "code,gosuslugi,emias number\n602,602|ТЕР-1,602|200|999\n")
     after = load_mappings(overlay)["schedule"]
@@ -99,7 +99,7 @@ def test_error_in_table_is_reported_with_line_number(
     ],
 )
 def test_invalid_table_reference_is_reported(overlay: Path, old: str, new: str, message: str) -> None:
-    (overlay / "schedule.yaml").write_text(USING.replace(old, new))
+    (overlay / "schedule.yaml").write_text(CROSSWALK_OVERLAY.replace(old, new))
     with pytest.raises(Fatal) as caught:
         load_mappings(overlay)
     assert caught.value.code == "MM-MAP-CROSSWALK"

@@ -13,7 +13,7 @@ from medmost.mapping import load_mappings
 
 COUNT = int(os.environ.get("MEDMOST_RECORDS", "6000"))
 POLICY = load_mappings()["policy"]
-BY_HAND = {Side.GOSUSLUGI: handwritten_mapping.gosuslugi, Side.EMIAS: handwritten_mapping.emias}
+HANDWRITTEN = {Side.GOSUSLUGI: handwritten_mapping.gosuslugi, Side.EMIAS: handwritten_mapping.emias}
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -21,6 +21,6 @@ def test_compiled_mapping_equals_the_handwritten(side: Side) -> None:
     broken = 0
     for doc in documents(POLICY, side, COUNT, seed=3):
         mapped = POLICY.read(side, doc)
-        assert mapped == BY_HAND[side](doc)
+        assert mapped == HANDWRITTEN[side](doc)
         broken += bool(mapped.problems)
     assert COUNT * 0.007 < broken < COUNT * 0.03

@@ -23,7 +23,7 @@ from medmost.mapping.language import FieldRule, RowField
 
 MAPPINGS = load_mappings()
 KIND_SIDES = [(kind, side) for kind in MAPPINGS for side in BOTH]
-few = settings(deadline=None, max_examples=15, suppress_health_check=[HealthCheck.too_slow])
+few_examples = settings(deadline=None, max_examples=15, suppress_health_check=[HealthCheck.too_slow])
 
 letters = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=12)
 digits = st.text("0123456789", min_size=16, max_size=16)
@@ -95,7 +95,7 @@ def records(kind: str, side: Side) -> st.SearchStrategy[dict[str, Any]]:
 
 
 @pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
-@few
+@few_examples
 @given(data=st.data())
 def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
@@ -109,7 +109,7 @@ def test_written_value_reads_back(kind: str, side: Side, data: st.DataObject) ->
 
 
 @pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
-@few
+@few_examples
 @given(data=st.data())
 def test_writing_read_values_changes_nothing(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]
@@ -132,7 +132,7 @@ rows = st.fixed_dictionaries(
 
 
 @pytest.mark.parametrize("side", BOTH)
-@few
+@few_examples
 @given(first=st.lists(rows, max_size=4), second=st.lists(rows, max_size=4))
 def test_history_gains_missing_rows(side: Side, first: list[Any], second: list[Any]) -> None:
     mapping = MAPPINGS["request"]
@@ -159,7 +159,7 @@ anything = st.recursive(
 
 
 @pytest.mark.parametrize(("kind", "side"), KIND_SIDES)
-@few
+@few_examples
 @given(data=st.data())
 def test_reading_arbitrary_input_never_raises(kind: str, side: Side, data: st.DataObject) -> None:
     mapping = MAPPINGS[kind]

@@ -32,7 +32,7 @@ NUMBERS = (
 )
 
 
-class Steps:
+class StepCounter:
     """A counter of the SQLite virtual machine steps on the writer connection."""
 
     def __init__(self, env: MemoryEnv) -> None:
@@ -104,7 +104,7 @@ async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> No
             refs = await known_policies(env)
             if copies:
                 await env.database.write(lambda tx: copy_pairs(tx, copies))  # noqa: B023  # runs immediately
-            costs.append(await cost_of_passes(env, refs, Steps(env).of))
+            costs.append(await cost_of_passes(env, refs, StepCounter(env).of))
     small, large = costs
     assert {name: round(large[name] / small[name], 1) for name in small} == dict.fromkeys(small, 1.0)
 
@@ -122,7 +122,7 @@ async def test_record_cost_is_independent_of_database_size(tmp_path: Path) -> No
 async def test_page_cost_is_independent_of_list_length(tmp_path: Path, page: Any) -> None:
     async with memory_env(tmp_path) as env:
         await known_policies(env)
-        steps = Steps(env)
+        steps = StepCounter(env)
         short_cost = await steps.of(lambda: env.database.write(page))
         await env.database.write(lambda tx: copy_pairs(tx, 10_000))
         long = await steps.of(lambda: env.database.write(page))
@@ -157,7 +157,7 @@ async def steps_of_claim(directory: Path, waiting: int, held: bool) -> tuple[int
         await env.database.write(crowd)
         select = await env.database.read(lambda tx: tx.execute("SELECT id FROM pair").fetchall())
         env.context.pending_pairs.pop(id_ for (id_,) in select)  # empty the cache, as after a restart
-        steps, opened = Steps(env), list[int]()
+        steps, opened = StepCounter(env), list[int]()
         open_body = Cipher.decrypt
 
         def count(cipher: Cipher, table: str, row: int, patient: bytes | None, body: bytes) -> bytes:
@@ -199,7 +199,7 @@ async def test_delivery_query_cost_is_independent_of_backlog(tmp_path: Path, que
         tx.execute(f"{NUMBERS} INSERT INTO delivery ({names}) SELECT {rows} FROM numbers", (number,))  # noqa: S608  # constants
 
     async with memory_env(tmp_path) as env:
-        steps = Steps(env)
+        steps = StepCounter(env)
         await env.database.write(lambda tx: add(tx, 10))
         small_cost = await steps.of(lambda: env.database.write(query))
         await env.database.write(lambda tx: add(tx, 20_000))

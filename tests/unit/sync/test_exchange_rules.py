@@ -56,10 +56,12 @@ class Bench(World):
         for side in BOTH:
             self.finish(self.poll(side, kind))
 
-    def receive(self, seen: Observation) -> None:
+    def receive(self, observation: Observation) -> None:
         """Ingest a single observation, regardless of its age."""
         self.database.write_sync(
-            lambda tx: ingest_mapped(tx, self.context, [self.context.map_observation(seen)], action="test")
+            lambda tx: ingest_mapped(
+                tx, self.context, [self.context.map_observation(observation)], action="test"
+            )
         )
 
     def start_delivery(self, side: Side) -> Task:
@@ -112,7 +114,7 @@ class Bench(World):
 
 
 @pytest.fixture
-def built(tmp_path: Path) -> Iterator[Callable[..., Bench]]:
+def make_bench(tmp_path: Path) -> Iterator[Callable[..., Bench]]:
     """Yield a factory of benches with configurable system behavior."""
     benches: list[Bench] = []
 
@@ -126,14 +128,14 @@ def built(tmp_path: Path) -> Iterator[Callable[..., Bench]]:
 
 
 @pytest.fixture
-def bench(built: Callable[..., Bench]) -> Bench:
-    return built()
+def bench(make_bench: Callable[..., Bench]) -> Bench:
+    return make_bench()
 
 
 @pytest.fixture
-def forgetful(built: Callable[..., Bench]) -> Bench:
+def non_idempotent_bench(make_bench: Callable[..., Bench]) -> Bench:
     """Return a bench whose systems ignore idempotency keys."""
-    return built(stores_idempotency_keys=False)
+    return make_bench(stores_idempotency_keys=False)
 
 
 # ---------------------------------------------------------------- version order
@@ -155,17 +157,17 @@ def test_version_order_does_not_depend_on_timestamp(bench: Bench) -> None:
 
 
 # ---------------------------------------------------------------- finding the pair
-def test_record_is_found_by_origin_id(forgetful: Bench) -> None:
+def test_record_is_found_by_origin_id(non_idempotent_bench: Bench) -> None:
     """The origin ID identifies the pair even if the natural key has changed."""
-    forgetful.enter(G)
-    forgetful.poll_policies()
-    task = forgetful.start_delivery(E)
-    forgetful.to(task, "write", before=False)
-    forgetful.drop(task, leaves=False)
-    (ref,) = forgetful.systems[E].refs("policy")
-    forgetful.edit(E, ref, "key", "7756410834100003")
-    forgetful.poll_policies(E)
-    assert forgetful.row.pair.emias.ref == ref
+    non_idempotent_bench.enter(G)
+    non_idempotent_bench.poll_policies()
+    task = non_idempotent_bench.start_delivery(E)
+    non_idempotent_bench.to(task, "write", before=False)
+    non_idempotent_bench.drop(task, leaves=False)
+    (ref,) = non_idempotent_bench.systems[E].refs("policy")
+    non_idempotent_bench.edit(E, ref, "key", "7756410834100003")
+    non_idempotent_bench.poll_policies(E)
+    assert non_idempotent_bench.row.pair.emias.ref == ref
 
 
 def test_record_is_found_by_sent_key(bench: Bench) -> None:
@@ -323,21 +325,21 @@ def test_tombstone_of_unknown_record_is_stored(bench: Bench) -> None:
     assert bench.rows() == []
 
 
-def test_tombstone_with_origin_id_belongs_to_its_pair(forgetful: Bench) -> None:
+def test_tombstone_with_origin_id_belongs_to_its_pair(non_idempotent_bench: Bench) -> None:
     """A user deletes the copy before medmost reads it. The delete is propagated, not undone.
 
     See rule: unanswered-until-seen.
     """
-    forgetful.enter(G)
-    forgetful.poll_policies()
-    task = forgetful.start_delivery(E)
-    forgetful.to(task, "write", before=False)
-    forgetful.drop(task, leaves=False)
-    (ref,) = forgetful.systems[E].refs("policy")
-    forgetful.systems[E].remove("policy", ref)
-    forgetful.synchronize(4)
-    assert [forgetful.systems[side].refs("policy") for side in BOTH] == [[], []]
-    assert forgetful.creates(E) == [ref]
+    non_idempotent_bench.enter(G)
+    non_idempotent_bench.poll_policies()
+    task = non_idempotent_bench.start_delivery(E)
+    non_idempotent_bench.to(task, "write", before=False)
+    non_idempotent_bench.drop(task, leaves=False)
+    (ref,) = non_idempotent_bench.systems[E].refs("policy")
+    non_idempotent_bench.systems[E].remove("policy", ref)
+    non_idempotent_bench.synchronize(4)
+    assert [non_idempotent_bench.systems[side].refs("policy") for side in BOTH] == [[], []]
+    assert non_idempotent_bench.creates(E) == [ref]
 
 
 @pytest.mark.parametrize("side", BOTH)
@@ -537,9 +539,9 @@ def test_only_sent_values_update_baseline(bench: Bench) -> None:
     assert bench.remote_doc(E, e)["phone"] == "+79102222222"
 
 
-def test_each_side_retains_its_own_formatting(built: Callable[..., Bench]) -> None:
+def test_each_side_retains_its_own_formatting(make_bench: Callable[..., Bench]) -> None:
     """A system that uppercases all text does not cause an update loop."""
-    bench = built(uppercases=True)
+    bench = make_bench(uppercases=True)
     g, e = bench.synced_policy()
     before = [len(bench.systems[side].effects) for side in BOTH]
     bench.synchronize(3)
@@ -672,36 +674,36 @@ def test_abandoned_write_is_detected_if_applied_late(bench: Bench) -> None:
     assert bench.remote_doc(E, e)["lastName"] == "Петрова"
 
 
-def test_unconfirmed_create_is_repeated_exactly(forgetful: Bench) -> None:
+def test_unconfirmed_create_is_repeated_exactly(non_idempotent_bench: Bench) -> None:
     """The retry has the same body, key and origin ID, although the source has changed.
 
     The change is sent afterward (rule: look-before-repeat).
     """
-    g = forgetful.enter(G)
-    forgetful.poll_policies()
-    task = forgetful.start_delivery(E)
+    g = non_idempotent_bench.enter(G)
+    non_idempotent_bench.poll_policies()
+    task = non_idempotent_bench.start_delivery(E)
     first = task.request
-    forgetful.to(task, "write", before=True)
-    forgetful.step(task, Transient(*LOST))
-    forgetful.commit_results()
-    forgetful.edit(G, g, "phone", "+7(910)1111111")
-    forgetful.poll_policies(G)
-    forgetful.clock.at += 60
-    (task,) = forgetful.deliver(E)
+    non_idempotent_bench.to(task, "write", before=True)
+    non_idempotent_bench.step(task, Transient(*LOST))
+    non_idempotent_bench.commit_results()
+    non_idempotent_bench.edit(G, g, "phone", "+7(910)1111111")
+    non_idempotent_bench.poll_policies(G)
+    non_idempotent_bench.clock.at += 60
+    (task,) = non_idempotent_bench.deliver(E)
     assert first is not None
     assert task.request is not None
     assert (task.request.key, task.request.origin, task.request.doc) == (first.key, first.origin, first.doc)
-    forgetful.complete(task)
-    forgetful.synchronize(3)
-    assert forgetful.remote_doc(E)["phone"] == "+79101111111"
+    non_idempotent_bench.complete(task)
+    non_idempotent_bench.synchronize(3)
+    assert non_idempotent_bench.remote_doc(E)["phone"] == "+79101111111"
 
 
-def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench]) -> None:
+def test_abandoned_create_applied_late_undoes_no_edit(make_bench: Callable[..., Bench]) -> None:
     """The retry was rejected and the source has changed, so the late record is not a change.
 
     See rule: late-write-is-no-change.
     """
-    bench = built(unique=True)
+    bench = make_bench(unique=True)
     g = bench.enter(G)
     bench.poll_policies()
     task = bench.start_delivery(E)
@@ -722,17 +724,17 @@ def test_abandoned_create_applied_late_undoes_no_edit(built: Callable[..., Bench
     assert (len(bench.creates(E)), bench.open()) == (1, [])
 
 
-def test_retried_create_searches_first(forgetful: Bench) -> None:
+def test_retried_create_searches_first(non_idempotent_bench: Bench) -> None:
     """rule: look-before-repeat"""
-    forgetful.enter(G)
-    forgetful.poll_policies()
-    task = forgetful.start_delivery(E)
-    forgetful.to(task, "write", before=False)
-    forgetful.step(task, Transient(*LOST))
-    forgetful.commit_results()
-    forgetful.synchronize(4)
-    assert len(forgetful.systems[E].refs("policy")) == 1
-    assert forgetful.row.state == "level"
+    non_idempotent_bench.enter(G)
+    non_idempotent_bench.poll_policies()
+    task = non_idempotent_bench.start_delivery(E)
+    non_idempotent_bench.to(task, "write", before=False)
+    non_idempotent_bench.step(task, Transient(*LOST))
+    non_idempotent_bench.commit_results()
+    non_idempotent_bench.synchronize(4)
+    assert len(non_idempotent_bench.systems[E].refs("policy")) == 1
+    assert non_idempotent_bench.row.state == "level"
 
 
 def test_search_never_adopts_record_of_another_pair(bench: Bench) -> None:
@@ -771,42 +773,42 @@ def test_recreated_record_is_a_new_incarnation(bench: Bench) -> None:
     assert bench.row.state == "level"
 
 
-def test_observed_record_is_not_created_again(forgetful: Bench) -> None:
+def test_observed_record_is_not_created_again(non_idempotent_bench: Bench) -> None:
     """rule: unanswered-until-seen"""
-    forgetful.enter(G)
-    forgetful.poll_policies()
-    task = forgetful.start_delivery(E)
-    forgetful.to(task, "write", before=False)
-    forgetful.drop(task, leaves=False)
-    forgetful.poll_policies(E)
-    forgetful.synchronize(4)
-    assert len(forgetful.creates(E)) == 1
-    assert forgetful.row.state == "level"
+    non_idempotent_bench.enter(G)
+    non_idempotent_bench.poll_policies()
+    task = non_idempotent_bench.start_delivery(E)
+    non_idempotent_bench.to(task, "write", before=False)
+    non_idempotent_bench.drop(task, leaves=False)
+    non_idempotent_bench.poll_policies(E)
+    non_idempotent_bench.synchronize(4)
+    assert len(non_idempotent_bench.creates(E)) == 1
+    assert non_idempotent_bench.row.state == "level"
 
 
-def test_created_visit_canceled_unobserved_is_not_created_again(forgetful: Bench) -> None:
+def test_created_visit_canceled_unobserved_is_not_created_again(non_idempotent_bench: Bench) -> None:
     """The origin ID identifies the visit although it has released its slot (rule: look-before-repeat)."""
-    portal, mapping = forgetful.systems[E], forgetful.context.mappings["visit"]
-    fields = forgetful.users.new_fields("visit", NUMBER)
-    forgetful.systems[G].put("visit", forgetful.users.document("visit", G, fields))
-    forgetful.poll_both("visit")
-    task = forgetful.start_delivery(E)
-    forgetful.to(task, "write", before=False)
-    forgetful.step(task, Transient(*LOST))
-    forgetful.commit_results()
+    portal, mapping = non_idempotent_bench.systems[E], non_idempotent_bench.context.mappings["visit"]
+    fields = non_idempotent_bench.users.new_fields("visit", NUMBER)
+    non_idempotent_bench.systems[G].put("visit", non_idempotent_bench.users.document("visit", G, fields))
+    non_idempotent_bench.poll_both("visit")
+    task = non_idempotent_bench.start_delivery(E)
+    non_idempotent_bench.to(task, "write", before=False)
+    non_idempotent_bench.step(task, Transient(*LOST))
+    non_idempotent_bench.commit_results()
     (ref,) = portal.refs("visit")
     portal.put("visit", mapping.write(E, {"status": "cancelled"}, portal.doc("visit", ref)), ref)
     for _ in range(3):
-        forgetful.clock.at += 60
-        for waiting in [*forgetful.deliver(E), *forgetful.deliver(G)]:
-            forgetful.complete(waiting)
+        non_idempotent_bench.clock.at += 60
+        for waiting in [*non_idempotent_bench.deliver(E), *non_idempotent_bench.deliver(G)]:
+            non_idempotent_bench.complete(waiting)
     assert portal.refs("visit") == [ref]
-    assert [row.state for row in forgetful.rows()] == ["level"]
+    assert [row.state for row in non_idempotent_bench.rows()] == ["level"]
 
 
-def test_replayed_create_may_return_current_record(built: Callable[..., Bench]) -> None:
+def test_replayed_create_may_return_current_record(make_bench: Callable[..., Bench]) -> None:
     """The replayed response contains a user's edit, which must not be lost (rule: unanswered-until-seen)."""
-    bench = built(replays_current_state=True)
+    bench = make_bench(replays_current_state=True)
     bench.enter(G)
     bench.poll_policies()
     task = bench.start_delivery(E)
@@ -834,9 +836,9 @@ def test_stale_write_is_read_and_merged_again(bench: Bench) -> None:
     assert bench.remote_doc(G, g)["Фамилия"] == "Петрова"
 
 
-def test_rejected_create_searches_again(built: Callable[..., Bench]) -> None:
+def test_rejected_create_searches_again(make_bench: Callable[..., Bench]) -> None:
     """A user entered the record between the search and the write (rule: look-before-repeat)."""
-    bench = built(unique=True)
+    bench = make_bench(unique=True)
     bench.enter(G)
     bench.poll_policies()
     task = bench.start_delivery(E)
@@ -861,8 +863,8 @@ def test_rejection_persists_until_a_side_changes(bench: Bench) -> None:
     assert bench.row.state == "level"
 
 
-def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> None:
-    bench = built(async_writes=True)
+def test_accepted_write_completes_when_observed(make_bench: Callable[..., Bench]) -> None:
+    bench = make_bench(async_writes=True)
     g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.poll_policies(G)
@@ -874,9 +876,9 @@ def test_accepted_write_completes_when_observed(built: Callable[..., Bench]) -> 
     assert bench.row.state == "level"
 
 
-def test_accepted_write_may_already_be_observed(built: Callable[..., Bench]) -> None:
+def test_accepted_write_may_already_be_observed(make_bench: Callable[..., Bench]) -> None:
     """rule: look-before-repeat"""
-    bench = built(async_writes=True)
+    bench = make_bench(async_writes=True)
     g, _ = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.poll_policies(G)
@@ -889,8 +891,8 @@ def test_accepted_write_may_already_be_observed(built: Callable[..., Bench]) -> 
     assert bench.row.state == "level"
 
 
-def test_accepted_write_that_is_never_applied_is_retried(built: Callable[..., Bench]) -> None:
-    bench = built(async_writes=True)
+def test_accepted_write_that_is_never_applied_is_retried(make_bench: Callable[..., Bench]) -> None:
+    bench = make_bench(async_writes=True)
     g, e = bench.synced_policy()
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.poll_policies(G)

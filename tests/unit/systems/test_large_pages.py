@@ -15,7 +15,7 @@ from aiohttp.test_utils import RawTestServer
 from hypothesis import given
 from hypothesis import strategies as st
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.errors import Transient
 from medmost.domain.held_records import HELD
 from medmost.domain.record import Observation, Side

@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 import orjson
 import pytest
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
 from medmost.domain.record import Side
 from medmost.store.history import events as event_log
@@ -100,7 +100,7 @@ async def test_unreadable_record_is_retried_with_backoff(tmp_path: Path) -> None
 
 
 # EMIAS page tokens.
-class Pages:
+class PagedServer:
     """An EMIAS stub with two pages of one policy each, which rejects the tokens selected by `rejects`."""
 
     def __init__(self, status: int, body: Any, should_reject: Callable[[str], bool]) -> None:
@@ -126,7 +126,7 @@ class Pages:
         return HttpResponse(200, {"Content-Type": "application/json"}, orjson.dumps(body))
 
 
-def emias(pages: Pages) -> DeclarativeSystem:
+def emias(pages: PagedServer) -> DeclarativeSystem:
     settings = EmiasSettings(
         base_url="http://emias.invalid",
         webhook_secret="whsec_x",
@@ -151,7 +151,7 @@ FOREIGN = [
 @pytest.mark.parametrize(("status", "body"), FOREIGN, ids=lambda value: str(value)[:3])
 async def test_expired_token_restarts_polling_cycle(status: int, body: Any) -> None:
     """This applies to any error code, and to a token stored before a restart."""
-    pages = Pages(status, body, lambda token: token == "kept")
+    pages = PagedServer(status, body, lambda token: token == "kept")
     stored_cursor = {"since": None, "token": "kept", "started": NOW.isoformat()}
     listed_refs = [
         observation.ref
@@ -164,7 +164,7 @@ async def test_expired_token_restarts_polling_cycle(status: int, body: Any) -> N
 
 async def test_persistently_failing_token_restarts_polling_cycle() -> None:
     """The failure may be temporary, so the token is retried for several cycles first."""
-    pages = Pages(500, None, lambda token: token == "kept")
+    pages = PagedServer(500, None, lambda token: token == "kept")
     stored_cursor, system, failed = (
         {"since": None, "token": "kept", "started": NOW.isoformat()},
         emias(pages),
@@ -185,14 +185,14 @@ async def test_persistently_failing_token_restarts_polling_cycle() -> None:
 
 
 async def test_rejecting_every_token_does_not_cause_endless_loop() -> None:
-    pages = Pages(400, {"error": {"code": "NO_TOKENS"}}, lambda token: True)
+    pages = PagedServer(400, {"error": {"code": "NO_TOKENS"}}, lambda token: True)
     with pytest.raises(Refused):
         _ = [page async for page in emias(pages).changes("policy", None)]
     assert len(pages.tokens) == 4
 
 
 async def test_cyclic_pagination_raises_error() -> None:
-    class Circle(Pages):
+    class LoopingServer(PagedServer):
         async def __call__(self, request: HttpRequest) -> HttpResponse:
             response = await super().__call__(request)
             if request.method == "POST":
@@ -201,7 +201,7 @@ async def test_cyclic_pagination_raises_error() -> None:
             return self._json(orjson.loads(response.body) | {"nextPageToken": "ab"[len(self.tokens) % 2]})
 
     with pytest.raises(Transient, match="MM-SYS-PAGE"):
-        _ = [page async for page in emias(Circle(400, None, lambda _: False)).changes("policy", None)]
+        _ = [page async for page in emias(LoopingServer(400, None, lambda _: False)).changes("policy", None)]
 
 
 # Gosuslugi page numbers.

@@ -11,7 +11,7 @@ import orjson
 import pytest
 from typer.testing import CliRunner
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import Side
 from medmost.features.acceptance import system_cli

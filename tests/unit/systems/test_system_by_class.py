@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.config.system_files import kind_folders, systems_in, validate_definitions
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side

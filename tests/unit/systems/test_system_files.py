@@ -39,10 +39,10 @@ MISTAKES = [
         "}\nbulk",
         "guard: read",
     ),
-    ("a tag that is told nowhere", EMIAS, '"{version}"\'}\nbulk', '"{tag}"\'}\nbulk', "{tag}"),
+    ("an undefined tag", EMIAS, '"{version}"\'}\nbulk', '"{tag}"\'}\nbulk', "{tag}"),
     ("pages by border without a number", FHIR, "by: link, at:", "by: border, more:", "{offset}"),
     ("pages by token without a place", EMIAS, "by: token, at: nextPageToken", "by: token", "at"),
-    ("pages by token that is not asked with", EMIAS, '{pageToken: "{token}", ', "{", "{token}"),
+    ("a page token that is never sent", EMIAS, '{pageToken: "{token}", ', "{", "{token}"),
     ("a list without since", EMIAS, 'updatedSince: "{since}", ', "", "{since}"),
     ("a list without a size", FHIR, '_lastUpdated, _count: "{size}"', "_lastUpdated", "{size}"),
     (

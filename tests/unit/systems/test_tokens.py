@@ -186,7 +186,7 @@ class FakeLock:
     def of(self, owner: object) -> TokenLease:
         lock = self
 
-        class One:
+        class FakeLeader:
             async def is_leader(self) -> bool:
                 lock.holder = lock.holder or owner
                 return lock.holder is owner
@@ -194,7 +194,7 @@ class FakeLock:
             async def release(self) -> None:
                 lock.holder = None if lock.holder is owner else lock.holder
 
-        return One()
+        return FakeLeader()
 
 
 async def test_one_of_many_processes_renews() -> None:

@@ -43,7 +43,7 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str |
 def _location_patch(rule: KindRule, side: Side, change: SchemaChange) -> dict[str, Any] | None:
     field = next((field for field in rule.fields if field.name == change.field), None)
     location = field.location(side) if field is not None else None
-    if location is None or "[]" in change.at + change.to:  # a member of a list's rows
+    if location is None or "[]" in change.at + change.to:  # a field inside list rows
         return None
     if change.what == "renamed":
         also = [at for at in (location.at, *location.also) if at != change.to]

@@ -14,7 +14,7 @@ from support.fakes import fer_scenarios
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_confirmed_bookings_exist_despite_faults(seed: int) -> None:
-    day = await fer_scenarios.play(seed)
+    day = await fer_scenarios.run_scenario(seed)
     assert day.errors == [], "\n".join(day.history)
     assert day.bookings, "the scenario must include at least one booking"
 
@@ -30,6 +30,6 @@ async def test_confirmed_bookings_exist_with_two_processes_on_postgresql(
         for _ in range(2):
             yield await PostgresqlDatabase(url).open()
 
-    day = await fer_scenarios.play(seed, open_databases)
+    day = await fer_scenarios.run_scenario(seed, open_databases)
     assert day.errors == [], "\n".join(day.history)
     assert day.bookings, "the scenario must include at least one booking"

@@ -138,14 +138,14 @@ ANYTHING = st.recursive(
 
 @settings(max_examples=60)
 @given(ANYTHING)
-def test_arbitrary_esia_response_is_parsed(told: Any) -> None:
+def test_arbitrary_esia_response_is_parsed(response: Any) -> None:
     person = (
-        told
-        if isinstance(told, dict)
-        else {"firstName": told, "birthDate": told, "snils": told, "gender": told}
+        response
+        if isinstance(response, dict)
+        else {"firstName": response, "birthDate": response, "snils": response, "gender": response}
     )
     (parent, *_) = parse_holders(
-        "1", person, {"elements": told}, {"elements": [told, {"id": told, "documents": told}]}
+        "1", person, {"elements": response}, {"elements": [response, {"id": response, "documents": response}]}
     )
     assert parent.oid == "1"
 

@@ -59,7 +59,7 @@ from support.memory.patients import (
 from support.memory.systems import both_systems
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
-BOTH_DATABASES = pytest.mark.parametrize("scene", ["sqlite", "postgresql"], indirect=True)
+BOTH_DATABASES = pytest.mark.parametrize("scenario", ["sqlite", "postgresql"], indirect=True)
 
 
 @dataclass
@@ -95,7 +95,7 @@ def clock() -> ManualClock:
 
 
 @pytest.fixture
-async def scene(
+async def scenario(
     request: pytest.FixtureRequest, tmp_path: Path, clock: ManualClock
 ) -> AsyncIterator[Scenario]:
     database = None
@@ -106,60 +106,60 @@ async def scene(
         yield Scenario(here, tmp_path)
 
 
-async def add_result(scene: Scenario) -> str:
-    ref = scene.env.emias.put("result", result(ANNA, "d-1", conclusion="Первое"))
-    await scene.env.synchronize()
+async def add_result(scenario: Scenario) -> str:
+    ref = scenario.env.emias.put("result", result(ANNA, "d-1", conclusion="Первое"))
+    await scenario.env.synchronize()
     return ref
 
 
-async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejected(scene: Scenario) -> None:
-    env, ref = scene.env, await add_result(scene)
-    (record,) = await scene.records()
-    id_ = await scene.report(text="Не сдавала")
-    assert await scene.pages.report(scene.anna, 0, record.id, Topic.NOT_MINE, "Не сдавала") == id_
+async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejected(scenario: Scenario) -> None:
+    env, ref = scenario.env, await add_result(scenario)
+    (record,) = await scenario.records()
+    id_ = await scenario.report(text="Не сдавала")
+    assert await scenario.pages.report(scenario.anna, 0, record.id, Topic.NOT_MINE, "Не сдавала") == id_
     env.emias.put("result", result(ANNA, "d-1", conclusion="Второе"), ref)
     await env.synchronize()
-    await release_pair(scene.app, ReleasePair(pair=record.id))
-    assert await scene.records() == []
-    assert (await scene.pages.export(scene.anna))["policies"][0]["records"] == []
-    assert [item.record for item in await scene.pages.reports(scene.anna)] == [None]
+    await release_pair(scenario.app, ReleasePair(pair=record.id))
+    assert await scenario.records() == []
+    assert (await scenario.pages.export(scenario.anna))["policies"][0]["records"] == []
+    assert [item.record for item in await scenario.pages.reports(scenario.anna)] == [None]
     assert [fields["conclusion"] for fields in records(env, G, "result")] == ["Первое"]
-    assert await scene.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
+    assert await scenario.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
     assert [item["count"] for item in await env.database.read(pending_attention_items)] == [1]
 
-    await scene.decide(id_, confirmed=True)
-    assert (await scene.records(), await env.database.read(pending_attention_items)) == ([], [])
+    await scenario.decide(id_, confirmed=True)
+    assert (await scenario.records(), await env.database.read(pending_attention_items)) == ([], [])
     with pytest.raises(Fatal, match="MM-REPORT-NONE"):
-        await scene.decide(id_, confirmed=True)
+        await scenario.decide(id_, confirmed=True)
 
-    await scene.decide(id_, confirmed=False)
-    assert [item.state for item in await scene.records()] == ["both"]
+    await scenario.decide(id_, confirmed=False)
+    assert [item.state for item in await scenario.records()] == ["both"]
     assert [fields["conclusion"] for fields in records(env, G, "result")] == ["Второе"]
-    (outcome,) = await scene.pages.reports(scene.anna)
+    (outcome,) = await scenario.pages.reports(scenario.anna)
     assert (outcome.report.state, outcome.report.contents.reply) == ("rejected", "Проверено")
-    assert await scene.pages.reports(session_of(env, BORIS)) == []
+    assert await scenario.pages.reports(session_of(env, BORIS)) == []
 
 
 @BOTH_DATABASES
-async def test_queued_record_is_never_sent_even_after_a_new_consent(scene: Scenario) -> None:
-    env = scene.env
+async def test_queued_record_is_never_sent_even_after_a_new_consent(scenario: Scenario) -> None:
+    env = scenario.env
     env.emias.put("result", result(ANNA, "d-1"))
     await env.engine.poll_once()
-    assert [(item.state, item.sent_at) for item in await scene.records()] == [("coming", None)]
-    await scene.report()
+    assert [(item.state, item.sent_at) for item in await scenario.records()] == [("coming", None)]
+    await scenario.report()
     await env.synchronize()
-    await scene.pages.withdraw(scene.anna, 0)
+    await scenario.pages.withdraw(scenario.anna, 0)
     await env.link(ANNA)
     await env.synchronize()
-    assert (results(env, G), await scene.records()) == ([], [])
+    assert (results(env, G), await scenario.records()) == ([], [])
 
 
 @pytest.mark.parametrize("correction", ["delete", "reassign"])
 async def test_clinics_correction_removes_the_copy_of_a_reported_record(
-    scene: Scenario, correction: str
+    scenario: Scenario, correction: str
 ) -> None:
-    env, ref = scene.env, await add_result(scene)
-    await scene.decide(await scene.report(), confirmed=True)
+    env, ref = scenario.env, await add_result(scenario)
+    await scenario.decide(await scenario.report(), confirmed=True)
     if correction == "delete":
         env.emias.remove("result", ref)
     else:
@@ -202,19 +202,19 @@ async def test_block_survives_a_rollback_until_the_report_is_rejected(tmp_path: 
 
     shutil.copy(backup, state)
     async with run() as env:
-        scene = await resume(env)
-        assert await scene.records() == []
+        scenario = await resume(env)
+        assert await scenario.records() == []
         assert len(results(env, G)) == (record_is != "queued later")
         await env.database.write(lambda tx: recover(tx, env.context, RecoveryFiles(state)))
-        (report,) = await list_reports(scene.app, ListReports())
-        await scene.decide(report.id, confirmed=False)
-        assert [item.state for item in await scene.records()] == ["both"]
+        (report,) = await list_reports(scenario.app, ListReports())
+        await scenario.decide(report.id, confirmed=False)
+        assert [item.state for item in await scenario.records()] == ["both"]
 
     shutil.copy(backup, state)
     async with run() as env:
-        scene = await resume(env)
-        assert [item.state for item in await scene.records()] == ["both"]
-        assert await list_reports(scene.app, ListReports()) == []
+        scenario = await resume(env)
+        assert [item.state for item in await scenario.records()] == ["both"]
+        assert await list_reports(scenario.app, ListReports()) == []
 
 
 async def test_record_is_blocked_only_when_no_old_release_can_clear_the_block(
@@ -224,42 +224,44 @@ async def test_record_is_blocked_only_when_no_old_release_can_clear_the_block(
     url = fresh_postgresql()
     async with memory_env(tmp_path, patient_keys=True, database=await PostgresqlDatabase(url).open()) as env:
         await register_patients(env)
-        scene = Scenario(env, tmp_path)
-        await add_result(scene)
+        scenario = Scenario(env, tmp_path)
+        await add_result(scenario)
         with psycopg.connect(url, autocommit=True) as old:
             old.execute("COMMENT ON TABLE alembic_version IS '0016'")
             old.execute("SELECT pg_advisory_lock_shared(%s, 34)", (REVISION_LOCK_CLASS,))
             with pytest.raises(Refused, match="MM-REPORT-UPGRADE"):
-                await scene.report()
-            await scene.report(Topic.ERROR, "Дата неверна")
+                await scenario.report()
+            await scenario.report(Topic.ERROR, "Дата неверна")
             old.execute("SELECT pg_advisory_unlock_all()")
-            await scene.report()
-        assert await scene.records() == []
-        assert await scene.rows("SELECT obj_description('alembic_version'::regclass) > '0034'") == [(True,)]
+            await scenario.report()
+        assert await scenario.records() == []
+        assert await scenario.rows("SELECT obj_description('alembic_version'::regclass) > '0034'") == [
+            (True,)
+        ]
 
 
-async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scene: Scenario) -> None:
-    env = scene.env
+async def test_changes_to_a_reported_visit_do_not_reach_the_clinic(scenario: Scenario) -> None:
+    env = scenario.env
     env.emias.put("visit", visit(E, ANNA, 10))
     await env.synchronize()
-    await scene.report()
+    await scenario.report()
     env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
     await env.synchronize()
     assert visits(env, E) == [(ANNA, 10, "booked")]
 
 
-async def test_error_report_creates_a_task_and_stops_nothing(scene: Scenario) -> None:
-    await add_result(scene)
+async def test_error_report_creates_a_task_and_stops_nothing(scenario: Scenario) -> None:
+    await add_result(scenario)
     for text in ("", " \x00\u202e ", "я" * 1001):
         with pytest.raises(Refused, match="MM-REPORT-TEXT"):
-            await scene.report(Topic.ERROR, text)
-    await scene.report(Topic.ERROR, "<b>Дата</b>\x00\x1b\u202e\r\nневерна")
-    (task,) = await list_reports(scene.app, ListReports())
+            await scenario.report(Topic.ERROR, text)
+    await scenario.report(Topic.ERROR, "<b>Дата</b>\x00\x1b\u202e\r\nневерна")
+    (task,) = await list_reports(scenario.app, ListReports())
     assert task.text == "<b>Дата</b>\nневерна"
-    assert [item.state for item in await scene.records()] == ["both"]
-    assert await scene.rows("SELECT 1 FROM event WHERE event = 'disputed'") == []
-    assert "неверна" not in str(await scene.rows("SELECT entry FROM journal"))
-    assert "неверна".encode() not in (await scene.rows("SELECT body FROM citizen_report"))[0][0]
+    assert [item.state for item in await scenario.records()] == ["both"]
+    assert await scenario.rows("SELECT 1 FROM event WHERE event = 'disputed'") == []
+    assert "неверна" not in str(await scenario.rows("SELECT entry FROM journal"))
+    assert "неверна".encode() not in (await scenario.rows("SELECT body FROM citizen_report"))[0][0]
 
 
 def test_security_contact_gets_a_critical_notification() -> None:
@@ -271,67 +273,70 @@ def test_security_contact_gets_a_critical_notification() -> None:
     assert "not theirs: 1" in notification.body
 
 
-async def test_only_a_visible_record_can_be_reported(scene: Scenario) -> None:
-    await add_result(scene)
-    history, boris = await scene.pages.policy_history(scene.anna, 0, "ru"), session_of(scene.env, BORIS)
+async def test_only_a_visible_record_can_be_reported(scenario: Scenario) -> None:
+    await add_result(scenario)
+    history, boris = (
+        await scenario.pages.policy_history(scenario.anna, 0, "ru"),
+        session_of(scenario.env, BORIS),
+    )
     assert history.policy is not None
     for session, pair, topic in (
         (boris, history.flowed[0].id, Topic.NOT_MINE),
         (boris, history.policy.id, Topic.ERROR),
-        (scene.anna, history.policy.id, Topic.NOT_MINE),
+        (scenario.anna, history.policy.id, Topic.NOT_MINE),
     ):
         with pytest.raises(Refused, match="MM-REPORT-RECORD"):
-            await scene.pages.report(session, 0, pair, topic, "Текст")
-    assert await scene.pages.report(scene.anna, 0, history.policy.id, Topic.ERROR, "Старый телефон")
+            await scenario.pages.report(session, 0, pair, topic, "Текст")
+    assert await scenario.pages.report(scenario.anna, 0, history.policy.id, Topic.ERROR, "Старый телефон")
 
 
-async def test_reports_are_rate_limited_per_account(scene: Scenario, clock: ManualClock) -> None:
-    await add_result(scene)
+async def test_reports_are_rate_limited_per_account(scenario: Scenario, clock: ManualClock) -> None:
+    await add_result(scenario)
     for number in range(MAX_REPORTS):
-        await scene.report(Topic.ERROR, f"Ошибка {number}")
+        await scenario.report(Topic.ERROR, f"Ошибка {number}")
     with pytest.raises(Refused, match="MM-REPORT-LIMIT"):
-        await Scenario(scene.env, scene.folder).report()
+        await Scenario(scenario.env, scenario.folder).report()
     clock.at += WINDOW_SECONDS
-    assert await scene.report()
+    assert await scenario.report()
 
 
 @BOTH_DATABASES
 async def test_reports_expire_unless_they_block_and_are_erased_with_the_patient(
-    scene: Scenario, clock: ManualClock
+    scenario: Scenario, clock: ManualClock
 ) -> None:
-    await add_result(scene)
-    await scene.decide(await scene.report(Topic.ERROR, "Решено"), confirmed=True)
-    await scene.report(Topic.ERROR, "Открыто")
-    await scene.decide(await scene.report(text="Чужая"), confirmed=True)
+    await add_result(scenario)
+    await scenario.decide(await scenario.report(Topic.ERROR, "Решено"), confirmed=True)
+    await scenario.report(Topic.ERROR, "Открыто")
+    await scenario.decide(await scenario.report(text="Чужая"), confirmed=True)
     (category,) = (item for item in retention.SIMPLE if item.table == "citizen_report")
-    await scene.env.database.write(lambda tx: retention.purge(tx, category, clock.at + 1))
-    assert [item.report.contents.text for item in await scene.pages.reports(scene.anna)] == [
+    await scenario.env.database.write(lambda tx: retention.purge(tx, category, clock.at + 1))
+    assert [item.report.contents.text for item in await scenario.pages.reports(scenario.anna)] == [
         "Чужая",
         "Открыто",
     ]
-    await erase_person(scene.app, ErasePerson(ANNA, actor="officer"))
-    assert await scene.rows("SELECT 1 FROM citizen_report") == []
+    await erase_person(scenario.app, ErasePerson(ANNA, actor="officer"))
+    assert await scenario.rows("SELECT 1 FROM citizen_report") == []
 
 
 async def test_history_shows_the_time_sent_and_the_readable_fields(
-    scene: Scenario, clock: ManualClock
+    scenario: Scenario, clock: ManualClock
 ) -> None:
-    env, sent_at = scene.env, clock.at
-    await add_result(scene)
+    env, sent_at = scenario.env, clock.at
+    await add_result(scenario)
     clock.at += 3600
     fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}
     vaccination = document("vaccination", E, **fields)
     env.emias.put("vaccination", vaccination | {"doseNumber": None})
     await env.synchronize()
-    by_kind = {item.kind: item for item in await scene.records()}
+    by_kind = {item.kind: item for item in await scenario.records()}
     assert by_kind["result"].sent_at == sent_at
     view = presenters.record_of(by_kind["vaccination"], "ru", {})
     assert (view.state, view.when, view.what[:4], view.sent) == ("invalid", "03.02.2020", "Корь", "")
     oid = records(env, E, "policy")[0]["clinic_oid"]
     env.emias.put("organization", document("organization", E, oid=oid, short_name="ГП № 1"))
     await env.synchronize()
-    (copy,) = await scene.pages.copies(scene.anna)
-    policy, *_ = presenters.copy_of(copy, "en", scene.pages.mappings, {}).records
+    (copy,) = await scenario.pages.copies(scenario.anna)
+    policy, *_ = presenters.copy_of(copy, "en", scenario.pages.mappings, {}).records
     values = [line for _, lines in policy.fields for line in lines]
     assert {ANNA, "ГП № 1", "Active", "Standard policy"} <= set(values)
 
@@ -341,7 +346,7 @@ async def test_remd_gets_nothing_of_a_reported_record(tmp_path: Path, reported_w
     register = Register()
     async with remd.clinic(tmp_path, remd=register.at(tmp_path)) as env:
         register.connect(env)
-        scene = Scenario(env, tmp_path, remd.ANNA)
+        scenario = Scenario(env, tmp_path, remd.ANNA)
         env.emias.put("result", remd.record("result"))
         await remd.deliver(env)
         if reported_when != "signature":
@@ -349,13 +354,13 @@ async def test_remd_gets_nothing_of_a_reported_record(tmp_path: Path, reported_w
         if reported_when == "registered":
             await register.work()
             await remd.deliver(env)
-        (record,) = await scene.records()
+        (record,) = await scenario.records()
         assert (record.state, record.sent_at is None) == (reported_when, reported_when == "signature")
         requests_before = len(register.received)
-        await scene.report()
+        await scenario.report()
         await remd.sign_all(env, tmp_path)
         await remd.deliver(env)
-        ((uid,),) = await scene.rows("SELECT uid FROM document")
+        ((uid,),) = await scenario.rows("SELECT uid FROM document")
         assert (await register.file(uid), len(register.received)) == (b"", requests_before)
 
 

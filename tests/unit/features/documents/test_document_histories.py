@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from support.documents.scenarios import play
+from support.documents.scenarios import run_scenario
 
 
 @pytest.mark.parametrize("seed", [4, 5])
 async def test_latest_version_is_eventually_registered(tmp_path: Path, seed: int) -> None:
-    day = await play(seed, tmp_path)
+    day = await run_scenario(seed, tmp_path)
     assert day.errors == []
     assert sum(day.kills.values()) > 5
     assert sum(day.faults.values()) > 10

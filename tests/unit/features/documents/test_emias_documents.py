@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.record import Side
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.store.records import pairs

@@ -306,12 +306,15 @@ async def test_relinking_reads_only_the_records_of_that_patient(tmp_path: Path, 
         assert await env.database.read(lambda tx: tx.execute("SELECT * FROM pending_read").fetchall()) == []
 
 
-@pytest.mark.parametrize("place", ["a file with patients' keys", "a file", "a server"])
+@pytest.mark.parametrize("backend", ["a file with patients' keys", "a file", "a server"])
 async def test_erased_patient_is_not_ingested_again(
-    tmp_path: Path, place: str, request: pytest.FixtureRequest
+    tmp_path: Path, backend: str, request: pytest.FixtureRequest
 ) -> None:
     """Updates, new records and a new policy number are all ignored, and an audit reports no findings."""
-    people, url = "keys" in place, request.getfixturevalue("fresh_postgresql")() if "server" in place else ""
+    people, url = (
+        "keys" in backend,
+        request.getfixturevalue("fresh_postgresql")() if "server" in backend else "",
+    )
 
     async def database() -> Database | None:
         return await PostgresqlDatabase(url).open() if url else None

@@ -20,7 +20,7 @@ from support.console.server import ConsoleEnv, policy
 
 
 @asynccontextmanager
-async def office(directory: Path, **settings: Any) -> AsyncIterator[ConsoleEnv]:
+async def open_console(directory: Path, **settings: Any) -> AsyncIterator[ConsoleEnv]:
     """Yield a test console after the startup steps that load amendments and check mapping versions."""
     async with console_server.console_env(directory, **settings) as env:
         await env.app.amended_mappings.check()
@@ -37,7 +37,7 @@ async def add_invalid_policies(env: ConsoleEnv, count: int = 3) -> None:
 
 
 async def test_causes_report_the_invalid_value_and_its_count(tmp_path: Path) -> None:
-    async with office(tmp_path) as env:
+    async with open_console(tmp_path) as env:
         await add_invalid_policies(env)
         _, (code, date) = await env.operate("pairs.causes", values=True)
         assert (code["count"], code["field"], code["code"], code["side"]) == (3, "status", "PAUSED", "emias")
@@ -56,7 +56,7 @@ async def amend_and_approve(env: ConsoleEnv, **amendment: str) -> None:
 
 async def test_added_code_unblocks_its_records(tmp_path: Path) -> None:
     """The new code is defined by the other system's equivalent, and it survives a restart."""
-    async with office(tmp_path) as env:
+    async with open_console(tmp_path) as env:
         await add_invalid_policies(env)
         _, (code, _) = await env.operate("pairs.causes")
         active = next(iter(code["codes"]))
@@ -74,7 +74,7 @@ async def test_added_code_unblocks_its_records(tmp_path: Path) -> None:
         with pytest.raises(Fatal, match="MM-MAP-AMEND"):
             await env.operate("mapping.amend", **amendment, means=list(code["codes"])[-1])
         systems = env.backend.systems
-    async with office(tmp_path, systems=systems) as env:
+    async with open_console(tmp_path, systems=systems) as env:
         env.backend.emias.put("policy", policy(9) | {"status": "PAUSED"})
         await env.backend.synchronize()
         assert len(env.backend.gosuslugi.refs("policy")) == 4
@@ -82,7 +82,7 @@ async def test_added_code_unblocks_its_records(tmp_path: Path) -> None:
 
 async def test_code_new_to_both_systems_is_synchronized_both_ways(tmp_path: Path) -> None:
     """The Gosuslugi equivalent is also unmapped, so it is suggested from the records that contain it."""
-    async with office(tmp_path) as env:
+    async with open_console(tmp_path) as env:
         await add_invalid_policies(env)
         sample = env.backend.context.mappings["policy"].rule.sample.gosuslugi
         env.backend.gosuslugi.put("policy", sample | {"Статус": "Приостановлен"})
@@ -119,7 +119,7 @@ def test_new_status_needs_a_position_in_the_status_order() -> None:
 
 
 async def test_field_rename_applies_after_a_second_user_approves(tmp_path: Path) -> None:
-    async with office(tmp_path) as env:
+    async with open_console(tmp_path) as env:
         ref = env.backend.emias.put("policy", policy(1))
         await env.backend.synchronize()
         (gosuslugi_ref,) = env.backend.gosuslugi.refs("policy")
@@ -140,7 +140,7 @@ async def test_field_rename_applies_after_a_second_user_approves(tmp_path: Path)
 
 
 async def test_rejected_rename_leaves_the_mapping_unchanged(tmp_path: Path) -> None:
-    async with office(tmp_path) as env:
+    async with open_console(tmp_path) as env:
         env.backend.emias.put("policy", policy(1))
         await env.backend.synchronize()
         before = env.backend.context.mappings["policy"].rule

@@ -73,10 +73,10 @@ def test_unused_share_is_available_to_other_purposes() -> None:
     assert (window.limit_for("sync", 0.0), window.limit_for("audit", 0.0)) == (54, 9)
 
 
-@given(asked=st.lists(st.tuples(st.sampled_from(PURPOSES), st.floats(0, 2)), max_size=300))
-def test_no_minute_exceeds_a_shared_limit(asked: list[tuple[Purpose, float]]) -> None:
+@given(requests=st.lists(st.tuples(st.sampled_from(PURPOSES), st.floats(0, 2)), max_size=300))
+def test_no_minute_exceeds_a_shared_limit(requests: list[tuple[Purpose, float]]) -> None:
     window, now, granted = SharedWindow(20), 0.0, []
-    for purpose, gap in asked:
+    for purpose, gap in requests:
         now += gap
         if window.wait(purpose, now) == 0:
             window.take(purpose, now)

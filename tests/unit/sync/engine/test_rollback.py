@@ -196,7 +196,7 @@ async def ingest(env: MemoryEnv, observations: list[Observation]) -> None:
 async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:
     """Let medmost delete a copy as in a swap, after which the clinic moves the visit back."""
 
-    def make_way(tx) -> None:
+    def mark_for_recreation(tx) -> None:
         work = UnitOfWork(tx, env.context, "test")
         row = work.rows[work.alias("visit", G, copy)[0]]
         row.pair.gosuslugi.must_recreate = True
@@ -206,7 +206,7 @@ async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:
     (ref,) = env.emias.refs("visit")
     env.emias.put("visit", visit(E, ANNA, 10), ref)
     await env.engine.pollers[E].poll_once("visit")
-    await env.database.write(make_way)
+    await env.database.write(mark_for_recreation)
     if not recreated:
         env.gosuslugi.reject_writes("visit", "slot_taken", when=lambda doc: "10:00" in doc["Начало приёма"])
     await env.engine.deliverers[G].run_until_idle(0.0)

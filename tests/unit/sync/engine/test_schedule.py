@@ -34,7 +34,7 @@ from support.memory.app import MemoryEnv, mappings, memory_env
 G, E = Side.GOSUSLUGI, Side.EMIAS
 
 
-class HandClock(StoreClock):
+class ManualClock(StoreClock):
     def __init__(self, at: float = 1_795_000_000.0) -> None:
         self.at = at
 
@@ -42,8 +42,8 @@ class HandClock(StoreClock):
         return self.at
 
 
-def schedule(poll_interval: PollInterval | None = None) -> tuple[PollSchedule, HandClock]:
-    clock = HandClock()
+def schedule(poll_interval: PollInterval | None = None) -> tuple[PollSchedule, ManualClock]:
+    clock = ManualClock()
     scheduler = PollSchedule(
         Context(dict(mappings()), Cipher(bytes(32)), clock, Random(7)), poll_interval or PollInterval()
     )
@@ -181,10 +181,10 @@ async def test_clock_set_back_does_not_block_lease_takeover(tmp_path: Path) -> N
         assert await env.database.write(partial(take, holder="two", now=3600.0)) == 2
 
 
-class Rival:
+class ContendedLease:
     """A polling lease that another process tries to acquire before each page, after `silence` seconds."""
 
-    def __init__(self, env: MemoryEnv, clock: HandClock, silence: float = 0.0) -> None:
+    def __init__(self, env: MemoryEnv, clock: ManualClock, silence: float = 0.0) -> None:
         self.own = Leader(env.context.clock, env.context.writer, env.database, "poll.emias")
         self._env, self._clock, self._silence = env, clock, silence
         self.denied: list[bool] = []
@@ -202,9 +202,9 @@ class Rival:
 
 
 async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with slow_pages(tmp_path, clock, each=LEASE_SECONDS - 1) as env:
-        rival = Rival(env, clock)
+        rival = ContendedLease(env, clock)
         assert await rival.own.is_leader()
         poll_result = await env.engine.pollers[E].poll_once("policy", leadership=rival)
         assert (poll_result.read, poll_result.lease_lost) == (5, False)
@@ -212,9 +212,9 @@ async def test_long_polling_cycle_renews_its_lease(tmp_path: Path) -> None:
 
 
 async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with slow_pages(tmp_path, clock, each=1.0) as env:
-        rival = Rival(env, clock, silence=LEASE_SECONDS)
+        rival = ContendedLease(env, clock, silence=LEASE_SECONDS)
         assert await rival.own.is_leader()
         poll_result = await env.engine.pollers[E].poll_once("policy", leadership=rival)
         assert (rival.denied, poll_result.read, poll_result.lease_lost) == ([True, False], 1, True)
@@ -226,17 +226,17 @@ async def test_poller_stops_after_losing_lease(tmp_path: Path) -> None:
 
 async def test_page_read_after_lease_expiry_is_not_stored(tmp_path: Path) -> None:
     """The process pauses for three lease durations between its last lease check and the commit."""
-    clock = HandClock()
+    clock = ManualClock()
     async with slow_pages(tmp_path, clock, each=0.0) as env:
 
-        class Stopped(Leader):
+        class SuspendedLeader(Leader):
             async def is_leader(self) -> bool:
                 was_leader = await super().is_leader()
                 clock.at += 3 * LEASE_SECONDS
                 return was_leader
 
         before = await env.database.read(all_rows)
-        leader = Stopped(env.context.clock, env.context.writer, env.database, "poll.emias")
+        leader = SuspendedLeader(env.context.clock, env.context.writer, env.database, "poll.emias")
         assert await Leader.is_leader(leader)
         poll_result = await env.engine.pollers[E].poll_once("policy", leadership=leader)
         assert (poll_result.read, poll_result.lease_lost) == (0, True)
@@ -249,7 +249,7 @@ async def test_page_from_previous_lease_term_is_not_stored(tmp_path: Path) -> No
     Another process could have polled and exited in the meantime, so the page is stale even though the
     lease is free.
     """
-    clock = HandClock()
+    clock = ManualClock()
     async with slow_pages(tmp_path, clock, each=0.0) as env:
         leader = Leader(env.context.clock, env.context.writer, env.database, "poll.emias")
         assert await leader.is_leader()
@@ -272,7 +272,7 @@ def all_rows(tx: Transaction) -> list[int]:
 
 
 @asynccontextmanager
-async def slow_pages(directory: Path, clock: HandClock, each: float) -> AsyncIterator[MemoryEnv]:
+async def slow_pages(directory: Path, clock: ManualClock, each: float) -> AsyncIterator[MemoryEnv]:
     """Yield a test environment with five EMIAS policies, one per page. Each page takes `each` seconds."""
     async with memory_env(directory, clock=clock) as env:
         for n in range(5):
@@ -290,7 +290,7 @@ async def slow_pages(directory: Path, clock: HandClock, each: float) -> AsyncIte
 
 # ---------------------------------------------------------------- freshness
 async def test_stale_data_is_reported_once(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         fresh = Freshness(env.context, env.database, PollInterval(), stale_grace_seconds=300)
         reachable_since: dict[Side, float | None] = dict.fromkeys(BOTH, clock.at)
@@ -314,7 +314,7 @@ async def poll_results(env: MemoryEnv, event: str) -> int:
 
 
 async def test_unavailable_system_is_not_reported_as_stale(tmp_path: Path) -> None:
-    clock = HandClock()
+    clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
         fresh = Freshness(env.context, env.database, PollInterval())
         clock.at += 10_000
@@ -375,7 +375,7 @@ def test_invalid_window_is_rejected(text: str) -> None:
 
 async def test_planned_work_is_not_reported_as_outage(tmp_path: Path) -> None:
     """Nothing is sent and no alert is raised. Pending deliveries resume automatically afterward."""
-    clock = HandClock(at("2026-11-23 02:30"))
+    clock = ManualClock(at("2026-11-23 02:30"))
     windows = {G: (Window(None, 120, 120),)}
     async with memory_env(
         tmp_path,

@@ -97,13 +97,13 @@ def test_only_policies_get_an_identity_check(work: UnitOfWork) -> None:
     assert not refers_to_other_patient(work, row, other)
 
 
-@pytest.mark.parametrize("how", ["confirmed", "gone", "unreadable"])
-def test_approved_deleted_or_invalid_policy_is_not_compared(work: UnitOfWork, how: str) -> None:
+@pytest.mark.parametrize("case", ["confirmed", "gone", "unreadable"])
+def test_approved_deleted_or_invalid_policy_is_not_compared(work: UnitOfWork, case: str) -> None:
     row, other = synced_pair(work), next_version(work, "policy", **OTHER_PERSON)
-    other.identity_confirmed = how == "confirmed"
-    if how == "gone":
+    other.identity_confirmed = case == "confirmed"
+    if case == "gone":
         other.reading = None
-    elif how == "unreadable":
+    elif case == "unreadable":
         other.reading = Reading(example("policy", **OTHER_PERSON), BAD)
     assert not refers_to_other_patient(work, row, other)
 
@@ -129,17 +129,17 @@ def test_records_of_possibly_different_patients_are_held(work: UnitOfWork) -> No
     assert (row.pair.hold, work._events) == (Hold.IDENTITY, {("ambiguous", "emias", "policy", "MM-IDENTITY")})
 
 
-@pytest.mark.parametrize("how", ["deleted", "unreadable", "no record", "a visit"])
-def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, how: str) -> None:
+@pytest.mark.parametrize("case", ["deleted", "unreadable", "no record", "a visit"])
+def test_no_review_if_there_is_nothing_to_compare(work: UnitOfWork, case: str) -> None:
     row, other = (
-        half_pair(work, "visit" if how == "a visit" else "policy"),
+        half_pair(work, "visit" if case == "a visit" else "policy"),
         next_version(work, "policy", **OTHER_PERSON),
     )
-    if how == "deleted":
+    if case == "deleted":
         other.reading = None
-    elif how == "unreadable":
+    elif case == "unreadable":
         other.reading = Reading(example("policy", **OTHER_PERSON), BAD)
-    elif how == "no record":
+    elif case == "no record":
         row.pair.gosuslugi.presence = Presence.GONE
     check_same_person(work, row, other)
     assert row.pair.hold is None

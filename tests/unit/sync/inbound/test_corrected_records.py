@@ -182,7 +182,7 @@ def test_canceled_visit_matching_released_key_is_a_mix_up(bench: Bench) -> None:
 
 # ---------------------------------------------------------------- corrected before the first read
 @pytest.mark.parametrize(
-    ("how", "is_same_record"),
+    ("case", "is_same_record"),
     [
         ("ours", True),
         ("of another pair", False),
@@ -193,17 +193,17 @@ def test_canceled_visit_matching_released_key_is_a_mix_up(bench: Bench) -> None:
         ("nothing", False),
     ],
 )
-def test_unread_record_must_prove_its_identity(bench: Bench, how: str, is_same_record: bool) -> None:
+def test_unread_record_must_prove_its_identity(bench: Bench, case: str, is_same_record: bool) -> None:
     record = next_version(bench, synchronize(bench, "visit"))
-    mark = {"ours": 1, "of another pair": 2}.get(how)
+    mark = {"ours": 1, "of another pair": 2}.get(case)
     origin = None if mark is None else bench.context.cipher.origin_id(mark, 0)
     record.observation = msgspec.structs.replace(record.observation, origin=origin)
-    record.moved_from = {"moved": bench.row.pair.emias.ref, "moved from elsewhere": "x"}.get(how)
-    record.identity_confirmed = how == "vouched"
+    record.moved_from = {"moved": bench.row.pair.emias.ref, "moved from elsewhere": "x"}.get(case)
+    record.identity_confirmed = case == "vouched"
 
     def never_read(row: Any) -> None:
         row.pair.emias.version = -1
-        if how == "alone":
+        if case == "alone":
             row.pair.gosuslugi.presence = Presence.NEVER
 
     assert corrected(bench, record, never_read) is is_same_record

@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
-from contract.system_ends import connected, read_all
+from contract.system_harness import connected, read_all
 from medmost.domain.record import Observation
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
@@ -41,7 +41,7 @@ errors: {code: [data.code], reason: data.desc, means: {}}
 KEY = "a key & more"
 
 
-class Desk:
+class FormServer:
     def __init__(self) -> None:
         self.patients = {
             str(n): {"name": f"№ {n}", "updated": f"0{9 - n}.01.2026 10:00:00"} for n in range(1, 6)
@@ -71,34 +71,34 @@ class Desk:
 
 
 @pytest.fixture
-def desk() -> Desk:
-    return Desk()
+def server() -> FormServer:
+    return FormServer()
 
 
 @pytest.fixture
-def system(tmp_path: Path, desk: Desk) -> DeclarativeSystem:
-    return connect(tmp_path, SYSTEM, desk)
+def system(tmp_path: Path, server: FormServer) -> DeclarativeSystem:
+    return connect(tmp_path, SYSTEM, server)
 
 
-def connect(tmp_path: Path, text: str, desk: Desk) -> DeclarativeSystem:
-    return connected(tmp_path, text, desk, client_secret=KEY, page_size=2)
+def connect(tmp_path: Path, text: str, server: FormServer) -> DeclarativeSystem:
+    return connected(tmp_path, text, server, client_secret=KEY, page_size=2)
 
 
-async def test_single_response_contains_entire_list(system: DeclarativeSystem, desk: Desk) -> None:
+async def test_single_response_contains_entire_list(system: DeclarativeSystem, server: FormServer) -> None:
     observed, last = await read_all(system.changes("policy", None))
-    assert set(observed) == set(desk.patients)
+    assert set(observed) == set(server.patients)
     await read_all(system.changes("policy", last.cursor))
-    assert [set(form) for form in desk.forms] == [set(), {"updated_from"}]
+    assert [set(form) for form in server.forms] == [set(), {"updated_from"}]
 
 
-async def test_additional_filters_apply_to_first_poll(tmp_path: Path, desk: Desk) -> None:
+async def test_additional_filters_apply_to_first_poll(tmp_path: Path, server: FormServer) -> None:
     both = SYSTEM.replace('updated_from: "{since}"', "filter: \"ward eq 7 and updated ge '{since}'\"")
     both = both.replace("  items: data\n", "  since: 1970\n  items: data\n")
-    await read_all(connect(tmp_path, both, desk).changes("policy", None))
-    assert desk.forms[0] == {"filter": "ward eq 7 and updated ge '01.01.1970 03:00:00'"}
+    await read_all(connect(tmp_path, both, server).changes("policy", None))
+    assert server.forms[0] == {"filter": "ward eq 7 and updated ge '01.01.1970 03:00:00'"}
 
 
-async def test_update_is_sent_as_form(system: DeclarativeSystem, desk: Desk) -> None:
+async def test_update_is_sent_as_form(system: DeclarativeSystem, server: FormServer) -> None:
     observed = await system.read("policy", "3")
     assert observed is not None
     assert observed.doc is not None
@@ -108,4 +108,4 @@ async def test_update_is_sent_as_form(system: DeclarativeSystem, desk: Desk) -> 
     )
     changed = await system.write(write)
     assert isinstance(changed, Observation)
-    assert desk.patients["3"]["name"] == "Анна & Ко"
+    assert server.patients["3"]["name"] == "Анна & Ко"

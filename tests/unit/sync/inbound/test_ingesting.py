@@ -44,11 +44,11 @@ def bench(tmp_path: Path) -> Iterator[Bench]:
     item.close()
 
 
-def ingest_record(bench: Bench, observation: Observation, act: str, *, asked: bool = False) -> int:
+def ingest_record(bench: Bench, observation: Observation, action: str, *, requested: bool = False) -> int:
     mapped_record = bench.context.map_observation(observation)
-    mapped_record.requested = asked
+    mapped_record.requested = requested
     return bench.database.write_sync(
-        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], action=act)
+        lambda tx: ingest_mapped(tx, bench.context, [mapped_record], action=action)
     ).new_count
 
 
@@ -95,10 +95,10 @@ def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize(
-    ("what", "mapped"),
-    [("", 10), ("a record reads otherwise", 40), ("a field is held", 40), ("new", 40), ("half new", 30)],
+    ("case", "mapped"),
+    [("", 10), ("a record maps differently", 40), ("a field is held", 40), ("new", 40), ("half new", 30)],
 )
-def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, mapped: int) -> None:
+def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, case: str, mapped: int) -> None:
     """All records are mapped if one is invalid, or while a field is held (rule: held-field)."""
     policy = bench.context.mappings["policy"]
     docs = [
@@ -114,15 +114,15 @@ def test_only_a_sample_of_unchanged_records_is_mapped(bench: Bench, what: str, m
         )
         for item in page
     ]
-    if what != "new":
-        known_ones = slice(20 if what == "half new" else None)
+    if case != "new":
+        known_ones = slice(20 if case == "half new" else None)
         observation = [
             bench.context.map_observation(item) for item in (*page[known_ones], *copies[known_ones])
         ]
         bench.database.write_sync(lambda tx: ingest_mapped(tx, bench.context, observation, action="poll"))
-    if what == "a record reads otherwise":
+    if case == "a record maps differently":
         page[0] = msgspec.structs.replace(page[0], doc=docs[0] | {"Дата рождения": "вчера"})
-    elif what == "a field is held":
+    elif case == "a field is held":
         bench.context.schema_watch.hold((G, "policy"), "phone")
     known: dict[int, Any] = {}
     bench.database.write_sync(
@@ -297,9 +297,9 @@ def test_quarantine_persists_after_record_is_correct_again(bench: Bench) -> None
     assert bench.row.state == "quarantined"
 
 
-@pytest.mark.parametrize("what", ["without a link", "deleted"])
-def test_record_without_stored_body_is_journaled_once(bench: Bench, what: str) -> None:
-    if what == "deleted":
+@pytest.mark.parametrize("case", ["without a link", "deleted"])
+def test_record_without_stored_body_is_journaled_once(bench: Bench, case: str) -> None:
+    if case == "deleted":
         g, _ = bench.synced_policy()
         bench.systems[G].remove("policy", g)
         observation = bench.systems[G].observation("policy", g)
@@ -313,7 +313,7 @@ def test_record_without_stored_body_is_journaled_once(bench: Bench, what: str) -
 # ---------------------------------------------------------------- which records may be synchronized
 def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
     observation = visit(bench, E, "1", UNLINKED_PATIENT)
-    ingest_record(bench, observation, CITIZEN_REQUEST, asked=True)
+    ingest_record(bench, observation, CITIZEN_REQUEST, requested=True)
     assert bench.row.state == "behind"
     bench.receive(msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2))
     assert (bench.row.pair.emias.current or {})["room"] == "7"
@@ -322,7 +322,7 @@ def test_visit_requested_by_patient_needs_no_link(bench: Bench) -> None:
 def test_known_visit_needs_no_link_once_patient_changes_it(bench: Bench) -> None:
     bench.receive(visit(bench, E, "1", UNLINKED_PATIENT))
     changed = msgspec.structs.replace(visit(bench, E, "1", UNLINKED_PATIENT, room="7"), version=2)
-    ingest_record(bench, changed, CITIZEN_REQUEST, asked=True)
+    ingest_record(bench, changed, CITIZEN_REQUEST, requested=True)
     assert (bench.row.pair.emias.current or {}).get("room") == "7"
 
 

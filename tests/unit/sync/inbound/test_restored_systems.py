@@ -246,7 +246,7 @@ async def test_new_visit_of_the_same_patient_is_not_taken_for_a_move(env: Memory
 async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
     """Move a visit in EMIAS, and plan to delete and recreate its copy as in a swap."""
 
-    def make_way(tx) -> None:
+    def mark_for_recreation(tx) -> None:
         work = UnitOfWork(tx, env.context, "test")
         row = work.rows[work.alias("visit", E, ref)[0]]
         row.pair.gosuslugi.must_recreate = True
@@ -255,7 +255,7 @@ async def move_and_replace_copy(env: MemoryEnv, ref: str) -> None:
 
     env.emias.put("visit", visit(E, ANNA, 10), ref)
     await env.engine.pollers[E].poll_once("visit")
-    await env.database.write(make_way)
+    await env.database.write(mark_for_recreation)
 
 
 @pytest.mark.parametrize("status", ["booked", "cancelled"])

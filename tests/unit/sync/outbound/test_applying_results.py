@@ -454,7 +454,7 @@ def test_two_created_records_require_review(bench: Bench) -> None:
     assert bench.row.pair.hold == Hold.SURPLUS
 
 
-def entered_there(bench: Bench, *, deleted: bool) -> OutboundRequest:
+def entered_in_target(bench: Bench, *, deleted: bool) -> OutboundRequest:
     """Enter the record in EMIAS while the create is in flight, and optionally delete it again."""
     request = created(bench)
     entered = msgspec.structs.replace(response(bench, request, "theirs"), origin=None)
@@ -467,19 +467,19 @@ def entered_there(bench: Bench, *, deleted: bool) -> OutboundRequest:
 @pytest.mark.parametrize("send_result", [SendResult.OK, SendResult.SEEN])
 def test_created_record_replaces_concurrently_entered_record(bench: Bench, send_result: SendResult) -> None:
     """The other record gets its own pair (rule: one-pair-per-record)."""
-    request = entered_there(bench, deleted=False)
+    request = entered_in_target(bench, deleted=False)
     apply_result(bench, request, send_result, observation=response(bench, request))
     assert [row.pair.emias.ref for row in bench.rows()] == ["made", "theirs"]
 
 
 def test_created_record_replaces_concurrently_deleted_record(bench: Bench) -> None:
-    request = entered_there(bench, deleted=True)
+    request = entered_in_target(bench, deleted=True)
     apply_result(bench, request, SendResult.OK, observation=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.hold) == ("made", None)
 
 
 def test_read_back_replaces_concurrently_deleted_record(bench: Bench) -> None:
-    request = entered_there(bench, deleted=True)
+    request = entered_in_target(bench, deleted=True)
     apply_result(bench, request, SendResult.SEEN, observation=response(bench, request))
     assert (bench.row.pair.emias.ref, bench.row.pair.emias.presence) == ("made", Presence.HERE)
 
@@ -487,7 +487,7 @@ def test_read_back_replaces_concurrently_deleted_record(bench: Bench) -> None:
 @pytest.mark.parametrize("unconfirmed", [False, True])
 def test_read_back_older_than_delete_restores_nothing(bench: Bench, unconfirmed: bool) -> None:
     """rule: newer-versions-only"""
-    request = msgspec.structs.replace(entered_there(bench, deleted=True), unconfirmed=unconfirmed)
+    request = msgspec.structs.replace(entered_in_target(bench, deleted=True), unconfirmed=unconfirmed)
     observation = msgspec.structs.replace(response(bench, request, "theirs"), origin=None)
     apply_result(bench, request, SendResult.SEEN, observation=observation)
     assert (bench.row.pair.emias.presence, bench.row.pair.emias.sent) == (Presence.GONE, None)
@@ -495,7 +495,7 @@ def test_read_back_older_than_delete_restores_nothing(bench: Bench, unconfirmed:
 
 def test_other_person_replacing_deleted_record_requires_review(bench: Bench) -> None:
     """The review concerns one pair, not two (rule: never-by-name)."""
-    request = entered_there(bench, deleted=True)
+    request = entered_in_target(bench, deleted=True)
     person = {"birthDate": "1950-01-01", "firstName": "Пётр", "lastName": "Другой", "snils": "08765430300"}
     returned = msgspec.structs.replace(
         response(bench, request), doc={**(request.doc or {}), **person}, origin=None

@@ -18,7 +18,7 @@ from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed
 from medmost.sync.outbound.deliver import Deliverer
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from support.memory.app import mappings, memory_env
-from unit.sync.outbound.test_sending import Scripted, request
+from unit.sync.outbound.test_sending import ScriptedSystem, request
 
 BOOKED = {"status": "booked"}
 CANCELLED = {"status": "cancelled"}
@@ -86,7 +86,7 @@ def make_deliverer(
     return Deliverer(
         SimpleNamespace(**attributes),  # type: ignore[arg-type]  # partial stub
         State(),  # type: ignore[arg-type]
-        Scripted(),  # type: ignore[arg-type]
+        ScriptedSystem(),  # type: ignore[arg-type]
         FakeWakeup(),  # type: ignore[arg-type]
         in_flight=5,
         feed=feed,
@@ -310,15 +310,15 @@ async def test_single_run_waits_for_delivery_due_soon() -> None:
     assert next(turns, None) is None
 
 
-@pytest.mark.parametrize(("patience", "quiet"), [(None, True), (0.0, False)])
-async def test_single_run_uses_default_timeout_unless_given(patience: float | None, quiet: bool) -> None:
+@pytest.mark.parametrize(("timeout", "quiet"), [(None, True), (0.0, False)])
+async def test_single_run_uses_default_timeout_unless_given(timeout: float | None, quiet: bool) -> None:
     deliverer, wakes = make_deliverer(wait_timeout=60.0), iter((0.01, None))
 
     async def read(_: Any) -> float | None:
         return next(wakes)
 
     deliverer.database.read = read
-    assert await deliverer.run_until_idle(patience) is quiet
+    assert await deliverer.run_until_idle(timeout) is quiet
 
 
 async def test_repeated_postponement_does_not_extend_single_run() -> None:
@@ -346,17 +346,17 @@ async def test_iteration_waits_for_requests_in_flight() -> None:
 
 
 async def test_broker_failure_stops_loop() -> None:
-    class Broken(Feed):
+    class FailingFeed(Feed):
         async def run(self, _: asyncio.Event) -> None:
             raise ValueError("a mistake")
 
     with pytest.raises(ValueError, match="a mistake"):
         async with asyncio.timeout(10):
-            await make_deliverer(Broken()).run(asyncio.Event())
+            await make_deliverer(FailingFeed()).run(asyncio.Event())
 
 
 async def test_loop_waits_for_broker_to_stop() -> None:
-    class Slow(Feed):
+    class SlowFeed(Feed):
         ended = False
 
         async def run(self, stop: asyncio.Event) -> None:
@@ -365,7 +365,7 @@ async def test_loop_waits_for_broker_to_stop() -> None:
                 await asyncio.sleep(0)
             self.ended = True
 
-    feed, stop = Slow(), asyncio.Event()
+    feed, stop = SlowFeed(), asyncio.Event()
     running = asyncio.create_task(make_deliverer(feed).run(stop))
     await asyncio.sleep(0)
     stop.set()

@@ -34,7 +34,7 @@ def observed(ref: str = "r1", *, doc: Any = None, origin: str | None = None, ver
 GONE = Observation(side=Side.EMIAS, kind="policy", ref="old", version=2, doc=None)
 
 
-class Scripted:
+class ScriptedSystem:
     """A system with scripted responses: a value, an error, or a list of them returned in order."""
 
     side = Side.EMIAS
@@ -96,7 +96,7 @@ def request(op: str, **more: Any) -> OutboundRequest:
 
 
 async def send_request(
-    system: Scripted, request: OutboundRequest, match_type: MatchType = "ours", **more: Any
+    system: ScriptedSystem, request: OutboundRequest, match_type: MatchType = "ours", **more: Any
 ) -> Outcome:
     async def related(_request: OutboundRequest, existing: Observation) -> MatchType:
         return "stranger" if existing.origin == OTHER_ORIGIN else match_type
@@ -109,21 +109,21 @@ async def send_request(
     [(False, None, "sync"), (True, None, "retry"), (True, "interactive", "interactive")],
 )
 async def test_calls_are_attributed_to_their_purpose(repeat: bool, purpose: Any, expected: str) -> None:
-    system = Scripted()
+    system = ScriptedSystem()
     await send_request(system, request("put", is_retry=repeat), purpose=purpose)
     assert system.purposes == {expected}
 
 
 @pytest.mark.parametrize("op", ["create", "put", "delete"])
 async def test_nothing_is_sent_after_lease_expires(op: str) -> None:
-    system = Scripted()
+    system = ScriptedSystem()
     system.now = STARTED + LEASE
     assert ((await send_request(system, request(op))).result, system.calls) == (SendResult.LATE, [])
 
 
 async def test_read_that_outlasts_lease_is_not_followed_by_write() -> None:
     """Another process may have claimed the delivery in the meantime."""
-    system = Scripted(read=observed(doc={"a": 1}))
+    system = ScriptedSystem(read=observed(doc={"a": 1}))
     system.each_takes = LEASE
     assert ((await send_request(system, request("create"))).result, system.calls) == (
         SendResult.LATE,
@@ -147,22 +147,24 @@ async def test_read_that_outlasts_lease_is_not_followed_by_write() -> None:
 )
 async def test_create_searches_first(more: dict[str, Any], calls: list[str]) -> None:
     """Search by origin ID only after an unconfirmed attempt, and only by the identifiers available."""
-    system = Scripted()
+    system = ScriptedSystem()
     outcome = await send_request(system, request("create", **more))
     assert (outcome.result, outcome.observation, system.calls) == (SendResult.OK, observed(), calls)
 
 
 async def test_read_back_only_request_does_not_write() -> None:
-    system = Scripted()
+    system = ScriptedSystem()
     assert (await send_request(system, request("create", read_only=True))).result == SendResult.NOTHING
     assert system.calls == ["find by key"]
 
 
 async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> None:
-    system = Scripted(marked=[observed("theirs", origin=OTHER_ORIGIN), observed("ours", origin=OWN_ORIGIN)])
+    system = ScriptedSystem(
+        marked=[observed("theirs", origin=OTHER_ORIGIN), observed("ours", origin=OWN_ORIGIN)]
+    )
     outcome = await send_request(system, request("create", unconfirmed=True))
     assert (outcome.result, outcome.observation) == (SendResult.SEEN, observed("ours", origin=OWN_ORIGIN))
-    system = Scripted(marked=[observed("theirs", origin=OTHER_ORIGIN)])
+    system = ScriptedSystem(marked=[observed("theirs", origin=OTHER_ORIGIN)])
     assert (await send_request(system, request("create", unconfirmed=True))).result == SendResult.OK
 
 
@@ -180,7 +182,7 @@ async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> 
 async def test_ownership_of_record_with_same_key_determines_result(
     key_matches: list[Observation], match_type: MatchType, send_result: SendResult
 ) -> None:
-    system = Scripted(alike=key_matches)
+    system = ScriptedSystem(alike=key_matches)
     outcome = await send_request(system, request("create"), match_type)
     assert (outcome.result, outcome.observation is not None) == (
         send_result,
@@ -196,7 +198,7 @@ async def test_create_response_is_accepted_unless_origin_id_differs(
     origin: str | None, send_result: str
 ) -> None:
     assert (
-        await send_request(Scripted(write=observed(origin=origin)), request("create"))
+        await send_request(ScriptedSystem(write=observed(origin=origin)), request("create"))
     ).result == send_result
 
 
@@ -214,7 +216,7 @@ async def test_create_response_is_accepted_unless_origin_id_differs(
 )
 async def test_rejected_create_searches_for_own_copy(existing: Any, send_result: SendResult) -> None:
     error = Refused(*ERROR)
-    system = Scripted(write=error, marked=existing)
+    system = ScriptedSystem(write=error, marked=existing)
     outcome = await send_request(system, request("create", natural_key=None))
     assert (outcome.result, system.calls) == (send_result, ["write", "find by mark"])
     if isinstance(existing, (Transient, Refused)):
@@ -225,7 +227,7 @@ async def test_rejected_create_searches_for_own_copy(existing: Any, send_result:
 
 @pytest.mark.parametrize("op", ["put", "delete"])
 async def test_rejected_update_does_not_search(op: str) -> None:
-    system = Scripted(write=Refused(*ERROR), delete=Refused(*ERROR), marked=[observed()])
+    system = ScriptedSystem(write=Refused(*ERROR), delete=Refused(*ERROR), marked=[observed()])
     assert ((await send_request(system, request(op))).result, system.calls) == (
         SendResult.REFUSED,
         ["write" if op == "put" else "delete"],
@@ -236,7 +238,7 @@ async def test_rejected_update_does_not_search(op: str) -> None:
 @pytest.mark.parametrize(("op", "call"), [("put", "write"), ("delete", "delete")])
 async def test_update_or_delete_is_one_call(op: str, call: str) -> None:
     response = observed() if op == "put" else deleted()
-    system = Scripted(**{call: response})
+    system = ScriptedSystem(**{call: response})
     outcome = await send_request(system, request(op))
     assert (outcome.result, outcome.observation, system.calls) == (SendResult.OK, response, [call])
 
@@ -248,7 +250,7 @@ def deleted() -> Observation:
 @pytest.mark.parametrize("op", ["put", "delete"])
 @pytest.mark.parametrize("is_retry", [True, False], ids=["unanswered before", "newer there"])
 async def test_possibly_applied_update_is_read_back_not_repeated(op: str, is_retry: bool) -> None:
-    system = Scripted(write=Stale(*ERROR), delete=Stale(*ERROR), read=observed(version=5))
+    system = ScriptedSystem(write=Stale(*ERROR), delete=Stale(*ERROR), read=observed(version=5))
     outcome = await send_request(system, request(op, unconfirmed=is_retry))
     assert (outcome.result, outcome.observation) == (SendResult.SEEN, observed(version=5))
     assert system.calls == (["read"] if is_retry else ["write" if op == "put" else "delete", "read"])
@@ -256,7 +258,7 @@ async def test_possibly_applied_update_is_read_back_not_repeated(op: str, is_ret
 
 @pytest.mark.parametrize("call", ["read", "write", "delete"])
 async def test_response_for_another_record_is_discarded(call: str) -> None:
-    system = Scripted(**{call: observed("another")})
+    system = ScriptedSystem(**{call: observed("another")})
     outcome = await send_request(
         system, request("delete" if call == "delete" else "put", unconfirmed=call == "read")
     )
@@ -264,7 +266,7 @@ async def test_response_for_another_record_is_discarded(call: str) -> None:
 
 
 async def test_missing_record_is_not_a_mix_up() -> None:
-    outcome = await send_request(Scripted(read=None), request("put", unconfirmed=True))
+    outcome = await send_request(ScriptedSystem(read=None), request("put", unconfirmed=True))
     assert (outcome.result, outcome.observation) == (SendResult.SEEN, None)
 
 
@@ -281,7 +283,7 @@ async def test_document_with_outdated_schema_is_not_written(
     current: Observation, send_result: SendResult
 ) -> None:
     """rule: current-form"""
-    system = Scripted(read=current)
+    system = ScriptedSystem(read=current)
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outcome = await send_request(system, request("put", base={"a": 1}), schema_check=schema)
     assert (outcome.result, "write" in system.calls) == (send_result, send_result == SendResult.OK)
@@ -302,7 +304,7 @@ async def test_document_with_outdated_schema_is_not_written(
 )
 async def test_recently_verified_schema_is_not_read_again(base: Any, later: float, is_read: bool) -> None:
     """A check does not count as recent after the clock is set back (rule: current-form)."""
-    system = Scripted(read=observed(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
+    system = ScriptedSystem(read=observed(doc={"a": 1, "b": {"c": 1}, "e": [{"g": 1}]}))
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     await schema.read_if_unverified("policy", "r1", {"a": 1, "b": {"c": 1}})
     system.now += later
@@ -313,14 +315,14 @@ async def test_recently_verified_schema_is_not_read_again(base: Any, later: floa
 
 @pytest.mark.parametrize(("with_form", "base"), [(False, {"a": 1}), (True, None)])
 async def test_schema_is_not_checked_without_base_document(with_form: bool, base: Any) -> None:
-    system = Scripted(read=observed(doc={"b": 1}))
+    system = ScriptedSystem(read=observed(doc={"b": 1}))
     schema = SchemaCheck(system, lambda: system.now) if with_form else None  # type: ignore[arg-type]  # partial stub
     await send_request(system, request("put", base=base), schema_check=schema)
     assert system.calls == ["write"]
 
 
 async def test_read_is_skipped_only_for_a_verified_schema_without_read_first() -> None:
-    system = Scripted(read=observed())
+    system = ScriptedSystem(read=observed())
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     for read_first, calls in ((False, ["read", "write"]), (False, ["write"]), (True, ["read", "write"])):
         system.calls.clear()
@@ -363,7 +365,7 @@ async def test_record_that_reuses_the_expected_version_is_not_overwritten(
     current: Observation | None, more: dict[str, Any], send_result: SendResult
 ) -> None:
     """rule: restored-system"""
-    system = Scripted(read=current, delete=deleted())
+    system = ScriptedSystem(read=current, delete=deleted())
     schema = SchemaCheck(system, lambda: system.now)  # type: ignore[arg-type]  # partial stub
     outbound = request(**{"op": "put", "read_first": True, "modified_ms": 100_000} | more)
     outcome = await send_request(system, outbound, schema_check=schema)
@@ -377,18 +379,18 @@ async def test_record_that_reuses_the_expected_version_is_not_overwritten(
 # ---------------------------------------------------------------- deferred results and errors
 async def test_deferred_response_is_reported() -> None:
     accepted, unready = Accepted(patience=5.0), Unready(WaitReason.SIGNATURE)
-    outcome = await send_request(Scripted(write=accepted), request("put"))
+    outcome = await send_request(ScriptedSystem(write=accepted), request("put"))
     assert (outcome.result, outcome.accepted) == (SendResult.ACCEPTED, accepted)
-    outcome = await send_request(Scripted(write=unready), request("put"))
+    outcome = await send_request(ScriptedSystem(write=unready), request("put"))
     assert (outcome.result, outcome.unready) == (SendResult.UNREADY, unready)
 
 
 async def test_temporary_failure_waits() -> None:
     """A write with a lost response may have been applied. A rejected login or stale create was not."""
     lost = Transient(*ERROR)
-    assert (await send_request(Scripted(write=lost), request("put"))).error is lost
+    assert (await send_request(ScriptedSystem(write=lost), request("put"))).error is lost
     for error in (Fatal(*ERROR), Stale(*ERROR)):
-        outcome = await send_request(Scripted(write=error), request("create"))
+        outcome = await send_request(ScriptedSystem(write=error), request("create"))
         assert outcome.result == SendResult.WAIT
         assert isinstance(outcome.error, Transient)
         assert (outcome.error.retry_after, outcome.error.arrived) == (FATAL_RETRY_SECONDS, False)

@@ -384,7 +384,7 @@ def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks:
 
 
 @pytest.mark.parametrize(
-    ("what", "joins"),
+    ("case", "joins"),
     [
         ("free", True),
         ("known there", False),
@@ -397,11 +397,11 @@ def test_record_created_twice_is_counted_as_never_event(work: UnitOfWork, marks:
         ("other side does not count", True),
         ("gone", False),
         ("no id", False),
-        ("nobody there", False),
+        ("no counterpart", False),
         ("another person", False),
     ],
 )
-def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, what: str, joins: bool) -> None:
+def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, case: str, joins: bool) -> None:
     first, other = half(work, E, plan=False), half(work, G, plan=False)
     mine, across, free, target_state = (
         first.pair.emias,
@@ -410,29 +410,29 @@ def test_only_lone_record_moves_to_pair_that_is_missing_it(work: UnitOfWork, wha
         other.pair.gosuslugi,
     )
     but = None
-    if what == "known there":
+    if case == "known there":
         free.ref = "x"
-    elif what == "sent there":
+    elif case == "sent there":
         free.sent = sent()
-    elif what == "was there":
+    elif case == "was there":
         free.presence = Presence.GONE
-    elif what == "own request":
+    elif case == "own request":
         mine.sent = sent("put")
-    elif what == "other side known":
+    elif case == "other side known":
         across.ref = "x"
-    elif what == "other side sent":
+    elif case == "other side sent":
         across.sent = sent()
-    elif what == "other side was there":
+    elif case == "other side was there":
         across.presence = Presence.GONE
-    elif what == "other side does not count":
+    elif case == "other side does not count":
         across.presence, but = Presence.GONE, G
-    elif what == "gone":
+    elif case == "gone":
         mine.presence = Presence.GONE
-    elif what == "no id":
+    elif case == "no id":
         mine.ref = None
-    elif what == "nobody there":
+    elif case == "no counterpart":
         target_state.presence = Presence.GONE
-    elif what == "another person":
+    elif case == "another person":
         mine.current = example(
             "policy", last_name="Другая", first_name="Анна", birth_date="1990-01-01", snils=None
         )

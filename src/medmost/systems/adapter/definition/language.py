@@ -254,7 +254,7 @@ class FindByKey(FileSection, frozen=True):
     method: Literal["GET", "POST"] = "POST"
     body: Literal["key"] | Body | None = None  # with {key}
     fields: dict[str, dict[str, NonEmptyString]] = {}  # kind -> members of {key}, with record paths in braces
-    form: dict[str, dict[str, NonEmptyString]] = {}  # the same, sent as a form
+    form: dict[str, dict[str, NonEmptyString]] = {}  # like `fields`, but form-encoded
     items: FieldPath | None = None
     personal_data_in_url: bool = False  # allows a GET search by policy number, which access logs may record
 

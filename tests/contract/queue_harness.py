@@ -1,7 +1,7 @@
 """Test harnesses for each queue backend, with methods that simulate broker and process failures.
 
-Open a harness with `line`, create deliveries with `create_pending` and process them inside `works`. Then wait
-with `wait_until_in_sync` and check that `twice` returns an empty list.
+Open a harness with `open_queue`, create deliveries with `create_pending` and process them inside `works`.
+Then call `wait_until_in_sync` and check that `twice` returns an empty list.
 
 Methods that do not apply to the embedded queue do nothing there, and the outcome must be the same.
 """
@@ -42,14 +42,14 @@ from support.memory.app import MemoryEnv, memory_env
 
 SIDE = Side.GOSUSLUGI
 TOPIC = f"deliver.{SIDE}"
-PATIENCE = 60.0
+SYNC_TIMEOUT_SECONDS = 60.0
 TIMEOUT_SECONDS = 20.0
 """The timeout of broker requests, which is long enough for a busy machine."""
 KIND = "organization"
 EXAMPLE = {rule.name: rule.example for rule in load_mappings()[KIND].rule.fields}
 
 
-class Shifted(StoreClock):
+class OffsetClock(StoreClock):
     """A clock that a test can advance."""
 
     ahead = 0.0
@@ -62,7 +62,7 @@ class Killed(BaseException):
     """A simulated process kill."""
 
 
-class Dying:
+class CrashingQueue:
     """A queue that kills the publisher before sending or, if `sent` is set, before the confirmation."""
 
     name = "dying"
@@ -88,7 +88,7 @@ class Dying:
 class QueueHarness:
     """The harness for the embedded queue, which uses only the delivery table."""
 
-    def __init__(self, env: MemoryEnv, clock: Shifted) -> None:
+    def __init__(self, env: MemoryEnv, clock: OffsetClock) -> None:
         self.env, self.clock = env, clock
         self.queue: Queue | None = None
         self.relays: list[Relay] = []
@@ -114,7 +114,7 @@ class QueueHarness:
     async def relay_dies(self, *, sent: bool) -> None:
         if self.queue is not None:
             with pytest.raises(Killed):
-                await self.relay(Dying(self.queue, sent=sent)).publish_due(SIDE)
+                await self.relay(CrashingQueue(self.queue, sent=sent)).publish_due(SIDE)
 
     @asynccontextmanager
     async def works(self, *, relays: bool = True) -> AsyncIterator[None]:
@@ -141,15 +141,15 @@ class QueueHarness:
         self.clock.ahead += seconds
 
     # Results.
-    async def wait_until_in_sync(self, within: float = PATIENCE) -> None:
+    async def wait_until_in_sync(self, within: float = SYNC_TIMEOUT_SECONDS) -> None:
         deadline = time.monotonic() + within
         while any((pending := await self.env.database.read(deliveries.pending)).values()):
-            assert time.monotonic() < deadline, f"not level: {pending}"
+            assert time.monotonic() < deadline, f"not in sync: {pending}"
             await asyncio.sleep(0.02)
 
     async def read_up(self) -> None:
         """Wait until every message has been acknowledged."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + SYNC_TIMEOUT_SECONDS
         while pending := await self.left():
             assert time.monotonic() < deadline, f"{pending} messages are left"
             await asyncio.sleep(0.1)
@@ -199,7 +199,7 @@ class QueueHarness:
 
 
 class RabbitHarness(QueueHarness):
-    def __init__(self, env: MemoryEnv, clock: Shifted) -> None:
+    def __init__(self, env: MemoryEnv, clock: OffsetClock) -> None:
         super().__init__(env, clock)
         self.url, self.prefix = broker("rabbitmq"), f"t{token_hex(4)}"
         self.queue = RabbitMQ(self.url, prefix=self.prefix, deadline=TIMEOUT_SECONDS)
@@ -253,7 +253,7 @@ class RabbitHarness(QueueHarness):
 
 
 class KafkaHarness(QueueHarness):
-    def __init__(self, env: MemoryEnv, clock: Shifted) -> None:
+    def __init__(self, env: MemoryEnv, clock: OffsetClock) -> None:
         super().__init__(env, clock)
         self.url, self.prefix = broker("kafka"), f"t{token_hex(4)}"
         self.hosts = self.url.partition("://")[2]
@@ -311,7 +311,7 @@ class KafkaHarness(QueueHarness):
 
     def full(self) -> Queue:
         self.prefix += "-small"
-        return Small(self.url, prefix=self.prefix, partitions=1, deadline=2.0)
+        return SizeLimitedKafka(self.url, prefix=self.prefix, partitions=1, deadline=2.0)
 
     def shut(self) -> Queue:
         return Kafka(self.url.replace("://", "://medmost:x@"), prefix=self.prefix, partitions=3, deadline=2.0)
@@ -325,7 +325,7 @@ class KafkaHarness(QueueHarness):
             yield
 
 
-class Small(Kafka):
+class SizeLimitedKafka(Kafka):
     """A Kafka queue whose topics have a size limit that no message can meet."""
 
     async def prepare(self) -> None:
@@ -346,7 +346,7 @@ async def _stopped(name: str) -> AsyncIterator[None]:
     """Suspend the process group of a broker that this test run started."""
     state_file = Path(os.environ[FOLDER]) / "state.json"
     if not state_file.exists():
-        pytest.skip("a server of somebody else is never frozen")
+        pytest.skip("an external server must not be frozen")
     group = json.loads(state_file.read_text())[name]["processes"][0]["pid"]
     os.killpg(group, signal.SIGSTOP)
     try:
@@ -359,8 +359,8 @@ LINES = {"embedded": QueueHarness, "rabbitmq": RabbitHarness, "kafka": KafkaHarn
 
 
 @asynccontextmanager
-async def line(name: str, folder: Path) -> AsyncIterator[QueueHarness]:
-    clock = Shifted()
+async def open_queue(name: str, folder: Path) -> AsyncIterator[QueueHarness]:
+    clock = OffsetClock()
     async with memory_env(folder, clock=clock, threads=True) as env:
         harness = LINES[name](env, clock)
         try:

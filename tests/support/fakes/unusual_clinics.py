@@ -2,7 +2,7 @@
 
 `register` uses JSON-RPC. `cabinet` uses a session cookie and returns bare lists. `journal` lists only IDs,
 sorted by number, and has no conditional writes. `archive` returns rows keyed by ID and reports a conflict as
-a server error. Each is described by a system file, `tests/contract/odd_clinics/NAME.yaml`.
+a server error. Each is described by a system file, `tests/contract/unusual_clinics/NAME.yaml`.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from yarl import URL
 
 from support.e2e.processes import Body
 
-HOP = frozenset(
+HOP_BY_HOP_HEADERS = frozenset(
     ("connection", "transfer-encoding", "content-length", "content-encoding", "keep-alive", "host")
 )
 Edit = Callable[[Body], Body]
@@ -119,14 +119,20 @@ async def http_proxy(target: str) -> AsyncIterator[HttpProxy]:
                     return web.Response(
                         status=canned.status, body=canned.body, content_type=canned.content_type
                     )
-            headers = {name: value for name, value in request.headers.items() if name.lower() not in HOP}
+            headers = {
+                name: value
+                for name, value in request.headers.items()
+                if name.lower() not in HOP_BY_HOP_HEADERS
+            }
             url = URL(target + request.raw_path, encoded=True)
             body = await request.read()
             async with session.request(
                 request.method, url, data=body, headers=headers, allow_redirects=False
             ) as response:
                 forwarded_headers = {
-                    name: value for name, value in response.headers.items() if name.lower() not in HOP
+                    name: value
+                    for name, value in response.headers.items()
+                    if name.lower() not in HOP_BY_HOP_HEADERS
                 }
                 raw, complete = await _read(response)
                 if complete:

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from contract.system_ends import connected
+from contract.system_harness import connected
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import Observation
 from medmost.systems.adapter.system import DeclarativeSystem

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from contract.system_ends import MemoryVault, read_all
+from contract.system_harness import MemoryVault, read_all
 from medmost.domain.errors import Stale, Transient
 from medmost.domain.record import Observation
 from medmost.features.acceptance.system_probe import SystemProbe
@@ -18,9 +18,9 @@ from medmost.systems.clock import MachineClock
 from medmost.systems.connect import connect_emias
 from medmost.systems.contract import Write
 from medmost.systems.settings import EmiasSettings
-from support.fakes.odd_clinics import NAME, PASSWORD, Archive, Cabinet, Journal, Register, serving
+from support.fakes.unusual_clinics import NAME, PASSWORD, Archive, Cabinet, Journal, Register, serving
 
-FILES = Path(__file__).parent / "odd_clinics"
+FILES = Path(__file__).parent / "unusual_clinics"
 CLINICS = {"register": Register, "cabinet": Cabinet, "journal": Journal, "archive": Archive}
 ALL = 18
 

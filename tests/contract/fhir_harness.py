@@ -12,7 +12,7 @@ from urllib.parse import quote
 import aiohttp
 from yarl import URL
 
-from contract.system_ends import MemoryVault
+from contract.system_harness import MemoryVault
 from medmost.domain.record import Doc, Observation, Side
 from medmost.mapping.load import load_mappings
 from medmost.systems.adapter.definition.load import shipped
@@ -29,12 +29,12 @@ FILE = shipped("fhir-r4")
 RESOURCES = FILE.collections or {}
 KINDS = {kind: mapping for kind, mapping in load_mappings(FHIR_KINDS).items() if kind in RESOURCES}
 OMS = "https://fhir.ru/ig/core/systems/oms"
-EACH = 9
+RECORDS_PER_KIND = 9
 """The number of records of each kind, which exceeds the size of a small page."""
 MAX_ROWS = 50
 
 
-class Wire(AiohttpTransport):
+class LossyTransport(AiohttpTransport):
     """A transport that counts requests and drops the next response to the HTTP method in `loses`."""
 
     def __init__(self) -> None:
@@ -62,14 +62,14 @@ class FhirHarness:
     versioned_by_time = ("result",)
     unsupported = frozenset(
         {
-            "a second policy with the same number is refused",
-            "a key that comes again with another record is refused",
+            "a second policy with the same number is rejected",
+            "a key that is reused for another record is rejected",
             "a deleted record is found by our mark",
         }
     )
 
     def __init__(self, url: str, session: aiohttp.ClientSession) -> None:
-        self._url, self._session, self._wire = url, session, Wire()
+        self._url, self._session, self._wire = url, session, LossyTransport()
         self._first_number = 78 * 10**14 + randbelow(10**10) * 1000
         self._since = ""
         """The time at which this instance created its first record, by the server's clock."""
@@ -79,7 +79,7 @@ class FhirHarness:
     async def open(self) -> None:
         response = await self._make("policy")
         self._since = response["entry"][0]["response"]["lastModified"]
-        self._user_writes = EACH
+        self._user_writes = RECORDS_PER_KIND
 
     async def close(self) -> None:
         """Delete the records written since `open` and close the transport."""
@@ -94,7 +94,7 @@ class FhirHarness:
                 await self._make(kind)
 
     async def _make(self, kind: str) -> Doc:
-        records = [self._example(kind, number) for number in range(EACH)]
+        records = [self._example(kind, number) for number in range(RECORDS_PER_KIND)]
         return await self._transact([("POST", RESOURCES[kind], record) for record in records])
 
     # The adapter.
@@ -175,7 +175,7 @@ class FhirHarness:
     # Test documents.
     def copy_of(self, policy: Observation, number: int) -> Doc:
         """Return another patient's policy, without server-assigned members."""
-        return self._example("policy", EACH + number)
+        return self._example("policy", RECORDS_PER_KIND + number)
 
     def with_phone(self, doc: Doc, digits: int) -> Doc:
         return {**doc, "telecom": [{"system": "phone", "value": f"+7910{digits:07}"}]}
@@ -212,7 +212,7 @@ class FhirHarness:
 
 
 @asynccontextmanager
-async def fhir_end() -> AsyncIterator[FhirHarness]:
+async def open_fhir_harness() -> AsyncIterator[FhirHarness]:
     """Yield the test run's HAPI FHIR server for exclusive use."""
     headers = {"Content-Type": "application/fhir+json", "Cache-Control": "no-cache"}
     with exclusive_server("hapi") as url:

@@ -28,7 +28,7 @@ PHASE_HOURS = {"normal": 2.5, "throttled": 1.5, "after": 4.0}
 """The duration of each phase in hours. In the second phase, 90% of the requests receive status 429."""
 
 
-class Day(Simulation):
+class IdleDaySimulation(Simulation):
     """A short workload followed by a day without user actions."""
 
     def __init__(self, plan: Plan, directory: Path, patch: pytest.MonkeyPatch) -> None:
@@ -88,7 +88,7 @@ def day() -> Any:
         fault_free=True,
     )
     with memory_directory() as directory, pytest.MonkeyPatch.context() as patch:
-        simulation = Day(plan, Path(directory), patch)
+        simulation = IdleDaySimulation(plan, Path(directory), patch)
         simulation.result = simulation.run()  # type: ignore[attr-defined]  # for the tests below
         return simulation
 

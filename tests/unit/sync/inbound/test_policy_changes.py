@@ -82,7 +82,7 @@ def linked(work: UnitOfWork, number: str) -> bool:
     return WorkingSet(work.tx, work.context).linked(links.patient_index(work.context.cipher, number))
 
 
-def asked(work: UnitOfWork, id_: int) -> int | None:
+def suggested_predecessor(work: UnitOfWork, id_: int) -> int | None:
     return row(work, id_).pair.may_follow
 
 
@@ -102,7 +102,7 @@ def test_link_extends_only_to_certain_match(
     old = policy(work, ANNA)
     new = policy(work, NEW, **changes)
     compare(work, new)
-    assert (linked(work, NEW), asked(work, new)) == (follows, old if needs_review else None)
+    assert (linked(work, NEW), suggested_predecessor(work, new)) == (follows, old if needs_review else None)
     assert review_reason(row(work, new).pair) == ("new_policy" if needs_review else changes.get("hold"))
 
 
@@ -144,7 +144,7 @@ def test_operator_is_notified_once(work: UnitOfWork) -> None:
     assert events() == 1
     patients.relate(work.tx, new, old, "another")
     compare(work, new)
-    assert (events(), asked(work, new)) == (1, None)
+    assert (events(), suggested_predecessor(work, new)) == (1, None)
 
 
 def test_person_without_snils_is_found_by_name_and_birth_date(work: UnitOfWork) -> None:
@@ -155,7 +155,7 @@ def test_person_without_snils_is_found_by_name_and_birth_date(work: UnitOfWork) 
     assert known == [(old, 2), (unrelated, 1)], "both by SNILS, the linked one also by name"
     new, other = policy(work, NEW, snils=None), policy(work, THIRD, snils="08765430300")
     compare(work, new, other)
-    assert (asked(work, new), asked(work, other)) == (old, None)
+    assert (suggested_predecessor(work, new), suggested_predecessor(work, other)) == (old, None)
 
 
 def test_first_of_two_candidates_is_reviewed(work: UnitOfWork) -> None:
@@ -163,7 +163,7 @@ def test_first_of_two_candidates_is_reviewed(work: UnitOfWork) -> None:
     link(work, BORIS)
     new = policy(work, NEW, last_name="Зимина")
     compare(work, new)
-    assert asked(work, new) == min(old, second)
+    assert suggested_predecessor(work, new) == min(old, second)
 
 
 def test_unread_policy_is_compared_later(work: UnitOfWork) -> None:
@@ -175,12 +175,12 @@ def test_unread_policy_is_compared_later(work: UnitOfWork) -> None:
     assert review_reason(row(work, unread.pair.id).pair) is None
 
 
-@pytest.mark.parametrize("how", ["closed", "the linked one is unread"])
-def test_link_does_not_extend_to_closed_or_from_unread_policy(work: UnitOfWork, how: str) -> None:
+@pytest.mark.parametrize("case", ["closed", "the linked one is unread"])
+def test_link_does_not_extend_to_closed_or_from_unread_policy(work: UnitOfWork, case: str) -> None:
     old, new = policy(work, ANNA), policy(work, NEW)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
-    if how == "closed":
+    if case == "closed":
         own.rows[new].pair.closed, own.rows[new].state = True, PairState.CLOSED
     else:
         for side in (own.rows[old].pair.gosuslugi, own.rows[old].pair.emias):
@@ -290,9 +290,9 @@ def test_operator_decides_who_holds_policy(work: UnitOfWork, same: bool) -> None
     assert not record_holder_decision(work.tx, work.context, 10**9, same=same, actor="ivanov")
     compare(work, new)
     assert record_holder_decision(work.tx, work.context, new, same=same, actor="ivanov")
-    assert (linked(work, NEW), asked(work, new)) == (same, None)
+    assert (linked(work, NEW), suggested_predecessor(work, new)) == (same, None)
     compare(work, new)
-    assert asked(work, new) is None
+    assert suggested_predecessor(work, new) is None
 
 
 @pytest.mark.parametrize(
@@ -394,7 +394,7 @@ def test_choosing_one_policy_marks_others_as_concurrent(work: UnitOfWork) -> Non
     own, other, over = policy(work, ANNA), policy(work, NEW), policy(work, THIRD, status="closed")
     compare_linked(work.tx, work.context, links.patient_index(work.context.cipher, ANNA), chosen=True)
     assert patients.relation(work.tx, other, own) == "beside"
-    assert asked(work, other) is None
+    assert suggested_predecessor(work, other) is None
     assert patients.relation(work.tx, over, own) != "beside"
     assert row(work, own).state == PairState.LEVEL
     compare_linked(work.tx, work.context, b"nobody")
@@ -414,11 +414,11 @@ def test_link_not_chosen_among_several_extends(work: UnitOfWork) -> None:
 
 @pytest.mark.parametrize("lookup", [patients.group, policy_checks.expedite_patient])
 def test_patient_lookup_uses_index(work: UnitOfWork, lookup: Any) -> None:
-    asked: list[str] = []
-    work.tx.set_trace_callback(asked.append)  # type: ignore[attr-defined]  # SQLite only
+    queries: list[str] = []
+    work.tx.set_trace_callback(queries.append)  # type: ignore[attr-defined]  # SQLite only
     lookup(work.tx, b"patient")
     work.tx.set_trace_callback(None)  # type: ignore[attr-defined]
-    plans = [str(step[3]) for query in asked for step in work.tx.execute(f"EXPLAIN QUERY PLAN {query}")]
+    plans = [str(step[3]) for query in queries for step in work.tx.execute(f"EXPLAIN QUERY PLAN {query}")]
     assert [step for step in plans if " pair " in step] == [
         "SEARCH pair USING INDEX pair_patient (patient_index=?)"
     ]
@@ -443,7 +443,7 @@ def test_link_of_another_consenter_or_suspended_link_is_not_extended(
     old, new = policy(work, ANNA), policy(work, NEW)
     change_link(work, **changes)
     compare(work, new)
-    assert (linked(work, NEW), asked(work, new)) == (False, old if needs_review else None)
+    assert (linked(work, NEW), suggested_predecessor(work, new)) == (False, old if needs_review else None)
 
 
 def test_confirmed_holder_is_stored_in_the_link(work: UnitOfWork) -> None:

@@ -15,7 +15,7 @@ import pytest
 import pytest_asyncio
 from tools.ports import free_port
 
-from support.e2e.comparing import Differences, compare_all
+from support.e2e.compare_exports import Differences, compare_all
 from support.e2e.processes import (
     COLLECTIONS,
     KINDS,

@@ -36,12 +36,12 @@ from support.e2e.processes import (
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 HOUR = (3600, 3600)
-GENEROUS = 60.0  # seconds, for a busy machine; the target is 2 s, and the measured time is printed
+TIMEOUT_SECONDS = 60.0  # seconds, for a busy machine; the target is 2 s, and the measured time is printed
 BURST = 25
 
 
 @dataclass
-class Live:
+class WebhookEnv:
     systems: Systems
     running: Running
     linked: list[Body]
@@ -52,25 +52,25 @@ class Live:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def live(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Live]:
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[WebhookEnv]:
     async with simulator_process(tmp_path_factory.mktemp("live"), people=60, seed=5) as systems:
         linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
         async with medmost(systems, poll=HOUR) as service:
             await wait_for_initial_sync(service)
             await wait_for_webhooks(systems)
-            yield Live(systems, service, linked, await free_slots(systems, 8))
+            yield WebhookEnv(systems, service, linked, await free_slots(systems, 8))
 
 
 async def measure(description: str, check: Callable[[], Awaitable[Any]]) -> Any:
     started_at = time.monotonic()
-    result = await until(check, description, GENEROUS)
+    result = await until(check, description, TIMEOUT_SECONDS)
     print(f"{description}: {time.monotonic() - started_at:.2f} s")  # noqa: T201  # the measured latency is a result
     return result
 
 
-async def test_visit_booked_at_gosuslugi_appears_at_emias(live: Live) -> None:
-    hour, number = live.hour(), live.linked[0]["policy_number"]
-    await live.systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
+async def test_visit_booked_at_gosuslugi_appears_at_emias(env: WebhookEnv) -> None:
+    hour, number = env.hour(), env.linked[0]["policy_number"]
+    await env.systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     expected = {
         "policyNumber": number,
         "startTime": hour.slot["startTime"],
@@ -78,15 +78,15 @@ async def test_visit_booked_at_gosuslugi_appears_at_emias(live: Live) -> None:
         "source": "PORTAL",
     }
     await measure(
-        "booked at Gosuslugi, at EMIAS", lambda: find_record(live.systems, "emias", "visits", **expected)
+        "booked at Gosuslugi, at EMIAS", lambda: find_record(env.systems, "emias", "visits", **expected)
     )
-    slot = await live.systems.record("emias", "slots", hour.slot["id"])
+    slot = await env.systems.record("emias", "slots", hour.slot["id"])
     assert slot is not None
     assert slot["status"] == "BUSY"
 
 
-async def test_cancellation_in_emias_reaches_gosuslugi(live: Live) -> None:
-    systems, hour, number = live.systems, live.hour(), live.linked[1]["policy_number"]
+async def test_cancellation_in_emias_reaches_gosuslugi(env: WebhookEnv) -> None:
+    systems, hour, number = env.systems, env.hour(), env.linked[1]["policy_number"]
     booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
     key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
     emias_visit = await until(lambda: find_record(systems, "emias", "visits", **key), "the booking at EMIAS")
@@ -104,36 +104,36 @@ async def test_cancellation_in_emias_reaches_gosuslugi(live: Live) -> None:
     await measure("cancelled at EMIAS, at Gosuslugi", cancelled)
 
 
-async def test_lab_result_reaches_citizen_page(live: Live) -> None:
-    citizen = live.linked[2]
-    oid = live.hours[0].schedule["lpuOid"]
-    await live.systems.as_user("emias", "POST", "results", analysis(citizen["policy_number"], oid))
+async def test_lab_result_reaches_citizen_page(env: WebhookEnv) -> None:
+    citizen = env.linked[2]
+    oid = env.hours[0].schedule["lpuOid"]
+    await env.systems.as_user("emias", "POST", "results", analysis(citizen["policy_number"], oid))
 
     async def on_page() -> bool:
-        text = await cabinet_page(live.systems, citizen["login"])
+        text = await cabinet_page(env.systems, citizen["login"])
         return "Определение витамина D в крови" in text and "25-гидроксивитамин D 31,75 нг/мл 30–100" in text
 
     await measure("analysis entered at EMIAS, on the citizen's page", on_page)
-    other = await cabinet_page(live.systems, live.linked[3]["login"])
+    other = await cabinet_page(env.systems, env.linked[3]["login"])
     assert "25-гидроксивитамин D" not in other
 
 
-async def test_vaccination_reaches_the_citizens_page(live: Live) -> None:
-    citizen = live.linked[4]
-    oid = live.hours[0].schedule["lpuOid"]
+async def test_vaccination_reaches_the_citizens_page(env: WebhookEnv) -> None:
+    citizen = env.linked[4]
+    oid = env.hours[0].schedule["lpuOid"]
     body = vaccination(citizen["policy_number"], oid, "Флю-М тетра")
-    await live.systems.as_user("emias", "POST", "vaccinations", body)
+    await env.systems.as_user("emias", "POST", "vaccinations", body)
     day = ".".join(reversed(body["dateVaccination"].split("-")))
 
     async def on_page() -> bool:
-        return f"{day} Грипп 1 Флю-М тетра" in await cabinet_page(live.systems, citizen["login"])
+        return f"{day} Грипп 1 Флю-М тетра" in await cabinet_page(env.systems, citizen["login"])
 
     await measure("vaccination entered at EMIAS, on the citizen's page", on_page)
 
 
-async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
-    systems, hour = live.systems, live.hour()
-    first, second = live.linked[5], live.linked[6]
+async def test_booking_of_taken_slot_is_rejected(env: WebhookEnv) -> None:
+    systems, hour = env.systems, env.hour()
+    first, second = env.linked[5], env.linked[6]
     # Drop the webhook so that the portal still shows the slot as free.
     await systems.faults("emias", {"effect": "webhook-lost"})
     await systems.as_user("emias", "POST", "visits", hour.at_emias(first["policy_number"]))
@@ -157,12 +157,12 @@ async def test_booking_of_taken_slot_is_rejected(live: Live) -> None:
         if visit.get("startTime") == hour.slot["startTime"]
         and visit.get("scheduleId") == hour.schedule["scheduleId"]
     ] == [first["policy_number"]]
-    status = await live.running.wait_until_idle()
+    status = await env.running.wait_until_idle()
     assert status["kinds"]["visit"]["refused"] == status["kinds"]["visit"]["behind"] == 0
 
 
-async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(live: Live) -> None:
-    systems, service = live.systems, live.running
+async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(env: WebhookEnv) -> None:
+    systems, service = env.systems, env.running
     await service.wait_until_idle()
     before = {system: await systems.last_effect(system) for system in SYSTEMS}
     metrics = await service.metrics()
@@ -224,29 +224,31 @@ async def test_duplicate_reordered_and_forged_webhooks_cause_no_extra_writes(liv
         assert portal_policies[number]["Поликлиника прикрепления"] == oid
 
 
-async def test_polling_recovers_lost_webhooks(live: Live) -> None:
+async def test_polling_recovers_lost_webhooks(env: WebhookEnv) -> None:
     """Restart medmost with a shorter polling interval. This test must be last in the module."""
-    systems = live.systems
-    assert await live.running.process.stop() == 0
+    systems = env.systems
+    assert await env.running.process.stop() == 0
     for system in SYSTEMS:
         await systems.faults(system, {"effect": "webhook-lost", "share": 1})
     async with medmost(systems, poll=(5, 5), name="medmost-polling") as service:
         await wait_for_initial_sync(service)
-        hour, citizen, oid = live.hour(), live.linked[7], live.hours[0].schedule["lpuOid"]
+        hour, citizen, oid = env.hour(), env.linked[7], env.hours[0].schedule["lpuOid"]
         number = citizen["policy_number"]
         booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
         await systems.as_user("emias", "POST", "results", analysis(number, oid))
         await systems.as_user("emias", "POST", "vaccinations", vaccination(number, oid, "Совигрипп-М"))
         key = {"policyNumber": number, "startTime": hour.slot["startTime"]}
         emias_visit = await until(
-            lambda: find_record(systems, "emias", "visits", **key), "the next poll of Gosuslugi", GENEROUS
+            lambda: find_record(systems, "emias", "visits", **key),
+            "the next poll of Gosuslugi",
+            TIMEOUT_SECONDS,
         )
 
         async def on_page() -> bool:
             text = await cabinet_page(systems, citizen["login"])
             return "25-гидроксивитамин D" in text and "Совигрипп-М" in text
 
-        await until(on_page, "the next poll of EMIAS", GENEROUS)
+        await until(on_page, "the next poll of EMIAS", TIMEOUT_SECONDS)
         await systems.change(
             "emias", "visits", emias_visit["id"], status="CANCELLED", cancelReason="Врач заболел"
         )
@@ -254,7 +256,7 @@ async def test_polling_recovers_lost_webhooks(live: Live) -> None:
         await until(
             lambda: find_record(systems, "gosuslugi", "visits", **expected),
             "the cancellation by polling",
-            GENEROUS,
+            TIMEOUT_SECONDS,
         )
         webhook_counts = {
             name: value for name, value in (await service.metrics()).items() if "webhooks_total{" in name

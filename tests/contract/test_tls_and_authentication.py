@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from yarl import URL
 
-from contract.queue_lines import TOPIC
+from contract.queue_harness import TOPIC
 from medmost.domain.errors import Transient, Unusable
 from medmost.queue.contract import Queue
 from medmost.queue.factory import create_queue
@@ -31,7 +31,7 @@ def _responsive_brokers() -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-async def goodbyes() -> AsyncIterator[None]:
+async def wait_for_closed_sockets() -> AsyncIterator[None]:
     """Wait after each test until all sockets are closed.
 
     A rejected client closes its connection without waiting for the TLS shutdown to finish.

@@ -238,7 +238,7 @@ async def test_vault_access_errors_are_explained(vault: dict[str, Any], tmp_path
     for name, token, message in (
         ("medmost", "hvs.ended", "rejected the token"),
         ("none", "", "no access to transit/none"),
-        ("none", vault["token"], "no key transit/none"),
+        ("none", vault["token"], "the key transit/none does not exist"),
     ):
         with pytest.raises(KeyUnavailable, match=message) as raised:
             key(name, token).decrypt(ciphertext)
@@ -281,8 +281,8 @@ async def test_pkcs11_errors_are_explained(tokens: dict[str, str], tmp_path: Pat
     with pytest.raises(ValueError, match="Error"):
         key.decrypt(ciphertext[:-1] + bytes([ciphertext[-1] ^ 1]))
     for labels, message in (
-        ("token=lost;object=state", "no token lost"),
-        ("token=medmost;object=lost", "no key lost"),
+        ("token=lost;object=state", "the token lost was not found"),
+        ("token=medmost;object=lost", "the key lost was not found"),
     ):
         with pytest.raises(KeyUnavailable, match=message):
             resolve_master_key(tmp_path, {}, pkcs11_reference(tmp_path, labels=labels)).encrypt(b"")

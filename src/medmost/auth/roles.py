@@ -77,7 +77,7 @@ OWN: Final = STATE | {"own": True}
 """For routes that manage the user's own account."""
 
 
-AUTO_REFRESH: Final = STATE | {"by_itself": True}
+AUTO_REFRESH: Final = STATE | {"automatic": True}
 """For routes that an open page requests automatically, without user action."""
 
 

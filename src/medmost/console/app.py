@@ -96,7 +96,7 @@ async def _before_request(request: WebRequest) -> None:
     await check_origin(request)
     await _check_depth(request)
     handler, state = request.route_handler, request.app.state
-    if optional_user(request) and not handler.include_in_schema and not handler.opt.get("by_itself"):
+    if optional_user(request) and not handler.include_in_schema and not handler.opt.get("automatic"):
         state.conditions = await state.ports.conditions()
 
 

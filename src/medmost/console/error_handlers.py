@@ -115,7 +115,7 @@ def _error_response(request: WebRequest, status: int) -> Response[Any]:
         status_code=status,
         code=code,
         detail=message.text(lang),
-        back=_back_link(request),
+        back_url=_back_link(request),
     )
 
 
@@ -146,7 +146,7 @@ def on_medmost(request: WebRequest, error: MedmostError) -> Response[Any]:
             status_code=status,
             code=error.code,
             detail=detail,
-            back=_back_link(request),
+            back_url=_back_link(request),
         )
     return problem(request, status, error.code, error.en if requested_language(request) == "en" else error.ru)
 

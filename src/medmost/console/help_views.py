@@ -18,7 +18,7 @@ async def code_page(request: WebRequest, code: FromPath[str]) -> Response[str]:
     explanation = manual.explain_code(code, page_language(request))
     if explanation is None:
         raise NotFoundException
-    return render_screen(request, "code.html", one=explanation)
+    return render_screen(request, "error_code.html", explanation=explanation)
 
 
 def _render_help(request: WebRequest, name: str, query: str = "") -> Response[str]:
@@ -31,10 +31,10 @@ def _render_help(request: WebRequest, name: str, query: str = "") -> Response[st
         "help.html",
         text=text,
         sections=manual.contents(lang),
-        here=name,
+        current_page=name,
         title=dict(manual.titles(lang))[name],
-        wanted=query,
-        found=manual.search(query, lang) if query else [],
+        search_text=query,
+        results=manual.search(query, lang) if query else [],
     )
 
 

@@ -166,7 +166,7 @@ ROUTES: Final = (
     route("POST /api/v1/bulk", bulk.ProposeBulk, "bulk", status=201,
           body=("act", "kind", "field", "ids", "take", "value", "leave", "reason", "clinic", "older",
                 "assigned_to")),
-    route("POST /api/v1/bulk/{id_:int}/approve", bulk.ApproveBulk, "bulk", grave=True),
+    route("POST /api/v1/bulk/{id_:int}/approve", bulk.ApproveBulk, "bulk", sensitive=True),
     route("POST /api/v1/bulk/{id_:int}/undo", bulk.UndoBulk, "bulk"),
     route("POST /api/v1/bulk/{id_:int}/withdraw", bulk.WithdrawBulk, "bulk"),
     # stages, pauses, mappings
@@ -193,7 +193,7 @@ ROUTES: Final = (
     route("GET /api/v1/drift", mappings.ShowDrift, "mappings"),
     # synchronization status
     route("POST /api/v1/check", checks.CheckSystems, "status"),
-    route("GET /api/v1/counts", status.ShowCounts, "status", by_itself=True),
+    route("GET /api/v1/counts", status.ShowCounts, "status", automatic=True),
     route("GET /api/v1/shift", status.ShowShift, "status", query={"hours": Hours}),
     route("GET /api/v1/schedule", schedule.ShowSchedule, "status"),
     route("POST /api/v1/schedule/{kind:str}/now", schedule.ReadNow, "status"),
@@ -215,7 +215,7 @@ ROUTES: Final = (
     route("POST /api/v1/notices/acknowledge", notifications.AcknowledgeTroubles, "notices"),
     route("POST /api/v1/notices/test", notifications.SendTestNotices, "notices"),
     route("GET /api/v1/notices/rules", notifications.ShowRules, "notices"),
-    route("PUT /api/v1/notices/contacts/{name:str}", notifications.SaveContact, "notices", grave=True,
+    route("PUT /api/v1/notices/contacts/{name:str}", notifications.SaveContact, "notices", sensitive=True,
           body=("urls", "mail", "telegram", "phone", "duty", "after", "least", "events", "kinds", "systems")),
     route("DELETE /api/v1/notices/contacts/{name:str}", notifications.RemoveContact, "notices"),
     route("POST /api/v1/notices/silences", notifications.BeginSilence, "notices", status=201,

@@ -64,10 +64,10 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
     A route that declares no permission rejects all users, except for the OpenAPI document. Browsers send the
     session token in a cookie, and API clients send it as a bearer token. Routes can also set:
 
-    `opt["by_itself"]`: The page sends this request automatically, so it does not reset the session's idle
+    `opt["automatic"]`: The page sends this request automatically, so it does not reset the session's idle
     timeout. The `X-By-Itself` header has the same effect.
 
-    `opt["grave"]`: The action requires recent authentication.
+    `opt["sensitive"]`: The action requires recent authentication.
 
     `opt["own"]`: The route manages the user's own sign-in, so it is available before a required second factor
     is configured.
@@ -77,7 +77,7 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
         return
     auth: Auth = connection.app.state.gate
     token = connection.cookies.get(auth.cookie) or _bearer_token(connection)
-    is_automatic = handler.opt.get("by_itself") or connection.headers.get("x-by-itself")
+    is_automatic = handler.opt.get("automatic") or connection.headers.get("x-by-itself")
     user = await auth.authenticate(token, person=not is_automatic) if token else None
     if user is None:
         raise NotAuthorizedException
@@ -93,7 +93,7 @@ async def guard(connection: ASGIConnection[Any, Any, Any, Any], handler: BaseRou
         await auth.count_record_view(
             user, connection.url.path, by_program=auth.cookie not in connection.cookies
         )
-    if handler.opt.get("grave") and not user.fresh:
+    if handler.opt.get("sensitive") and not user.fresh:
         raise Fatal("MM-WEB-PROVE", _("this action requires you to confirm your identity: /sign-in/again"))
 
 

@@ -200,7 +200,7 @@ def render_screen(
     values |= {
         "banners": banners(conditions, user, lang, kind_titles) if user else [],
         "error": error,
-        "said": "" if error else request.query_params.get("said", ""),
+        "confirmation": "" if error else request.query_params.get("said", ""),
         "openid": request.app.state.get("openid", False),
         "has_passkeys": request.app.state.get("has_passkeys", False),
         "field_name": partial(field_name, kinds, lang),

@@ -38,7 +38,7 @@ def _is_user_facing(handler: object) -> bool:
     requires_right = handler.opt.get("right") not in (None, Right.OPEN)
     if handler.paths & FILES or ("GET" in handler.http_methods and handler.paths & FOR_SCRIPTS):
         return False
-    return requires_right and not handler.include_in_schema and not handler.opt.get("by_itself")
+    return requires_right and not handler.include_in_schema and not handler.opt.get("automatic")
 
 
 def address_of(route: str, paths: Mapping[str, str]) -> str:

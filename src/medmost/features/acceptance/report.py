@@ -87,11 +87,11 @@ def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: str) -> s
     return page(
         "protocol.html",
         "medmost.features.acceptance",
-        told=protocol,
+        protocol=protocol,
         facts=facts,
-        words=TitledTexts({name: label.text(lang) for name, label in LABELS.items()}),
+        labels=TitledTexts({name: label.text(lang) for name, label in LABELS.items()}),
         lang=lang,
-        place=0 if lang == "ru" else 1,
+        lang_index=0 if lang == "ru" else 1,
     )
 
 

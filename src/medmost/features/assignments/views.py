@@ -25,12 +25,12 @@ async def _render_badge(
     if not is_htmx_request(request):
         return Redirect(f"/pairs/{pair}", status_code=303)
     return render_screen(
-        request, "assignment.html", pair=pair, hands=await assignments_of(ports), error=error
+        request, "assignment.html", pair=pair, assignments=await assignments_of(ports), error=error
     )
 
 
 @post("/pairs/{pair:int}/take", include_in_schema=False, opt=JUDGE, status_code=200)
-async def take(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | Redirect:
+async def assign(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | Redirect:
     """Assign a record to the current user, replacing the assignee that the page displayed, if any."""
     instead_of = str((await request.form()).get("instead_of", ""))
     try:
@@ -41,7 +41,7 @@ async def take(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | R
 
 
 @post("/pairs/{pair:int}/leave", include_in_schema=False, opt=JUDGE, status_code=200)
-async def leave(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | Redirect:
+async def unassign(request: WebRequest, ports: Ports, pair: Id) -> Response[str] | Redirect:
     """Unassign a record from the current user."""
     await ports.run(LeaveRecord(pair=pair))
     return await _render_badge(request, ports, pair)

@@ -41,14 +41,14 @@ async def brakes(request: WebRequest, ports: Ports) -> Response[str]:
             rows.append(await ports.run(ShowBrake(active.id, limit=1)))
         except MedmostError:  # the brake was released in the meantime
             continue
-    return render_screen(request, "brakes.html", rows=rows, reasons=REASONS)
+    return render_screen(request, "brakes.html", brakes=rows, reasons=REASONS)
 
 
 async def _render_brake(
     request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None
 ) -> Response[str]:
     """Render a brake with the changes that it holds and the affected patients."""
-    values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
     only = request.query_params.get("state", "")
     query: dict[str, Any] = list_query(request) | {"state": only if only in CHANGE_FILTERS else "all"}
     details = await ports.run(
@@ -57,17 +57,17 @@ async def _render_brake(
             only=cast(Literal["all"], query["state"]),
             kind=query.get("kind"),
             after=query.get("after"),
-            values=values,
+            values=show_values,
         )
     )
     return render_screen(
         request,
         "brake.html",
-        stop=details,
-        asked=query,
-        changes={row.id: _format_fields(row, lang) for row in details.rows} if values else {},
+        brake=details,
+        filters=query,
+        changes={row.id: _format_fields(row, lang) for row in details.rows} if show_values else {},
         states=CHANGE_FILTERS,
-        names=await record_names(request, ports, [row.pair for row in details.rows]),
+        record_names=await record_names(request, ports, [row.pair for row in details.rows]),
         reasons=REASONS,
         error=error,
         change_filter_labels=CHANGE_FILTER_LABELS,

@@ -50,7 +50,7 @@ async def proposals(request: WebRequest, ports: Ports) -> Response[str]:
     return render_screen(
         request,
         "bulk.html",
-        rows=rows,
+        proposals=rows,
         bulk_action_labels=BULK_ACTION_LABELS,
         bulk_state_labels=BULK_STATE_LABELS,
     )
@@ -88,17 +88,17 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
 
     The decision and its reason are hidden unless the user may view values.
     """
-    values, lang = current_user(request).may(Right.VALUES), page_language(request)
-    bulk = await ports.run(ShowBulk(id_, list_query(request).get("after"), values))
+    show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    bulk = await ports.run(ShowBulk(id_, list_query(request).get("after"), show_values))
     return render_screen(
         request,
         "proposal.html",
-        one=bulk,
-        undo=bulk_undo_offer(bulk),
-        names=await record_names(request, ports, [line["pair"] for line in bulk.lines]),
-        how=bulk.how if values else {},
-        values=values,
-        fields=[conflict_context(line, lang) for line in bulk.lines]
+        proposal=bulk,
+        undo_offer=bulk_undo_offer(bulk),
+        record_names=await record_names(request, ports, [line["pair"] for line in bulk.lines]),
+        decision=bulk.how if show_values else {},
+        show_values=show_values,
+        conflicts=[conflict_context(line, lang) for line in bulk.lines]
         if bulk.act == "conflicts.resolve"
         else [],
         bulk_action_labels=BULK_ACTION_LABELS,
@@ -109,7 +109,7 @@ async def proposal(request: WebRequest, ports: Ports, id_: Id) -> Response[str]:
 @post(
     "/bulk/{id_:int}/approve",
     include_in_schema=False,
-    opt={"right": Right.BULK, "grave": True},
+    opt={"right": Right.BULK, "sensitive": True},
     status_code=303,
 )
 async def approve(ports: Ports, id_: Id) -> Redirect:

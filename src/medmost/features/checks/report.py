@@ -64,8 +64,8 @@ def write_check_report(result: Mapping[str, Any], facts: Mapping[str, str], path
             text = page(
                 "check.html",
                 "medmost.features.checks",
-                told=report,
-                words={name: label.text(lang) for name, label in _LABELS.items()},
+                report=report,
+                labels={name: label.text(lang) for name, label in _LABELS.items()},
                 lang=lang,
             )
             path.write_text(text, encoding="utf-8")

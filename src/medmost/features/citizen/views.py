@@ -38,7 +38,7 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import gettext_functions, page
 
 CitizenRequest = Request[Any, Any, Any]
-_PLAIN, _SECURE = "medmost_link", "__Host-medmost_link"
+_COOKIE_NAME, _SECURE_COOKIE_NAME = "medmost_link", "__Host-medmost_link"
 _TRY_LATER: Final = CitizenLabel(
     "Gosuslugi or EMIAS could not be reached just now. Nothing was linked or changed; try "
     "again in a few minutes."
@@ -61,93 +61,100 @@ _STATUS: Final = {
 @get("/link", include_in_schema=False)
 async def home(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Show the citizen's policies, or the introduction and login link to an anonymous user."""
-    linking = _open(ports)
-    visit = linking.find_session(_cookie(request, linking))
-    if visit is None:
+    service = _require_service(ports)
+    session = service.find_session(_cookie(request, service))
+    if session is None:
         requested = request.query_params.get("return", "")
-        back = linking.allowed_return(requested)
-        login = "/link/login?" + "&".join(
-            [f"lang={_lang(request, None)}"] + ([f"return={quote(back, safe='')}"] if back else [])
+        return_url = service.allowed_return(requested)
+        login_url = "/link/login?" + "&".join(
+            [f"lang={_lang(request, None)}"]
+            + ([f"return={quote(return_url, safe='')}"] if return_url else [])
         )
-        return _page(request, ports, None, "start.html", back=back, login=login)
-    lang = _lang(request, visit)
+        return _page(request, ports, None, "start.html", return_url=return_url, login_url=login_url)
+    lang = _lang(request, session)
     return _page(
         request,
         ports,
-        visit,
+        session,
         "home.html",
-        choices=choices_of(await linking.choices(visit), lang, linking.terms),
-        done=request.query_params.get("done", ""),
-        consequences=consequences_of(linking.terms)[lang],
-        receipts=[presenters.receipt_of(item, lang) for item in await linking.receipts(visit)],
-        reports=presenters.reports_of(await linking.reports(visit), lang, ports.titles),
+        choices=choices_of(await service.choices(session), lang, service.terms),
+        confirmation=request.query_params.get("done", ""),
+        consequences=consequences_of(service.terms)[lang],
+        receipts=[presenters.receipt_of(item, lang) for item in await service.receipts(session)],
+        reports=presenters.reports_of(await service.reports(session), lang, ports.titles),
     )
 
 
 @get("/link/login", include_in_schema=False)
 async def login(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Set the session cookie and redirect to ЕСИА."""
-    linking = _open(ports)
-    back = linking.allowed_return(request.query_params.get("return", ""))
-    cookie, address = await linking.start_login(back, _lang(request, None))
-    return Redirect(address, status_code=303, cookies=[_session_cookie(linking, cookie)])
+    service = _require_service(ports)
+    return_url = service.allowed_return(request.query_params.get("return", ""))
+    cookie, address = await service.start_login(return_url, _lang(request, None))
+    return Redirect(address, status_code=303, cookies=[_session_cookie(service, cookie)])
 
 
 @get("/link/esia", include_in_schema=False)
 async def esia(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Handle the ЕСИА callback and redirect, so that the authorization code does not remain in the URL."""
-    linking = _open(ports)
+    service = _require_service(ports)
     query = {
         name: request.query_params.get(name, "") for name in ("code", "state", "error", "error_description")
     }
-    cookie = await linking.finish_login(_cookie(request, linking), query)
-    return Redirect("/link", status_code=303, cookies=[_session_cookie(linking, cookie)])
+    cookie = await service.finish_login(_cookie(request, service), query)
+    return Redirect("/link", status_code=303, cookies=[_session_cookie(service, cookie)])
 
 
 @get("/link/consent", include_in_schema=False)
 async def consent(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show the consent document."""
-    linking, visit = _visit(request, ports)
-    lang = _lang(request, visit)
-    choice = await _choice(linking, visit, at, lang)
-    comes = presenters.describe_sent_kinds(linking.terms, lang)
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    choice = await _choice(service, session, at, lang)
+    sent_kinds = presenters.describe_sent_kinds(service.terms, lang)
     return _page(
-        request, ports, visit, "consent.html", choice=choice, document=linking.document(lang), comes=comes
+        request,
+        ports,
+        session,
+        "consent.html",
+        choice=choice,
+        document=service.document(lang),
+        sent_kinds=sent_kinds,
     )
 
 
 @post("/link/consent", include_in_schema=False, status_code=303)
 async def agree(request: CitizenRequest, ports: Ports) -> Response[Any]:
-    linking, visit = _visit(request, ports)
-    form = await _form(request, visit)
+    service, session = _require_session(request, ports)
+    form = await _form(request, session)
     if form.get("agreed") != "yes":
         raise rejection(
             "MM-LINK-CONSENT", _("select the checkbox to confirm that you have read and accept the consent")
         )
-    read: Lang = "en" if form.get("read") == "en" else "ru"
-    await linking.accept_consent(visit, _at(form), form.get("sha256", ""), read)
+    consent_lang: Lang = "en" if form.get("read") == "en" else "ru"
+    await service.accept_consent(session, _policy_index(form), form.get("sha256", ""), consent_lang)
     return Redirect("/link?done=linked", status_code=303)
 
 
 @post("/link/withdraw", include_in_schema=False, status_code=303)
 async def withdraw(request: CitizenRequest, ports: Ports) -> Response[Any]:
-    linking, visit = _visit(request, ports)
-    await linking.withdraw(visit, _at(await _form(request, visit)))
+    service, session = _require_session(request, ports)
+    await service.withdraw(session, _policy_index(await _form(request, session)))
     return Redirect("/link?done=withdrawn", status_code=303)
 
 
 @get("/link/policy", include_in_schema=False)
 async def policy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show the synchronized records and the reasons why some may be missing."""
-    linking, visit = _visit(request, ports)
-    lang = _lang(request, visit)
-    story = history_view(await linking.policy_history(visit, at, lang), lang, ports.titles)
-    choice, show_all = await _choice(linking, visit, at, lang), request.query_params.get("all") == "1"
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
+    history = history_view(await service.policy_history(session, at, lang), lang, ports.titles)
+    choice, show_all = await _choice(service, session, at, lang), request.query_params.get("all") == "1"
     if show_all:
-        copies = [copy for copy in await linking.copies(visit) if copy.choice.at == at]
+        copies = [copy for copy in await service.copies(session) if copy.choice.at == at]
         records = [presenters.record_of(item, lang, ports.titles) for copy in copies for item in copy.records]
-        story = structs.replace(story, flowed=records, more=0)
-    return _page(request, ports, visit, "policy.html", choice=choice, story=story)
+        history = structs.replace(history, flowed=records, more=0)
+    return _page(request, ports, session, "policy.html", choice=choice, history=history)
 
 
 @get("/link/report", include_in_schema=False)
@@ -160,11 +167,15 @@ async def report_form(
 
 @post("/link/report", include_in_schema=False, status_code=303)
 async def report(request: CitizenRequest, ports: Ports) -> Response[Any]:
-    linking, visit = _visit(request, ports)
-    form = await _form(request, visit)
-    at, record, topic = _at(form), _number(form.get("record", ""), MAX_DIGITS), _topic(form.get("topic", ""))
+    service, session = _require_session(request, ports)
+    form = await _form(request, session)
+    at, record, topic = (
+        _policy_index(form),
+        _number(form.get("record", ""), MAX_DIGITS),
+        _topic(form.get("topic", "")),
+    )
     try:
-        await linking.report(visit, at, record, topic, form.get("text", ""))
+        await service.report(session, at, record, topic, form.get("text", ""))
     except Refused as error:
         if error.code not in ("MM-REPORT-TEXT", "MM-REPORT-LIMIT", "MM-REPORT-UPGRADE"):
             raise
@@ -182,76 +193,78 @@ async def _report_page(
     error: Refused | None = None,
 ) -> Response[Any]:
     """Render the report form. After an error, it still contains the citizen's text."""
-    linking, visit = _visit(request, ports)
-    lang = _lang(request, visit)
+    service, session = _require_session(request, ports)
+    lang = _lang(request, session)
     return _page(
         request,
         ports,
-        visit,
+        session,
         "report.html",
         status_code=_STATUS[error.code] if error else 200,
-        choice=await _choice(linking, visit, at, lang),
-        record=presenters.record_of(await linking.reportable(visit, at, pair, topic), lang, ports.titles),
+        choice=await _choice(service, session, at, lang),
+        record=presenters.record_of(await service.reportable(session, at, pair, topic), lang, ports.titles),
         topic=topic.value,
         text=text,
         max_length=MAX_TEXT_LENGTH,
-        problem="" if error is None else error.ru if lang == "ru" else error.en,
+        error_message="" if error is None else error.ru if lang == "ru" else error.en,
     )
 
 
 @get("/link/receipt", include_in_schema=False)
 async def receipt(request: CitizenRequest, ports: Ports, number: FromQuery[int]) -> Response[Any]:
     """Show a printable withdrawal receipt, followed by the consent that was withdrawn."""
-    linking, visit = _visit(request, ports)
-    found = next((item for item in await linking.receipts(visit) if item.link.id == number), None)
+    service, session = _require_session(request, ports)
+    found = next((item for item in await service.receipts(session) if item.link.id == number), None)
     if found is None:
         raise rejection("MM-LINK-RECEIPT", _("there is no such receipt"))
-    view, text = presenters.receipt_of(found, _lang(request, visit)), await linking.consent_text(found.link)
-    return _page(request, ports, visit, "receipt.html", receipt=view, text=text)
+    view, text = presenters.receipt_of(found, _lang(request, session)), await service.consent_text(found.link)
+    return _page(request, ports, session, "receipt.html", receipt=view, text=text)
 
 
 @get("/link/copy", include_in_schema=False)
 async def readable_copy(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Show a printable copy of the citizen's data."""
-    linking, visit = _visit(request, ports)
-    lang, copies = _lang(request, visit), await linking.copies(visit)
+    service, session = _require_session(request, ports)
+    lang, copies = _lang(request, session), await service.copies(session)
     return _page(
         request,
         ports,
-        visit,
-        "copy.html",
-        made_at=moscow_time(linking.now(), lang),
-        operator=linking.terms.legal.operator,
-        copies=[presenters.copy_of(copy, lang, linking.mappings, ports.titles) for copy in copies],
-        receipts=[presenters.receipt_of(item, lang) for item in await linking.receipts(visit)],
-        reports=presenters.reports_of(await linking.reports(visit), lang, ports.titles),
+        session,
+        "data_copy.html",
+        created_at=moscow_time(service.now(), lang),
+        data_controller=service.terms.legal.operator,
+        copies=[presenters.copy_of(copy, lang, service.mappings, ports.titles) for copy in copies],
+        receipts=[presenters.receipt_of(item, lang) for item in await service.receipts(session)],
+        reports=presenters.reports_of(await service.reports(session), lang, ports.titles),
     )
 
 
 @get("/link/paper", include_in_schema=False)
-async def paper(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
+async def consent_copy(request: CitizenRequest, ports: Ports, at: FromQuery[int]) -> Response[Any]:
     """Show a printable copy of the accepted consent."""
-    linking, visit = _visit(request, ports)
-    choice, link, text = await linking.consent_record(visit, at)
-    view = paper_of(choice.holder, choice.number, link, _lang(request, visit))
-    return _page(request, ports, visit, "paper.html", paper=view, text=text)
+    service, session = _require_session(request, ports)
+    choice, link, text = await service.consent_record(session, at)
+    view = paper_of(choice.holder, choice.number, link, _lang(request, session))
+    return _page(request, ports, session, "consent_copy.html", consent=view, text=text)
 
 
 @get("/link/export", include_in_schema=False)
 async def export(request: CitizenRequest, ports: Ports) -> Response[Any]:
     """Download the citizen's data as JSON."""
-    linking, visit = _visit(request, ports)
-    name = {"content-disposition": 'attachment; filename="medmost.json"'}
-    return Response(await linking.export(visit), media_type="application/json", headers=name)
+    service, session = _require_session(request, ports)
+    headers = {"content-disposition": 'attachment; filename="medmost.json"'}
+    return Response(await service.export(session), media_type="application/json", headers=headers)
 
 
 @post("/link/leave", include_in_schema=False, status_code=200)
-async def leave(request: CitizenRequest, ports: Ports) -> Response[Any]:
-    linking, visit = _visit(request, ports)
-    await _form(request, visit)
-    esia_too = linking.logout(_cookie(request, linking))
-    response = _page(request, ports, None, "left.html", esia_too=esia_too, back=visit.back)
-    response.delete_cookie(_cookie_name(linking), path="/")
+async def logout(request: CitizenRequest, ports: Ports) -> Response[Any]:
+    service, session = _require_session(request, ports)
+    await _form(request, session)
+    esia_logout_url = service.logout(_cookie(request, service))
+    response = _page(
+        request, ports, None, "logged_out.html", esia_logout_url=esia_logout_url, return_url=session.back
+    )
+    response.delete_cookie(_cookie_name(service), path="/")
     return response
 
 
@@ -263,9 +276,9 @@ HANDLERS: Final[list[ControllerRouterHandler]] = [
     agree,
     withdraw,
     policy,
-    paper,
+    consent_copy,
     export,
-    leave,
+    logout,
     report_form,
     report,
     receipt,
@@ -287,70 +300,70 @@ def router() -> Router:
 def _error_page(request: CitizenRequest, error: MedmostError) -> Response[Any]:
     """Render a rejection or an outage as a page, without revealing which personal detail did not match."""
     ports: ConsolePorts = request.app.state.ports
-    linking = ports.linking
-    visit = linking.find_session(_cookie(request, linking)) if linking is not None else None
-    lang = _lang(request, visit)
-    known = isinstance(error, Refused | Transient)
+    service = ports.linking
+    session = service.find_session(_cookie(request, service)) if service is not None else None
+    lang = _lang(request, session)
+    is_expected = isinstance(error, Refused | Transient)
     detail = (error.ru if lang == "ru" else error.en) if isinstance(error, Refused) else _TRY_LATER.text(lang)
     status = _STATUS.get(error.code, 403) if isinstance(error, Refused) else 503
-    code = error.code if known else "MM-LINK-LATER"
-    return _page(request, ports, visit, "message.html", status_code=status, detail=detail, code=code)
+    code = error.code if is_expected else "MM-LINK-LATER"
+    return _page(request, ports, session, "error.html", status_code=status, detail=detail, code=code)
 
 
 # Helpers
 def _page(
     request: CitizenRequest,
     ports: ConsolePorts,
-    visit: CitizenSession | None,
+    session: CitizenSession | None,
     template: str,
     *,
     status_code: int = 200,
     **values: Any,
 ) -> Response[str]:
-    lang = _lang(request, visit)
+    lang = _lang(request, session)
     defaults = {
-        "visit": visit,
+        "session": session,
         "support": ports.support,
         **gettext_functions(CitizenLabel.domain, lang),
         **TEMPLATE_LABELS,
         "paragraphs": presenters.paragraphs,
-        "back": visit.back if visit else None,
+        "return_url": session.back if session else None,
     }
     return page(f"citizen/{template}", lang, status_code=status_code, **(defaults | values))
 
 
-def _open(ports: ConsolePorts) -> CitizenService:
+def _require_service(ports: ConsolePorts) -> CitizenService:
     if ports.linking is None:
         raise rejection("MM-LINK-CLOSED", _("linking is not open here"))
     return ports.linking
 
 
-def _visit(request: CitizenRequest, ports: ConsolePorts) -> tuple[CitizenService, CitizenSession]:
-    linking = _open(ports)
-    visit = linking.find_session(_cookie(request, linking))
-    if visit is None:
+def _require_session(request: CitizenRequest, ports: ConsolePorts) -> tuple[CitizenService, CitizenSession]:
+    service = _require_service(ports)
+    session = service.find_session(_cookie(request, service))
+    if session is None:
         raise rejection("MM-LINK-SESSION", _("the login has expired: log in again"))
-    return linking, visit
+    return service, session
 
 
-async def _form(request: CitizenRequest, visit: CitizenSession) -> dict[str, str]:
+async def _form(request: CitizenRequest, session: CitizenSession) -> dict[str, str]:
     """Return the form fields after verifying the CSRF token."""
     form = {name: value for name, value in (await request.form()).items() if isinstance(value, str)}
-    if not hmac.compare_digest(form.get("mark", "").encode(), visit.mark.encode()):
+    if not hmac.compare_digest(form.get("mark", "").encode(), session.mark.encode()):
         raise _invalid_form()
     return form
 
 
 async def _choice(
-    linking: CitizenService, visit: CitizenSession, at: int, lang: Lang
+    service: CitizenService, session: CitizenSession, at: int, lang: Lang
 ) -> presenters.ChoiceView:
-    for choice in choices_of(await linking.choices(visit), lang, linking.terms):
+    for choice in choices_of(await service.choices(session), lang, service.terms):
         if choice.at == at:
             return choice
     raise _invalid_form()
 
 
-def _at(form: dict[str, str]) -> int:
+def _policy_index(form: dict[str, str]) -> int:
     return _number(form.get("at", ""), 3)
 
 
@@ -370,29 +383,29 @@ def _invalid_form() -> Refused:
     return rejection("MM-LINK-FORM", _("reload the page and try again"))
 
 
-def _lang(request: CitizenRequest, visit: CitizenSession | None) -> Lang:
+def _lang(request: CitizenRequest, session: CitizenSession | None) -> Lang:
     requested = request.query_params.get("lang")
-    if visit is not None and requested in ("ru", "en"):
-        visit.lang = requested
-    return "en" if (requested or (visit.lang if visit is not None else "ru")) == "en" else "ru"
+    if session is not None and requested in ("ru", "en"):
+        session.lang = requested
+    return "en" if (requested or (session.lang if session is not None else "ru")) == "en" else "ru"
 
 
-def _cookie_name(linking: CitizenService) -> str:
-    return _SECURE if linking.secure else _PLAIN
+def _cookie_name(service: CitizenService) -> str:
+    return _SECURE_COOKIE_NAME if service.secure else _COOKIE_NAME
 
 
-def _cookie(request: CitizenRequest, linking: CitizenService) -> str | None:
-    return request.cookies.get(_cookie_name(linking))
+def _cookie(request: CitizenRequest, service: CitizenService) -> str | None:
+    return request.cookies.get(_cookie_name(service))
 
 
-def _session_cookie(linking: CitizenService, value: str) -> Cookie:
+def _session_cookie(service: CitizenService, value: str) -> Cookie:
     """Build the session cookie. It has the `__Host-` prefix only over HTTPS, as browsers require."""
     return Cookie(
-        _cookie_name(linking),
+        _cookie_name(service),
         path="/",
         value=value,
         max_age=int(LIFETIME_SECONDS),
-        secure=linking.secure,
+        secure=service.secure,
         httponly=True,
         samesite="lax",
     )

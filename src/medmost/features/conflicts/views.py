@@ -56,34 +56,38 @@ def conflict_context(row: dict[str, Any], lang: Lang) -> dict[str, Any]:
     """Return the template context for a conflict.
 
     If values are included, they are split into segments, with the differences highlighted.
+    `just_closed` is true only for a closed conflict whose row replaces an open one in the list.
     """
     if "codes" in row:
         texts = {side: format_value(row[side], row["codes"], lang) for side, __ in SIDES}
-        row["pieces"] = {side: compared(texts[side], texts[other]) for side, other in SIDES}
-    return row | {"moved": False}
+        row["segments"] = {side: compared(texts[side], texts[other]) for side, other in SIDES}
+    return row | {"just_closed": False}
 
 
 @get("/conflicts", include_in_schema=False, opt=RECORDS)
 async def conflicts(request: WebRequest, ports: Ports) -> Response[str]:
     query = parse_filters(request, *FILTERS)
-    values, change_marker = current_user(request).may(Right.VALUES), await fingerprint_of(ports, "conflicts")
+    show_values, fingerprint = (
+        current_user(request).may(Right.VALUES),
+        await fingerprint_of(ports, "conflicts"),
+    )
     if query.get("state") not in STATES:
         query["state"] = "open"
-    page = await ports.run(ListConflictPage(**to_operation_fields(request, query), values=values))
+    page = await ports.run(ListConflictPage(**to_operation_fields(request, query), values=show_values))
     rows = [conflict_context(row, page_language(request)) for row in to_builtins(page.rows)]
     return render_screen(
         request,
         "conflicts.html",
-        told=page,
-        rows=rows,
-        asked=query,
+        listing=page,
+        conflicts=rows,
+        filters=query,
         kinds=await kinds_of(ports),
         states=STATES,
-        names=await record_names(request, ports, [row["pair"] for row in rows]),
-        values=values,
-        mark=change_marker,
-        undo=await last_decision(request, ports),
-        hands=await assignments_of(ports),
+        record_names=await record_names(request, ports, [row["pair"] for row in rows]),
+        show_values=show_values,
+        fingerprint=fingerprint,
+        undo_offer=await last_decision(request, ports),
+        assignments=await assignments_of(ports),
         clinics=await ports.run(ListClinics()),
         fields=await ports.run(ListDisputedFields(query["state"], query.get("kind"))),
     )
@@ -93,40 +97,42 @@ async def _render_conflict(
     request: WebRequest, ports: ConsolePorts, id_: int, error: MedmostError | None = None, **entered: str
 ) -> Response[str]:
     """Render a conflict and its form. If a decision was rejected, `entered` contains the submitted values."""
-    values, query = current_user(request).may(Right.VALUES), parse_filters(request, *FILTERS)
-    details = await ports.run(ShowConflict(id=id_, values=values))
+    show_values, query = current_user(request).may(Right.VALUES), parse_filters(request, *FILTERS)
+    details = await ports.run(ShowConflict(id=id_, values=show_values))
     lang = page_language(request)
     if is_htmx_request(request):
-        row = conflict_context(to_builtins(details), lang) | {"moved": details.state != "open"}
-        row["waits"] = seconds_left(details.undo_until)
-        row["moving"] = details.record == "behind" and _is_recently_decided(details)
+        row = conflict_context(to_builtins(details), lang) | {"just_closed": details.state != "open"}
+        row["undo_seconds"] = seconds_left(details.undo_until)
+        row["is_sending"] = details.record == "behind" and _is_recently_decided(details)
         return render_screen(
             request,
             "conflict_row.html",
-            row=row,
-            values=values,
+            conflict=row,
+            show_values=show_values,
             error=error,
-            asked=query,
-            names=await record_names(request, ports, [details.pair]),
-            hands=await assignments_of(ports),
+            filters=query,
+            record_names=await record_names(request, ports, [details.pair]),
+            assignments=await assignments_of(ports),
         )
-    card = await ports.run(ShowCard(details.pair, values))
-    other_fields = [row for row in field_comparisons(card, lang) if row[0] != details.field] if values else []
+    card = await ports.run(ShowCard(details.pair, show_values))
+    other_fields = (
+        [row for row in field_comparisons(card, lang) if row[0] != details.field] if show_values else []
+    )
     return render_screen(
         request,
         "conflict.html",
-        one=conflict_context(to_builtins(details), lang),
-        fields=other_fields,
-        settled=format_value(details.settled, details.codes or {}, lang) if values else "",
+        conflict=conflict_context(to_builtins(details), lang),
+        other_fields=other_fields,
+        baseline=format_value(details.settled, details.codes or {}, lang) if show_values else "",
         card=card,
-        values=values,
+        show_values=show_values,
         error=error,
         entered=entered,
-        asked=query,
+        filters=query,
         choices=code_choices(card.codes.get(details.field, {}), lang),
-        names=await record_names(request, ports, [details.pair]),
-        hands=await assignments_of(ports),
-        undo=await last_decision(request, ports) or undo_offer(details, filter_query(query)),
+        record_names=await record_names(request, ports, [details.pair]),
+        assignments=await assignments_of(ports),
+        undo_offer=await last_decision(request, ports) or undo_offer(details, filter_query(query)),
     )
 
 
@@ -140,14 +146,14 @@ def seconds_left(until: float | None) -> int:
     return max(0, ceil(until - time.time())) if until else 0
 
 
-def undo_offer(details: Conflict, filters: str) -> dict[str, Any] | None:
+def undo_offer(details: Conflict, query_string: str) -> dict[str, Any] | None:
     """Return the URL and the remaining seconds for undoing a decision, or None if it is too late.
 
-    `filters` is the query string of the list that the user came from, and is appended to the URL.
+    `query_string` contains the filters of the list that the user came from, and is appended to the URL.
     """
     remaining_seconds = seconds_left(details.undo_until)
     return (
-        {"page": f"/conflicts/{details.id}/undo{filters}", "seconds": remaining_seconds}
+        {"url": f"/conflicts/{details.id}/undo{query_string}", "seconds": remaining_seconds}
         if remaining_seconds
         else None
     )
@@ -156,7 +162,7 @@ def undo_offer(details: Conflict, filters: str) -> dict[str, Any] | None:
 def bulk_undo_offer(bulk: Bulk) -> dict[str, Any] | None:
     """Return the equivalent of `undo_offer` for a bulk action."""
     remaining_seconds = seconds_left(bulk.undo_until)
-    return {"page": f"/bulk/{bulk.id}/undo", "seconds": remaining_seconds} if remaining_seconds else None
+    return {"url": f"/bulk/{bulk.id}/undo", "seconds": remaining_seconds} if remaining_seconds else None
 
 
 async def last_decision(request: WebRequest, ports: ConsolePorts) -> dict[str, Any] | None:
@@ -171,8 +177,8 @@ async def last_decision(request: WebRequest, ports: ConsolePorts) -> dict[str, A
             preview = await ports.run(ShowBulk(bulk))
             return bulk_undo_offer(preview)
         if (conflict := query_id("undo")) is not None:
-            filters = filter_query(parse_filters(request, *FILTERS))
-            return undo_offer(await ports.run(ShowConflict(id=conflict)), filters)
+            query_string = filter_query(parse_filters(request, *FILTERS))
+            return undo_offer(await ports.run(ShowConflict(id=conflict)), query_string)
     except MedmostError:  # the ID does not exist, for example in a manually edited URL
         return None
     return None

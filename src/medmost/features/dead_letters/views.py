@@ -19,7 +19,7 @@ from medmost.web.rendering import render_screen
 @get("/dead", include_in_schema=False, opt=RECORDS)
 async def dead(request: WebRequest, ports: Ports) -> Response[str]:
     query = parse_filters(request, "clinic", "older", "whose")
-    change_marker = await fingerprint_of(ports, "dead")
+    fingerprint = await fingerprint_of(ports, "dead")
     query.pop("state", None)
     filters = to_operation_fields(request, query)
     rows = await ports.run(ListDead(**filters, limit=LIST_PAGE_SIZE))
@@ -27,16 +27,16 @@ async def dead(request: WebRequest, ports: Ports) -> Response[str]:
     next_cursor = rows[-1].pair if len(rows) >= LIST_PAGE_SIZE else None
     return render_screen(
         request,
-        "dead.html",
+        "dead_letters.html",
         rows=rows,
         count=await ports.run(CountDead(**filters)),
-        more=next_cursor,
-        mark=change_marker,
-        names=await record_names(request, ports, [row.pair for row in rows[:LIST_PAGE_SIZE]]),
-        asked=query,
+        next_cursor=next_cursor,
+        fingerprint=fingerprint,
+        record_names=await record_names(request, ports, [row.pair for row in rows[:LIST_PAGE_SIZE]]),
+        filters=query,
         kinds=await kinds_of(ports),
         clinics=await ports.run(ListClinics()),
-        hands=await assignments_of(ports),
+        assignments=await assignments_of(ports),
     )
 
 

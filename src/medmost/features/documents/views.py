@@ -25,8 +25,6 @@ from medmost.web.params import LIST_PAGE_SIZE, Id, Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
-"""The maximum size of a signature in bytes. A signature contains one or a few certificates."""
-
 DOCUMENT_STATE_LABELS: Final = Choices(
     {
         "unsigned": Label("awaiting signature"),
@@ -74,19 +72,19 @@ async def _render_list(
     return render_screen(
         request,
         "documents.html",
-        rows=rows,
-        more=rows[-1].id if len(listing.rows) > LIST_PAGE_SIZE else None,
-        names=await record_names(request, ports, [row.pair for row in rows]),
-        hands=await assignments_of(ports),
+        documents=rows,
+        next_cursor=rows[-1].id if len(listing.rows) > LIST_PAGE_SIZE else None,
+        record_names=await record_names(request, ports, [row.pair for row in rows]),
+        assignments=await assignments_of(ports),
         counts=listing.counts,
-        asked=filters,
+        filters=filters,
         states=list(DocumentState),
         kinds=[kind for kind in await kinds_of(ports) if kind in EDITIONS],
         clinics=await ports.run(ListClinics()),
         doctors=[(doctor.key, doctor.name) for doctor in listing.doctors],
-        wanted=search_text,
-        withheld=listing.withheld,
-        stopped=listing.stopped,
+        search_text=search_text,
+        withheld_count=listing.withheld,
+        suspensions=listing.stopped,
         warnings=listing.warnings,
         error=error,
         document_state_labels=DOCUMENT_STATE_LABELS,

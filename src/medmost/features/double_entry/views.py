@@ -52,12 +52,12 @@ async def entries(request: WebRequest, ports: Ports) -> Response[str]:
     return render_screen(
         request,
         "entries.html",
-        told=page,
-        rows=rows,
-        asked=query,
+        listing=page,
+        entries=rows,
+        filters=query,
         kinds=await kinds_of(ports),
-        names=await record_names(request, ports, [row.pair for row in page.rows]),
-        hands=await assignments_of(ports),
+        record_names=await record_names(request, ports, [row.pair for row in page.rows]),
+        assignments=await assignments_of(ports),
         clinics=await _clinics(request, ports),
     )
 
@@ -70,7 +70,7 @@ async def _clinics(request: WebRequest, ports: ConsolePorts) -> list[Clinic]:
 async def _entry_context(request: WebRequest, ports: ConsolePorts, id_: int) -> dict[str, Any]:
     user = current_user(request)
     entry = await ports.run(ShowEntry(id_, user.may(Right.JUDGE), user.organization))
-    return {**to_builtins(entry), "pieces": _side_by_side(entry, page_language(request))}
+    return {**to_builtins(entry), "field_rows": _side_by_side(entry, page_language(request))}
 
 
 def _side_by_side(entry: Entry, lang: Lang) -> list[tuple[str, Any, Any]]:
@@ -114,10 +114,10 @@ async def judge(request: WebRequest, ports: Ports, id_: Id) -> Response[str] | R
     return render_screen(
         request,
         "entry.html",
-        row=row,
+        entry=row,
         error=failure,
-        hands=await assignments_of(ports),
-        names=await record_names(request, ports, [row["pair"]]),
+        assignments=await assignments_of(ports),
+        record_names=await record_names(request, ports, [row["pair"]]),
     )
 
 
@@ -133,9 +133,9 @@ async def corrections(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "corrections.html",
         rows=result.rows,
-        asked=query,
+        filters=query,
         kinds=await kinds_of(ports),
-        more=None if result.more is UNSET else result.more,
+        next_cursor=None if result.more is UNSET else result.more,
         clinics=await _clinics(request, ports),
-        names=await record_names(request, ports, [row.pair for row in result.rows]),
+        record_names=await record_names(request, ports, [row.pair for row in result.rows]),
     )

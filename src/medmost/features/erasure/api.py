@@ -19,7 +19,7 @@ class Erasure(msgspec.Struct, forbid_unknown_fields=True):
     reason: Short = ""
 
 
-@post("/api/v1/links/erase", status_code=200, **route_options(ErasePerson, "links", grave=True))
+@post("/api/v1/links/erase", status_code=200, **route_options(ErasePerson, "links", sensitive=True))
 async def erase(ports: Ports, data: JSONBody[Erasure]) -> ErasedPerson:
     return await ports.run(ErasePerson(data.policy, reason=data.reason))
 

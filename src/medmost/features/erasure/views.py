@@ -15,25 +15,25 @@ from medmost.web.rendering import render_screen
 
 @get("/links/erase", include_in_schema=False, opt=LINKS)
 async def erasure(request: WebRequest) -> Response[str]:
-    return render_screen(request, "erasure.html", entered={}, done=None)
+    return render_screen(request, "erasure.html", entered={}, erasure=None)
 
 
-@post("/links/erase", include_in_schema=False, opt=LINKS | {"grave": True}, status_code=200)
+@post("/links/erase", include_in_schema=False, opt=LINKS | {"sensitive": True}, status_code=200)
 async def erase(request: WebRequest, ports: Ports) -> Response[str]:
     """Erase the patient's stored data and display the certificate."""
     form = await request.form()
     entered = {name: str(form.get(name, "")).strip() for name in ("policy_number", "reason")}
     operation = ErasePerson(entered["policy_number"], reason=entered["reason"])
     try:
-        done = await ports.run(operation)
+        result = await ports.run(operation)
     except MedmostError as error:
-        return render_screen(request, "erasure.html", error=error, entered=entered, done=None)
-    certificate = await ports.run(ShowErasureCertificate(done.id))
-    return render_screen(request, "erasure.html", entered={}, done=done, act=certificate)
+        return render_screen(request, "erasure.html", error=error, entered=entered, erasure=None)
+    certificate = await ports.run(ShowErasureCertificate(result.id))
+    return render_screen(request, "erasure.html", entered={}, erasure=result, certificate=certificate)
 
 
 @get("/links/acts/{name:str}", include_in_schema=False, opt=LINKS)
-async def act(ports: Ports, name: FromPath[str]) -> Response[str]:
+async def download_certificate(ports: Ports, name: FromPath[str]) -> Response[str]:
     """Return the certificate as a file to print and sign."""
     headers = {"Content-Disposition": f'attachment; filename="act-{name}.txt"', "Cache-Control": "no-store"}
     return Response(await ports.run(ShowErasureCertificate(name)), media_type="text/plain", headers=headers)

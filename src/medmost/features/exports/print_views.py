@@ -61,27 +61,27 @@ Filters = dict[str, Any]
 Reader = Callable[[WebRequest, ConsolePorts, Filters], Awaitable[list[PrintRow]]]
 
 
-async def _conflicts(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
+async def _conflicts(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
     values, lang = current_user(request).may(Right.VALUES), page_language(request)
-    if chosen.get("state") not in STATES:
-        chosen["state"] = "open"
-    page = await ports.run(ListConflictPage(**chosen, limit=MAX_ROWS + 1, values=values))
-    return [PrintRow(row.pair, row.kind, row.key, _of_conflict(row, lang)) for row in page.rows]
+    if filters.get("state") not in STATES:
+        filters["state"] = "open"
+    page = await ports.run(ListConflictPage(**filters, limit=MAX_ROWS + 1, values=values))
+    return [PrintRow(row.pair, row.kind, row.key, _conflict_cells(row, lang)) for row in page.rows]
 
 
-def _of_conflict(row: ConflictLine, lang: Lang) -> list[str]:
+def _conflict_cells(row: ConflictLine, lang: Lang) -> list[str]:
     codes, hidden = row.codes or {}, Label("hidden").text(lang)
     values = (row.gosuslugi, row.emias)
     sides = [hidden if value is UNSET else format_value(value, codes, lang) for value in values]
     return [row.title[lang], *(text[:MAX_VALUE_LENGTH] for text in sides), at(row.since, lang)]
 
 
-async def _waiting(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
-    rows = await ports.run(ListPairs(**chosen, limit=MAX_ROWS + 1))
-    return [PrintRow(row.pair, row.kind, row.key, _of_pair(row, page_language(request))) for row in rows]
+async def _waiting(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
+    rows = await ports.run(ListPairs(**filters, limit=MAX_ROWS + 1))
+    return [PrintRow(row.pair, row.kind, row.key, _pair_cells(row, page_language(request))) for row in rows]
 
 
-def _of_pair(row: Line, lang: Lang) -> list[str]:
+def _pair_cells(row: Line, lang: Lang) -> list[str]:
     problems = [
         f"{problem.title[lang]}: {invalid_reason(problem.reason, problem.allowed, lang)}"
         for problem in row.problems[:3]
@@ -92,19 +92,19 @@ def _of_pair(row: Line, lang: Lang) -> list[str]:
     return [PAIR_STATE_LABELS[lang].get(row.state, row.state), "; ".join([*refused, *held, *problems])]
 
 
-async def _dead(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
-    chosen.pop("state", None)
+async def _dead(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
+    filters.pop("state", None)
     lang = page_language(request)
     return [
         PrintRow(row.pair, row.kind, row.key, [system_name(row.side, lang), at(row.since, lang), row.reason])
-        for row in await ports.run(ListDead(**chosen, limit=MAX_ROWS + 1))
+        for row in await ports.run(ListDead(**filters, limit=MAX_ROWS + 1))
     ]
 
 
-async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters) -> list[PrintRow]:
+async def _corrections(request: WebRequest, ports: ConsolePorts, filters: Filters) -> list[PrintRow]:
     lang, user = page_language(request), current_user(request)
-    organization = user.organization or chosen.get("organization")
-    found = await ports.run(ListCorrections(chosen.get("kind"), organization, limit=MAX_ROWS + 1))
+    organization = user.organization or filters.get("organization")
+    matches = await ports.run(ListCorrections(filters.get("kind"), organization, limit=MAX_ROWS + 1))
     return [
         PrintRow(
             row.pair,
@@ -117,7 +117,7 @@ async def _corrections(request: WebRequest, ports: ConsolePorts, chosen: Filters
                 at(row.since, lang),
             ],
         )
-        for row in found.rows
+        for row in matches.rows
     ]
 
 
@@ -156,9 +156,11 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
     lang = page_language(request)
     query = parse_filters(request, "field", "clinic", "older", "whose", "order", "organization")
     query.pop("after", None)
-    wanted = {name for name in query if name in _FILTERS[sheet]}
-    found = await read(request, ports, to_operation_fields(request, {name: query[name] for name in wanted}))
-    rows, names = found[:MAX_ROWS], dict[int, str]()
+    supported = {name for name in query if name in _FILTERS[sheet]}
+    matches = await read(
+        request, ports, to_operation_fields(request, {name: query[name] for name in supported})
+    )
+    rows, names = matches[:MAX_ROWS], dict[int, str]()
     for start in range(0, len(rows), NAME_BATCH_SIZE):
         batch = rows[start : start + NAME_BATCH_SIZE]
         names |= await record_names(request, ports, [row.pair for row in batch])
@@ -171,12 +173,12 @@ async def print_sheet(request: WebRequest, ports: Ports, sheet: FromPath[str]) -
     headers = [column.text(lang) for column in (Label("Record"), *columns)]
     return render_screen(
         request,
-        "sheet.html",
+        "printout.html",
         title=title.text(lang),
         columns=headers,
-        more=len(found) > MAX_ROWS,
+        is_truncated=len(matches) > MAX_ROWS,
         now=time.time(),
-        chosen=await _describe_filters(request, ports, query),
+        filter_descriptions=await _describe_filters(request, ports, query),
         rows=lines,
     )
 

@@ -73,7 +73,7 @@ class ExportRequest(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 async def export(
     request: WebRequest, ports: Ports, what: FromPath[str], data: JSONBody[ExportRequest]
 ) -> Response[bytes]:
-    return await file_of(request, ports, what, data, for_programs=True)
+    return await file_of(request, ports, what, data, for_api=True)
 
 
 @post("/exports/{what:str}", include_in_schema=False, opt={"right": Right.STATE}, status_code=200)
@@ -97,7 +97,7 @@ async def file_of(
     what: str,
     export_request: ExportRequest,
     *,
-    for_programs: bool = False,
+    for_api: bool = False,
 ) -> Response[bytes]:
     """Return a list as a file download.
 
@@ -117,7 +117,7 @@ async def file_of(
     columns, rows, russian = exported.columns, exported.rows, page_language(request) == "ru"
     part = f"-first-{len(rows)}" if exported.more else ""
     headers = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{export_request.format}"'}
-    if export_request.format == "csv" and for_programs:
+    if export_request.format == "csv" and for_api:
         return Response(as_csv(columns, rows), media_type=CSV, headers=headers)
     if exported.more:
         message = _("This is not the whole list: an export holds the first")

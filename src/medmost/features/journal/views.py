@@ -82,22 +82,26 @@ def listed_pairs(entry: dict[str, Any]) -> list[int]:
 
 
 async def _render_page(
-    request: WebRequest, ports: ConsolePorts, page: JournalPage, form: Filter, broken: list[str] | None = None
+    request: WebRequest,
+    ports: ConsolePorts,
+    page: JournalPage,
+    form: Filter,
+    integrity_errors: list[str] | None = None,
 ) -> Response[str]:
     filters = {name: text for name, text in msgspec.to_builtins(form).items() if text}
     pair_ids = sorted({pair for entry in page.rows for pair in listed_pairs(entry)})
     return render_screen(
         request,
         "journal.html",
-        told=page,
+        listing=page,
         listed_pairs=listed_pairs,
         records={record.pair: record for record in await ports.run(DescribePairs(pair_ids))},
-        names=await record_names(request, ports, pair_ids),
-        asked=form,
-        filters=filters,
-        query=msgspec.to_builtins(_build_request(form)),
-        broken=broken,
-        acts=SUGGESTED_ACTIONS,
+        record_names=await record_names(request, ports, pair_ids),
+        form=form,
+        query_params=filters,
+        export_filters=msgspec.to_builtins(_build_request(form)),
+        integrity_errors=integrity_errors,
+        actions=SUGGESTED_ACTIONS,
     )
 
 
@@ -112,5 +116,5 @@ async def journal(request: WebRequest, ports: Ports) -> Response[str]:
 async def verify(request: WebRequest, ports: Ports) -> Response[str]:
     """Verify the journal, and display the result above the newest entries."""
     verified, page = await ports.run(VerifyJournal()), await ports.run(ListJournal())
-    faults = verified.broken if page_language(request) == "en" else verified.broken_ru
-    return await _render_page(request, ports, page, Filter(), faults)
+    integrity_errors = verified.broken if page_language(request) == "en" else verified.broken_ru
+    return await _render_page(request, ports, page, Filter(), integrity_errors)

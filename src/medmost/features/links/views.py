@@ -27,7 +27,7 @@ async def _page(
 ) -> Response[str]:
     """Render the list and the form.
 
-    After an error, `entered` is the input and `wrong` is the invalid field.
+    After an error, `entered` contains the input and `invalid_field` names the rejected field.
     """
     filters = _filters(request)
     query = ListLinks(
@@ -49,16 +49,16 @@ async def _page(
     return render_screen(
         request,
         "links.html",
-        rows=rows[:LIST_PAGE_SIZE],
-        more=rows[LIST_PAGE_SIZE - 1].id if len(rows) > LIST_PAGE_SIZE else None,
-        asked=filters,
-        exported=exported,
+        links=rows[:LIST_PAGE_SIZE],
+        next_cursor=rows[LIST_PAGE_SIZE - 1].id if len(rows) > LIST_PAGE_SIZE else None,
+        filters=filters,
+        export_filters=exported,
         states=STATES,
         clinics=await ports.run(ListClinics()),
         error=error,
-        wanted=form.get("wanted", ""),
+        search_text=form.get("search_text", ""),
         entered=form.get("entered") or {},
-        wrong=form.get("wrong"),
+        invalid_field=form.get("invalid_field"),
         link_state_labels=LINK_STATE_LABELS,
     )
 
@@ -90,7 +90,7 @@ async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
         rejected = linked.refused[0]
         invalid_field = "paper" if rejected.field == "consent" else rejected.field or ""
         error = Fatal(rejected.code, Message.of(rejected))
-        return await _page(request, ports, error, entered=entered, wrong=invalid_field)
+        return await _page(request, ports, error, entered=entered, invalid_field=invalid_field)
     return Redirect("/links?said=linked", status_code=303)
 
 
@@ -101,7 +101,7 @@ async def search(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     try:
         consents = await ports.run(FindLinks(search_text))
     except MedmostError as error:
-        return await _page(request, ports, error, wanted=search_text)
+        return await _page(request, ports, error, search_text=search_text)
     address = list_address(_filters(request), patient=consents[0].id if consents else 0)
     return Redirect(f"/links{address}", status_code=303)
 

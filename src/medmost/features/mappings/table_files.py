@@ -16,7 +16,7 @@ def html(mappings: Mapping[str, KindMapping], lang: str) -> str:
         "field_table_file.html",
         "medmost.features.mappings",
         lang=lang,
-        words=page_labels(lang),
+        labels=page_labels(lang),
         tables=tables(mappings, lang),
     )
 

@@ -58,7 +58,7 @@ async def drift(request: WebRequest, ports: Ports) -> Response[str]:
     """Display the drift findings and the most frequent unknown codes of each field."""
     drifted = await ports.run(ShowDrift())
     after = request.query_params.get("after", "")
-    findings, more = paginate(drifted.findings, lambda finding: str(finding.id), after)
+    findings, next_cursor = paginate(drifted.findings, lambda finding: str(finding.id), after)
     codes: dict[tuple[str, str, str], list[str]] = {}
     for unknown in sorted(drifted.codes, key=lambda unknown: -unknown.count):
         codes.setdefault((unknown.system, unknown.kind, unknown.field), []).append(unknown.code)
@@ -66,10 +66,10 @@ async def drift(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "drift.html",
         findings=findings,
-        more=more,
+        next_cursor=next_cursor,
         patches=drifted.patches,
         codes=codes,
-        most_codes=MAX_CODES,
+        max_codes=MAX_CODES,
         drift_labels=DRIFT_LABELS,
         risk_labels=RISK_LABELS,
     )
@@ -87,7 +87,7 @@ async def mappings(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "mappings.html",
         tables=await ports.run(ShowTables(page_language(request))),
-        waiting=await ports.run(DiffMappings()),
+        pending_changes=await ports.run(DiffMappings()),
         crosswalks=await ports.run(ListCrosswalks()),
     )
 
@@ -129,7 +129,9 @@ async def mapping_reject(ports: Ports, kind: FromPath[str]) -> Redirect:
 
 @get("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE)
 async def mapping_try_page(request: WebRequest, kind: FromPath[str]) -> Response[str]:
-    return render_screen(request, "try.html", kind=kind, text="", side="emias", trial=None, as_text=as_text)
+    return render_screen(
+        request, "try_mapping.html", kind=kind, text="", side="emias", result=None, as_text=as_text
+    )
 
 
 @post("/mappings/{kind:str}/try", include_in_schema=False, opt=STATE, status_code=200)
@@ -137,14 +139,21 @@ async def mapping_try(request: WebRequest, ports: Ports, kind: FromPath[str]) ->
     """Map a submitted record to the other system and back without storing it."""
     form = await request.form()
     text, side = str(form.get("text", "")), str(form.get("side", "emias"))
-    trial: Tried | None = None
+    result: Tried | None = None
     failure: MedmostError | None = None
     try:
-        trial = await ports.run(TryMapping(kind, side, _document(text), text))
+        result = await ports.run(TryMapping(kind, side, _document(text), text))
     except MedmostError as error:
         failure = error
     return render_screen(
-        request, "try.html", kind=kind, text=text, side=side, trial=trial, error=failure, as_text=as_text
+        request,
+        "try_mapping.html",
+        kind=kind,
+        text=text,
+        side=side,
+        result=result,
+        error=failure,
+        as_text=as_text,
     )
 
 

@@ -63,7 +63,7 @@ async def _render_page(
     request: WebRequest,
     ports: ConsolePorts,
     *,
-    trial: Any = None,
+    test_results: Any = None,
     error: MedmostError | None = None,
     entered: Mapping[str, Any] = MappingProxyType({}),
 ) -> Response[str]:
@@ -74,16 +74,16 @@ async def _render_page(
     incidents, rules = await ports.run(ListTroubles()), await ports.run(ShowRules())
     return render_screen(
         request,
-        "notices.html",
-        troubles=incidents,
+        "notifications.html",
+        incidents=incidents,
         rules=rules,
-        usual=[event for event in rules.events if event not in ONLY_IF_NAMED],
+        default_events=[event for event in rules.events if event not in ONLY_IF_NAMED],
         kinds=await kinds_of(ports),
-        trial=trial,
+        test_results=test_results,
         error=error,
         entered=entered,
-        window=format_window,
-        wrong=getattr(error, "field", None),
+        format_window=format_window,
+        invalid_field=getattr(error, "field", None),
         address_example_labels=ADDRESS_EXAMPLE_LABELS,
         channel_labels=CHANNEL_LABELS,
     )
@@ -104,10 +104,10 @@ async def acknowledge(ports: Ports) -> Redirect:
 @post("/notices/test", include_in_schema=False, opt=NOTICES, status_code=200)
 async def test(request: WebRequest, ports: Ports) -> Response[str]:
     """Send a test notification to every address and display the results."""
-    return await _render_page(request, ports, trial=await ports.run(SendTestNotices()))
+    return await _render_page(request, ports, test_results=await ports.run(SendTestNotices()))
 
 
-@post("/notices/contacts", include_in_schema=False, opt=NOTICES | {"grave": True}, status_code=200)
+@post("/notices/contacts", include_in_schema=False, opt=NOTICES | {"sensitive": True}, status_code=200)
 async def contact(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Create, update or delete a contact."""
     form = await request.form()

@@ -43,12 +43,12 @@ MAX_VALUE_LENGTH: Final = 100
 @get("/waiting", include_in_schema=False, opt=RECORDS)
 async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
     """List the records that are held for review, optionally filtered by the reason."""
-    query, change_marker = parse_filters(request, "clinic", "whose"), await fingerprint_of(ports, "waiting")
+    query, fingerprint = parse_filters(request, "clinic", "whose"), await fingerprint_of(ports, "waiting")
     if query.get("state") not in WAITING:
         query.pop("state", None)
-    values = current_user(request).may(Right.VALUES)
+    show_values = current_user(request).may(Right.VALUES)
     rows = await ports.run(
-        ListPairs(**to_operation_fields(request, query), limit=PAGE_SIZE + 1, values=values)
+        ListPairs(**to_operation_fields(request, query), limit=PAGE_SIZE + 1, values=show_values)
     )
     next_cursor = rows[PAGE_SIZE - 1].pair if len(rows) > PAGE_SIZE else None
     causes = await _causes(request, ports, query) if query.get("state") in (None, "invalid") else []
@@ -56,14 +56,14 @@ async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
         request,
         "waiting.html",
         rows=rows[:PAGE_SIZE],
-        more=next_cursor,
-        asked=query,
+        next_cursor=next_cursor,
+        filters=query,
         kinds=await kinds_of(ports),
         states=WAITING,
-        causes=causes,
-        names=await record_names(request, ports, [row.pair for row in rows[:PAGE_SIZE]]),
-        mark=change_marker,
-        hands=await assignments_of(ports),
+        cause_groups=causes,
+        record_names=await record_names(request, ports, [row.pair for row in rows[:PAGE_SIZE]]),
+        fingerprint=fingerprint,
+        assignments=await assignments_of(ports),
         clinics=await ports.run(ListClinics()),
     )
 
@@ -75,10 +75,10 @@ async def _causes(request: WebRequest, ports: ConsolePorts, query: dict[str, Any
     names = await record_names(request, ports, [row.pair for cause in causes for row in cause.rows])
     return [
         {
-            "one": cause,
+            "cause": cause,
             "names": names,
             "text": clinic_message(cause, lang),
-            "came": [
+            "received_values": [
                 "" if row.value is UNSET else as_text(row.value)[:MAX_VALUE_LENGTH] for row in cause.rows
             ],
         }
@@ -107,24 +107,24 @@ def clinic_message(cause: UnreadCause, lang: Lang) -> str:
 
 @get("/pairs/{pair:int}", include_in_schema=False, opt=RECORDS)
 async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
-    values, lang = current_user(request).may(Right.VALUES), page_language(request)
-    change_marker = await fingerprint_of(ports, "record", pair)
-    details = await ports.run(ShowCard(pair, values))
+    show_values, lang = current_user(request).may(Right.VALUES), page_language(request)
+    fingerprint = await fingerprint_of(ports, "record", pair)
+    details = await ports.run(ShowCard(pair, show_values))
     history = record_history(
         details.story, pair, lang, lambda _, name: details.titles.get(name, {}).get(lang, name)
     )
     statuses = [(row.status, format_value(row.at, {}, lang), row.channel) for row in details.history]
     return render_screen(
         request,
-        "card.html",
-        one=details,
-        rows=field_comparisons(details, lang) if values else [],
-        values=values,
+        "record.html",
+        card=details,
+        field_rows=field_comparisons(details, lang) if show_values else [],
+        show_values=show_values,
         statuses=statuses,
-        names=await record_names(request, ports, [pair]),
-        story=history,
-        mark=change_marker,
-        hands=await assignments_of(ports),
+        record_names=await record_names(request, ports, [pair]),
+        history=history,
+        fingerprint=fingerprint,
+        assignments=await assignments_of(ports),
         delivery_state_labels=DELIVERY_STATE_LABELS,
         sent_by_labels=SENT_BY_LABELS,
     )
@@ -160,4 +160,4 @@ async def search(request: WebRequest, ports: Ports) -> Response[str]:
     except MedmostError as error:
         return render_screen(request, "search.html", rows=None, error=error, entered=text)
     names = await record_names(request, ports, [row.pair for row in rows])
-    return render_screen(request, "search.html", rows=rows, entered=text, names=names)
+    return render_screen(request, "search.html", rows=rows, entered=text, record_names=names)

@@ -38,16 +38,16 @@ ACTIVE_STATES: Final = ("asked", "running")
 
 async def _render_runs(request: WebRequest, ports: ConsolePorts) -> Response[str]:
     runs_by_type = {what: await ports.run(ListRuns(what, limit=MAX_LISTED_RUNS)) for what in RUN_TYPES}
-    working = any(item.state in ACTIVE_STATES for rows in runs_by_type.values() for item in rows)
+    has_active_runs = any(item.state in ACTIVE_STATES for rows in runs_by_type.values() for item in rows)
     completed_audits = [
         item for item in reversed(runs_by_type["audit"]) if item.state == "done" and item.summary
     ]
     return render_screen(
         request,
         "runs.html",
-        found=runs_by_type,
-        working=working,
-        trend=completed_audits,
+        runs_by_type=runs_by_type,
+        has_active_runs=has_active_runs,
+        completed_audits=completed_audits,
         kinds=await kinds_of(ports),
         run_list_labels=RUN_LIST_LABELS,
         run_state_labels=RUN_STATE_LABELS,
@@ -67,7 +67,7 @@ async def runs_now(request: WebRequest, ports: Ports) -> Response[str]:
 
 
 @post("/runs", include_in_schema=False, opt={"right": Right.WORK}, status_code=303)
-async def ask(request: WebRequest, ports: Ports) -> Redirect:
+async def start(request: WebRequest, ports: Ports) -> Redirect:
     """Queue an audit or a migration plan to run in the background."""
     what = "plan" if (await request.form()).get("what") == "plan" else "audit"
     return await _queue_run(request, ports, what)
@@ -122,7 +122,7 @@ async def finding(
         rows.append(
             (row.title[lang], compared(gosuslugi_text, emias_text), compared(emias_text, gosuslugi_text))
         )
-    return render_screen(request, "finding.html", what=what, run=id_, number=number, rows=rows)
+    return render_screen(request, "finding.html", run_type=what, run_id=id_, index=number, rows=rows)
 
 
 @get("/runs/{what:str}/{id_:int}", include_in_schema=False, opt=REPORTS)
@@ -144,11 +144,11 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
         request,
         "run.html",
         describe_plan=describe_plan,
-        one=details,
+        run=details,
         report=report,
         count_rows=_count_rows(report.get("kinds") or {}),
         findings=findings[:MAX_LISTED_FINDINGS],
-        count=len(findings),
+        finding_count=len(findings),
         audit_labels=AUDIT_LABELS,
         plan_labels=PLAN_LABELS,
         run_state_labels=RUN_STATE_LABELS,

@@ -86,10 +86,10 @@ async def _render_page(
     return render_screen(
         request,
         "schedule.html",
-        told=current_schedule,
+        schedule=current_schedule,
         days=DAYS,
-        window=format_window,
-        place=section,
+        format_window=format_window,
+        rejected_section=section,
         error=error,
         entered=entered,
         day_labels=DAY_LABELS,

@@ -23,7 +23,9 @@ async def gate(request: WebRequest, ports: Ports, kind: FromPath[str]) -> Respon
     """Show each criterion's threshold and current value, and the errors of medmost and users by day."""
     (gate,) = await ports.run(ShowGates(kind))
     days, fields = [await ports.run(CountEntries(kind, [grouping], DAYS)) for grouping in ("day", "field")]
-    return render_screen(request, "gate.html", kind=kind, one=gate, days=days, fields=fields)
+    return render_screen(
+        request, "gate.html", kind=kind, gate=gate, counts_by_day=days, counts_by_field=fields
+    )
 
 
 @post("/stages/{kind:str}/approve", include_in_schema=False, opt=SETTINGS, status_code=303)

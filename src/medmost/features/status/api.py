@@ -18,7 +18,7 @@ async def traffic(request: WebRequest, ports: Ports) -> Traffic:
     return await ports.run(ShowTraffic(request.query_params.get("span")))
 
 
-@get("/api/v1/marks/{of:str}", **route_options(ShowMark, "status", by_itself=True))
+@get("/api/v1/marks/{of:str}", **route_options(ShowMark, "status", automatic=True))
 async def mark(
     ports: Ports, of: FromPath[str], pair: Annotated[int | None, QueryParameter(ge=0, le=2**53)] = None
 ) -> dict[str, str]:

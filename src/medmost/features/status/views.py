@@ -65,8 +65,8 @@ async def _banners(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
 async def home(request: WebRequest, ports: Ports) -> Response[str]:
     return render_screen(
         request,
-        "home.html",
-        view=await overview(ports, page_language(request), optional_user(request)),
+        "overview.html",
+        overview=await overview(ports, page_language(request), optional_user(request)),
         support=ports.support,
     )
 
@@ -76,7 +76,10 @@ async def wall(request: WebRequest, ports: Ports) -> Response[str]:
     """Show the overview for a wall display. It requires no sign-in and identifies no records."""
     lang = page_language(request)
     return page(
-        "wall.html", lang, view=await overview(ports, lang, None), banners=await _banners(ports, lang, None)
+        "wall.html",
+        lang,
+        overview=await overview(ports, lang, None),
+        banners=await _banners(ports, lang, None),
     )
 
 
@@ -84,7 +87,12 @@ async def wall(request: WebRequest, ports: Ports) -> Response[str]:
 async def shift(request: WebRequest, ports: Ports, hours: Hours = 12.0) -> Response[str]:
     view = await overview(ports, page_language(request), optional_user(request))
     return render_screen(
-        request, "shift.html", view=view, report=await ports.run(ShowShift(hours)), hours=hours, spans=SPANS
+        request,
+        "shift.html",
+        overview=view,
+        report=await ports.run(ShowShift(hours)),
+        hours=hours,
+        spans=SPANS,
     )
 
 
@@ -101,10 +109,10 @@ async def events(request: WebRequest, ports: Ports) -> ServerSentEvent:
             me = await ports.gate.authenticate(token, person=False) if token else None
             view = await overview(ports, lang, me)
             inline_banners = [] if me else await _banners(ports, lang, None)  # a wall display has no header
-            for part in ("now", "kinds"):
+            for event, template in (("now", "summary.html"), ("kinds", "kinds.html")):
                 yield ServerSentEventMessage(
-                    event=part,
-                    data=render_template(f"{part}.html", lang, view=view, me=me, banners=inline_banners),
+                    event=event,
+                    data=render_template(template, lang, overview=view, me=me, banners=inline_banners),
                 )
             await asyncio.sleep(UPDATE_INTERVAL_SECONDS)
 

@@ -140,7 +140,7 @@ def _session(user: SignedInUser) -> dict[str, Any]:
 
 
 # ---------------------------------------------------------------- users
-@post("/api/v1/users", status_code=201, **route_options(AddUser, "users", grave=True))
+@post("/api/v1/users", status_code=201, **route_options(AddUser, "users", sensitive=True))
 async def user_add(ports: Ports, data: JSONBody[NewUser]) -> dict[str, str]:
     return await ports.run(AddUser(**structs.asdict(data)))
 
@@ -148,7 +148,7 @@ async def user_add(ports: Ports, data: JSONBody[NewUser]) -> dict[str, str]:
 @put(
     "/api/v1/users/{name:str}",
     **route_options(
-        SetRole, "users", "Change a user's role or password, or disable or enable the user.", grave=True
+        SetRole, "users", "Change a user's role or password, or disable or enable the user.", sensitive=True
     ),
 )
 async def user_change(ports: Ports, name: FromPath[str], data: JSONBody[UserChange]) -> dict[str, str]:

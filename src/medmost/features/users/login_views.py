@@ -48,11 +48,11 @@ def _render_form(
         "sign_in.html",
         page_language(request),
         status_code=status_code,
-        next=next_url,
+        next_url=next_url,
         error=error_message,
         name=name,
         support=ports.support,
-        provider=ports.provider is not None,
+        has_provider=ports.provider is not None,
         has_passkeys=ports.gate.passkeys.is_supported,
     )
 
@@ -102,7 +102,7 @@ def session_cookie(ports: ConsolePorts, token: str) -> Cookie:
     )
 
 
-@get("/sign-in/session", include_in_schema=False, opt=OWN | {"by_itself": True})
+@get("/sign-in/session", include_in_schema=False, opt=OWN | {"automatic": True})
 async def session(request: WebRequest) -> dict[str, Any]:
     """Return the current user and CSRF token, for an open page whose original session has expired."""
     user = optional_user(request)
@@ -122,13 +122,15 @@ async def sign_out(request: WebRequest, ports: Ports) -> Redirect:
 
 # ---------------------------------------------------------------- reauthentication
 @get("/sign-in/again", include_in_schema=False, opt=OWN)
-async def again_page(request: WebRequest, ports: Ports) -> Response[str]:
+async def reauthenticate_page(request: WebRequest, ports: Ports) -> Response[str]:
     next_url = safe_redirect_target(request.query_params.get("next", "/"))
-    return render_screen(request, "again.html", next=next_url, error="", provider=ports.provider is not None)
+    return render_screen(
+        request, "reauthenticate.html", next_url=next_url, error="", has_provider=ports.provider is not None
+    )
 
 
 @post("/sign-in/again", include_in_schema=False, opt=OWN, status_code=200)
-async def again(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
+async def reauthenticate(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Reauthenticate before a sensitive action, so that an unattended session is not sufficient."""
     form, user = await request.form(), optional_user(request)
     next_url = safe_redirect_target(str(form.get("next", "/")))
@@ -138,11 +140,11 @@ async def again(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
         return Redirect(next_url, status_code=303)
     return render_screen(
         request,
-        "again.html",
+        "reauthenticate.html",
         status_code=400,
-        next=next_url,
+        next_url=next_url,
         error=_WRONG_CREDENTIALS.text(page_language(request)),
-        provider=ports.provider is not None,
+        has_provider=ports.provider is not None,
     )
 
 

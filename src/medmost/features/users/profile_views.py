@@ -33,12 +33,12 @@ async def _render_page(
     factor = await ports.gate.get_second_factor(user)
     return render_screen(
         request,
-        "own.html",
+        "profile.html",
         error=error,
-        spare=recovery_codes,
+        recovery_codes=recovery_codes,
         secret=" ".join(re.findall("....", secret)),
-        address=second_factor.provisioning_uri(secret, user.name),
-        with_application=bool(factor.secret),
+        provisioning_uri=second_factor.provisioning_uri(secret, user.name),
+        has_authenticator=bool(factor.secret),
         passkeys=[key.name for key in factor.passkeys],
     )
 
@@ -52,7 +52,7 @@ def _require_local_user(request: WebRequest) -> SignedInUser:
 
 
 @get("/own", include_in_schema=False, opt=OWN)
-async def own(request: WebRequest, ports: Ports) -> Response[str]:
+async def profile(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_page(request, ports)
 
 
@@ -73,7 +73,7 @@ async def password(request: WebRequest, ports: Ports) -> Response[str] | Redirec
     return Redirect("/own?said=password", status_code=303, cookies=[session_cookie(ports, token)])
 
 
-@post("/own/code", include_in_schema=False, opt=OWN | {"grave": True}, status_code=200)
+@post("/own/code", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=200)
 async def code(request: WebRequest, ports: Ports) -> Response[str]:
     """Enable authenticator app codes for the account, after verifying a code from the app."""
     user, form = _require_local_user(request), await request.form()
@@ -95,7 +95,7 @@ async def passkey_options(request: WebRequest, ports: Ports) -> dict[str, Any]:
     )
 
 
-@post("/own/passkey", include_in_schema=False, opt=OWN | {"grave": True}, status_code=200)
+@post("/own/passkey", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=200)
 async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Register the passkey that the browser created."""
     user, form = _require_local_user(request), await request.form()
@@ -109,7 +109,7 @@ async def passkey(request: WebRequest, ports: Ports) -> Response[str] | Redirect
     return Redirect("/own?said=passkey", status_code=303)
 
 
-@post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"grave": True}, status_code=303)
+@post("/own/passkey/remove", include_in_schema=False, opt=OWN | {"sensitive": True}, status_code=303)
 async def remove_passkey(request: WebRequest, ports: Ports) -> Redirect:
     user, form = _require_local_user(request), await request.form()
     index = str(form.get("place", ""))
@@ -126,15 +126,15 @@ async def sessions(request: WebRequest, ports: Ports) -> Redirect:
 
 
 @get("/own/reading", include_in_schema=False, opt=OWN)
-async def reading(request: WebRequest) -> Response[str]:
+async def access_reason_page(request: WebRequest) -> Response[str]:
     """Render the form for users who have viewed an unusually large number of records."""
     return render_screen(
-        request, "reading.html", next=safe_redirect_target(request.query_params.get("next", "/"))
+        request, "access_reason.html", next_url=safe_redirect_target(request.query_params.get("next", "/"))
     )
 
 
 @post("/own/reading", include_in_schema=False, opt=OWN, status_code=303)
-async def explain(request: WebRequest, ports: Ports) -> Redirect:
+async def save_access_reason(request: WebRequest, ports: Ports) -> Redirect:
     form = await request.form()
     reason = str(form.get("reason", "")).strip()
     if not reason:

@@ -36,9 +36,17 @@ async def _render_page(
 ) -> Response[str]:
     """Render the user list. `entered` contains the values of a form that failed validation."""
     accounts = await ports.run(ListUsers())
-    rows, more = paginate(accounts, lambda account: account.name, request.query_params.get("after", ""))
+    rows, next_cursor = paginate(
+        accounts, lambda account: account.name, request.query_params.get("after", "")
+    )
     return render_screen(
-        request, "users.html", rows=rows, more=more, roles=list(Role), error=error, entered=entered
+        request,
+        "users.html",
+        users=rows,
+        next_cursor=next_cursor,
+        roles=list(Role),
+        error=error,
+        entered=entered,
     )
 
 
@@ -47,7 +55,7 @@ async def users(request: WebRequest, ports: Ports) -> Response[str]:
     return await _render_page(request, ports)
 
 
-@post("/users", include_in_schema=False, opt=USERS | {"grave": True}, status_code=200)
+@post("/users", include_in_schema=False, opt=USERS | {"sensitive": True}, status_code=200)
 async def user_action(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
     """Create, disable or enable a user, or change the role, password or second factor."""
     form = await request.form()

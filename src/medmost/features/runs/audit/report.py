@@ -75,9 +75,9 @@ def report_file(
     variables: dict[str, Any] = {
         "report": report,
         "titles": titles,
-        "accounts": CATEGORIES,
+        "categories": CATEGORIES,
         "bars": bars(report),
-        "line": line(trend),
+        "trend": line(trend),
     }
     return render_report(report.as_json(), suffix, "audit.html", sheets, lang, **variables)
 
@@ -96,7 +96,7 @@ def render_report(
     """Render a report as JSON, an HTML page or a workbook.
 
     `data` is the content of the JSON format. The HTML `template` receives `variables`, the sheets keyed by
-    title, and a function `w` that returns a label from `labels`.
+    title, and a function `label` that returns a label from `labels`.
     """
     if suffix == ".json":
         return msgspec.json.format(msgspec.json.encode(data)) + b"\n"
@@ -104,7 +104,7 @@ def render_report(
     if suffix == ".xlsx":
         return workbook(titled)
     return page(
-        template, package, lang=lang, w=lambda name: labels[name].text(lang), sheets=titled, **variables
+        template, package, lang=lang, label=lambda name: labels[name].text(lang), sheets=titled, **variables
     ).encode()
 
 

@@ -58,7 +58,7 @@ async def test_audit_results_are_a_table(env: ConsoleEnv) -> None:
     await env.create_conflicts(2)
     await env.operate("audit")
     (html,) = await pages(env, "operator", "/runs/audit/1")
-    rows = dict(re.findall(r'data-count-of="(\w+)">(.*?)</tr>', html))
+    rows = dict(re.findall(r'data-count-of="(\w+)">(.*?)</tr>', html, re.DOTALL))
     cells = dict(re.findall(r'data-label="([^"]+)">(?:<strong>)?(\d+)', rows["differing"]))
     assert (cells["Полисы"], cells["Талоны"], cells["Всего"]) == ("2", "0", "2")
     assert "duplicate" not in rows

@@ -36,7 +36,7 @@ async def test_each_status_shows_its_channel(tmp_path: Path, capsys: pytest.Capt
                 page = await response.text()
         table = re.search(r"<h2>Статусы, отправленные на Госуслуги</h2>.*?</table>", page, re.DOTALL)
         assert table is not None, page
-        channels = dict(re.findall(r'<th scope="row">(.*?)</th>.*?data-label="Канал">(.*?)<', table[0]))
+        channels = dict(re.findall(r'(?s)<th scope="row">(.*?)</th>.*?data-label="Канал">(.*?)<', table[0]))
         assert channels.pop("Нужно исправить") == "через API обмена"
         assert "medmost не отправлял" in channels.values()
         order = str(backend.emias.doc("request", ref)["orderId"])

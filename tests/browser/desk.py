@@ -63,7 +63,7 @@ class BrowserEnv:
         await page.get_by_label("Имя").fill(username)
         await page.get_by_label("Пароль").fill(PASSWORD)
         await page.get_by_role("button", name="Войти").click()
-        await expect(page.locator(".me")).to_contain_text(username)
+        await expect(page.locator(".current-user")).to_contain_text(username)
         return page
 
     @staticmethod

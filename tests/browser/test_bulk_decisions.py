@@ -22,7 +22,7 @@ async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(tmp_p
         token = await server.console.state.gate.sign_in("operator", PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": server.url}])
         await page.goto(f"{server.url}/conflicts")
-        counts = page.locator("[data-alike]")
+        counts = page.locator("[data-similar-count]")
         await expect(counts).to_have_text(["4"] * 8)
 
         first = page.locator("tr[data-conflict]").first

@@ -39,10 +39,10 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
     await save_screenshot(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
     displayed = [
-        await page.locator(f".three [data-side={side}]").inner_text() for side in ("gosuslugi", "emias")
+        await page.locator(f".card-grid [data-side={side}]").inner_text() for side in ("gosuslugi", "emias")
     ]
     assert tuple(displayed) == await env.names(number) == ("Сорокина", "Сорокин")
-    assert await page.locator(".three [data-side=gosuslugi] mark").all_inner_texts() == ["а"]
+    assert await page.locator(".card-grid [data-side=gosuslugi] mark").all_inner_texts() == ["а"]
     await save_screenshot(page, "console-conflict")
     second_page = await env.sign_in("boris")
     await second_page.goto(f"{env.running.url}/conflicts/{id_}")
@@ -111,7 +111,7 @@ async def test_retried_dead_letter_reaches_only_its_target(env: BrowserEnv) -> N
     before = {system: await env.systems.last_effect(system) for system in ("gosuslugi", "emias")}
     page = await env.sign_in("anna")
     await env.open_page(page, "Не доставлено")
-    await page.locator(f"[data-dead='{first}'] [name=id]").check()
+    await page.locator(f"[data-dead-letter='{first}'] [name=id]").check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect(page.get_by_role("status")).to_have_text("Повторная отправка запущена.")
     pair, _, target = first.partition(".")
@@ -171,6 +171,6 @@ async def test_policy_number_never_appears_in_urls(env: BrowserEnv) -> None:
     await expect(page.get_by_role("heading", name="История изменений")).to_be_visible()
     assert not [url for url in urls if number in url]
     assert number not in env.running.logged()
-    await page.locator(".story").evaluate("story => story.scrollIntoView({block: 'end'})")
+    await page.locator(".timeline").evaluate("list => list.scrollIntoView({block: 'end'})")
     await save_screenshot(page, "console-card")
     assert env.pop_errors() == []

@@ -173,9 +173,9 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
 
 async def test_page_updates_automatically(screen: Screen) -> None:
     page = await screen.open(viewport={"width": 1280, "height": 900})
-    await expect(page.locator(".overall .pill")).to_have_text("Синхронизация работает, есть задачи")
+    await expect(page.locator(".overview-header .pill")).to_have_text("Синхронизация работает, есть задачи")
     await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4, timeout=TIMEOUT_MS)
-    await expect(page.locator("[data-chart=errors] .e")).to_have_text("ЕМИАС 32")
+    await expect(page.locator("[data-chart=errors] .series-emias")).to_have_text("ЕМИАС 32")
     await expect(page.locator("[data-banner]")).to_have_count(0)
     await save_screenshot(page, "console")
     screen.backend.systems["emias"] = {
@@ -222,7 +222,7 @@ async def test_page_is_readable_in_dark_mode(screen: Screen) -> None:
 async def test_language_is_switched_by_a_link(screen: Screen) -> None:
     page = await screen.open()
     await page.get_by_role("link", name="English").click()
-    await expect(page.locator(".overall .pill")).to_have_text("Running, action needed")
+    await expect(page.locator(".overview-header .pill")).to_have_text("Running, action needed")
     calls_before = screen.backend.calls
     await expect(page.locator("[data-kind=visit] th")).to_contain_text("Visits")
     screen.backend.kinds["visit"]["pairs"] = 7777

@@ -78,7 +78,7 @@ async def test_open_record_updates_live(console: Console) -> None:
     await console.env.operate("conflicts.resolve", id=id_, take="emias", actor="boris")
     await console.env.backend.synchronize()
     await expect(page.locator("h1 .pill")).to_have_text("совпадает")
-    await expect(page.locator(".story")).to_contain_text("boris")
+    await expect(page.locator(".timeline")).to_contain_text("boris")
     assert console.watched.errors == []
     await page.close()
 

@@ -56,11 +56,11 @@ async def test_operator_completes_a_shift_with_few_actions(
     await page.get_by_label("Имя").fill("operator")
     await page.get_by_label("Пароль").fill(PASSWORD)
     await page.keyboard.press("Enter")
-    await expect(page.locator(".me")).to_contain_text("operator")
+    await expect(page.locator(".current-user")).to_contain_text("operator")
     await finish_task(counter, "sign in")
 
     await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
-    incident = page.locator("[data-trouble=unreachable]")
+    incident = page.locator("[data-incident=unreachable]")
     await expect(incident).to_contain_text("ЕМИАС")
     await expect(incident).to_contain_text("2 ч 30 мин")
     assert await finish_task(counter, "what happened at night") == 1

@@ -118,7 +118,7 @@ async def test_live_list_prompts_for_sign_in_automatically(console: Console) -> 
 async def test_sign_out_works_after_the_session_expires(console: Console) -> None:
     page = await console.open_as("viewer", "/own")
     await console.expire_sessions()
-    await page.locator(".who").get_by_role("button").click()
+    await page.locator(".account-menu").get_by_role("button").click()
     await page.wait_for_url("**/sign-in")
 
 
@@ -140,7 +140,7 @@ async def test_reauthentication_preserves_form_input(console: Console) -> None:
 async def test_overview_continues_without_a_session(console: Console) -> None:
     page = await console.open_as("viewer", "/")
     await console.expire_sessions()
-    await expect(page.locator(".overall").get_by_role("link", name="Войти")).to_be_visible()
+    await expect(page.locator(".overview-header").get_by_role("link", name="Войти")).to_be_visible()
     await expect(page.locator("#stale")).to_be_hidden()
     async with page.expect_response("**/api/v1/traffic*") as response:
         assert (await response.value).status == 200

@@ -108,12 +108,12 @@ async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Des
 
 
 async def view_current_problems(page: Page) -> None:
-    await expect(page.locator(".concerns [data-what=conflict]")).to_be_visible()
+    await expect(page.locator(".attention-list [data-attention=conflict]")).to_be_visible()
 
 
 async def view_overnight_incidents(page: Page) -> None:
     await open_from_menu(page, "Отчёт за смену")
-    await expect(page.locator("[data-trouble=unreachable]", has_text="ЕМИАС")).to_contain_text("2 ч 30 мин")
+    await expect(page.locator("[data-incident=unreachable]", has_text="ЕМИАС")).to_contain_text("2 ч 30 мин")
 
 
 async def find_patient(page: Page) -> None:
@@ -131,7 +131,7 @@ async def view_invalid_record(page: Page) -> None:
 
 async def retry_delivery(page: Page) -> None:
     await open_from_menu(page, "Не доставлено")
-    await page.locator("[data-dead] input").first.check()
+    await page.locator("[data-dead-letter] input").first.check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect_status(page, "Повторная отправка запущена")
 

@@ -43,7 +43,7 @@ MISPLACED_CONTROLS_SCRIPT = """() => {
   const HORIZONTAL = [["left", "right"]], BOTH = [...HORIZONTAL, ["top", "bottom"]];
   const problems = [];
   for (const control of document.querySelectorAll("a[href], button, input, select, textarea, summary")) {
-    if (!control.checkVisibility() || control.closest(".skip, .unseen")) continue;
+    if (!control.checkVisibility() || control.closest(".skip, .visually-hidden")) continue;
     const box = control.getBoundingClientRect(), header = control.closest("thead");
     if (header && getComputedStyle(header).clipPath !== "none") continue;  // hidden in a stacked table
     let container = control.parentElement;

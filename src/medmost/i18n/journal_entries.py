@@ -23,7 +23,7 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True):
     """One journal entry in a record's history.
 
     Attributes:
-        tone: The display style: `carried`, `person`, `halt` or empty.
+        tone: The display style: `delivered`, `manual`, `blocked` or empty.
         way: The correlation ID of the change.
     """
 
@@ -49,11 +49,11 @@ def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName
     state = summary["state"] if summary else ""
     write_succeeded = any(" ok" in result for result in entry.get("answers", {}))
     tone = (
-        "person"
+        "manual"
         if entry.get("actor")
-        else "halt"
+        else "blocked"
         if state in _BLOCKED_STATES
-        else "carried"
+        else "delivered"
         if write_succeeded
         else ""
     )

@@ -306,7 +306,7 @@ async def test_page_is_in_english_on_request(client: aiohttp.ClientSession) -> N
     assert '<html lang="en">' in html
     assert "Policies" in html
     assert "99.9" in html
-    assert 'data-follows="/events"' in html
+    assert 'data-events-url="/events"' in html
     without_switch = html.replace("Русский", "").replace("Поддержка: 8-800-000-00-00", "")
     assert not re.search("[а-яё]", without_switch, re.IGNORECASE)
 
@@ -368,10 +368,10 @@ async def test_attention_list_is_masked_and_escaped(
     assert 'data-health="questions"' in html
     assert "7700008123456789" not in html
     assert "SIM_&lt;b&gt;X" in html
-    assert re.search(r'data-what="refused">\s*<span class="tally">7<', html)
+    assert re.search(r'data-attention="refused">\s*<span class="item-count">7<', html)
     assert "с 23.11.2026 10:00" in html
     assert 'href="/conflicts?kind=policy"' in html
-    assert 'data-what="other"' in html
+    assert 'data-attention="other"' in html
 
 
 async def test_similar_items_are_grouped_in_one_row(
@@ -379,7 +379,7 @@ async def test_similar_items_are_grouped_in_one_row(
 ) -> None:
     context.attention = [{"what": "invalid", "kind": "slot", "key": f"№ {n}"} for n in range(70)]
     _, html, _ = await fetch(client, "/")
-    assert html.count('data-what="invalid"') == 1
+    assert html.count('data-attention="invalid"') == 1
     assert "№ 11" in html
     assert "№ 12" not in html
     assert "и ещё 58" in html

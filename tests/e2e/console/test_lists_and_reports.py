@@ -85,7 +85,7 @@ async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None
 async def test_empty_lists_name_the_next_step(env: ConsoleEnv) -> None:
     paths = ("/conflicts", "/waiting", "/dead", "/bulk", "/entries/corrections", "/conflicts?kind=visit")
     steps = [
-        re.findall(r'class="card nothing">.*?href="([^"]+)">([^<]+)</a>\s*</div>', html, re.DOTALL)
+        re.findall(r'class="card empty-state">.*?href="([^"]+)">([^<]+)</a>\s*</div>', html, re.DOTALL)
         for html in await pages(env, "operator", *paths)
     ]
     assert [step[0][0] for step in steps] == [

@@ -86,7 +86,9 @@ async def test_overview_starts_with_figures_and_problems(env: ConsoleEnv) -> Non
     assert (in_sync, waiting) == ("In sync 25.0 % 1 of 4 records", "Waiting 3 of which failed: 0")
     assert re.match(r"Oldest waiting \d+ (s|min)", oldest)
     assert review == "Needs review 0 of which conflicts: 0"
-    order = [html.index(part) for part in ("data-figure", 'data-what="outage"', "data-chart", "data-system")]
+    order = [
+        html.index(part) for part in ("data-figure", 'data-attention="outage"', "data-chart", "data-system")
+    ]
     assert order == sorted(order)
 
 

@@ -40,7 +40,7 @@ async def test_global_pause_is_overview_headline(env: ConsoleEnv) -> None:
     async with env.browser("viewer") as client:
         client.session.cookie_jar.clear()
         async with client.session.get("/events") as response:
-            public_overview = (await response.content.readuntil(b"data-what")).decode()
+            public_overview = (await response.content.readuntil(b"data-attention")).decode()
     assert "Синхронизация приостановлена" in public_overview
     assert "провайдера" not in public_overview, "the public display must not contain text entered by users"
 
@@ -90,7 +90,7 @@ async def test_proposals_are_listed_first_for_approvers(env: ConsoleEnv) -> None
     await env.create_conflicts(2)
     await env.operate("bulk.propose", act="conflicts.resolve", take="emias", actor="senior2")
     overview = await fetch_page(env, "senior", "/")
-    assert overview.index("ожидает вашего утверждения") < overview.index('data-what="conflict"')
+    assert overview.index("ожидает вашего утверждения") < overview.index('data-attention="conflict"')
     assert "ожидает вашего утверждения" not in await fetch_page(env, "viewer", "/")
     pending_counts = {}
     for role in ("senior", "viewer"):

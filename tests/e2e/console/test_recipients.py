@@ -55,7 +55,7 @@ async def test_invalid_field_displays_error(tmp_path: Path) -> None:
         for fields, field, expected in INVALID_CONTACTS:
             status, page = await add_contact(client, **fields)
             assert status == 400, fields
-            (message,) = re.findall(rf'id="wrong-{field}">([^<]*)<', page)
+            (message,) = re.findall(rf'id="error-{field}">([^<]*)<', page)
             assert expected in message
             assert page.count("aria-invalid=true") == 1, fields
             assert all(text in page for text in fields.values()), "the input is preserved"

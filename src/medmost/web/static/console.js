@@ -44,9 +44,9 @@
 
   // Submit a filter form when one of its values changes, and handle the "Select all" checkbox.
   document.addEventListener("change", (event) => {
-    const form = event.target.closest("form.filters[data-live]");
+    const form = event.target.closest("form.filters[data-auto-submit]");
     if (form) form.requestSubmit();
-    const selectAll = event.target.closest("[data-all]");
+    const selectAll = event.target.closest("[data-select-all]");
     if (!selectAll) return;
     for (const checkbox of selectAll.closest("form, table").querySelectorAll("input[name=id]")) {
       checkbox.checked = selectAll.checked;
@@ -61,14 +61,14 @@
 
   // Typing a custom value for a conflict selects the option "Enter another value".
   document.addEventListener("input", (event) => {
-    if (!event.target.matches("form.decide [name=value]")) return;
+    if (!event.target.matches("form.decision-form [name=value]")) return;
     const customValueOption = event.target.form.querySelector("[name=answer][value=set]");
     if (customValueOption) customValueOption.checked = true;
   });
 
   // Remove a temporary element, such as an undo button, when it expires.
-  for (const element of document.querySelectorAll("[data-lasts]")) {
-    setTimeout(() => element.remove(), element.dataset.lasts * 1000);
+  for (const element of document.querySelectorAll("[data-expires-in-seconds]")) {
+    setTimeout(() => element.remove(), element.dataset.expiresInSeconds * 1000);
   }
 
   document.addEventListener("click", (event) => {
@@ -122,7 +122,7 @@
   document.addEventListener("keydown", (event) => {
     const isTyping = event.target.closest?.("input:not([type=radio], [type=checkbox]), textarea, select, dialog[open]");
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
-      (event.target.closest("form") || document.querySelector("form.decide"))?.requestSubmit();
+      (event.target.closest("form") || document.querySelector("form.decision-form"))?.requestSubmit();
       return;
     }
     if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
@@ -133,12 +133,12 @@
       if (path && document.querySelector(`.menu a[href="${path}"]`)) location.assign(path);
       return;
     }
-    const radio = document.querySelectorAll("form.decide input[type=radio]")[Number(key) - 1];
+    const radio = document.querySelectorAll("form.decision-form input[type=radio]")[Number(key) - 1];
     if (key === "g") awaitingPageKey = true;
     else if (key === "j") moveFocus(1);
     else if (key === "k") moveFocus(-1);
-    else if (key === "?") document.getElementById("keys")?.showModal();
-    else if (key === "/" && document.getElementById("find")) document.getElementById("find").focus();
+    else if (key === "?") document.getElementById("shortcuts")?.showModal();
+    else if (key === "/" && document.getElementById("search-input")) document.getElementById("search-input").focus();
     else if (radio) { radio.checked = true; radio.focus(); }
     else if (!clickDecision(Number(key))) return;
     event.preventDefault();

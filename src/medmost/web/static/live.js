@@ -7,14 +7,14 @@
 (() => {
   const STALE_AFTER_MS = 6500; // the server sends an event every two seconds, so three events were missed
   const RECONNECT_DELAY_MS = 3000;
-  const main = document.querySelector("[data-follows]");
+  const main = document.querySelector("[data-events-url]");
   const staleWarning = document.getElementById("stale");
   let source;
-  let fingerprint = main.dataset.mark;
+  let fingerprint = main.dataset.fingerprint;
   let lastEventAt = Date.now();
 
   function isSignInDialogOpen() {
-    return Boolean(document.querySelector("dialog.signs-in"));
+    return Boolean(document.querySelector("dialog.sign-in-dialog"));
   }
 
   function currentHealth() {
@@ -23,7 +23,7 @@
 
   function connect() {
     if (document.hidden || source || isSignInDialogOpen()) return;
-    source = new EventSource(main.dataset.follows);
+    source = new EventSource(main.dataset.eventsUrl);
     source.addEventListener("error", (event) => {
       if (event.target.readyState === EventSource.CLOSED) handleRejection();
     });
@@ -73,8 +73,8 @@
         else if (newPart) morph(part, newPart, "outerHTML");
       }
       // Each decision changes the number of similar conflicts, so update it even in the rows that mergeRows skips.
-      for (const count of document.querySelectorAll("[data-alike]")) {
-        const newCount = newPage.querySelector(`[data-alike="${count.dataset.alike}"]`);
+      for (const count of document.querySelectorAll("[data-similar-count]")) {
+        const newCount = newPage.querySelector(`[data-similar-count="${count.dataset.similarCount}"]`);
         if (newCount) count.textContent = newCount.textContent;
         else count.closest("form").remove();
       }
@@ -100,9 +100,9 @@
       }
     }
     for (const row of unmatchedRows.values()) {
-      if (row.matches(".done, .late, .gone")) continue;
-      if (row.dataset.self) { htmx.ajax("GET", row.dataset.self, { target: row, swap: "outerHTML" }); continue; }
-      row.classList.add("gone");
+      if (row.matches(".done, .failed, .removed")) continue;
+      if (row.dataset.rowUrl) { htmx.ajax("GET", row.dataset.rowUrl, { target: row, swap: "outerHTML" }); continue; }
+      row.classList.add("removed");
       for (const control of row.querySelectorAll("input, button")) { control.checked = false; control.disabled = true; }
     }
   }

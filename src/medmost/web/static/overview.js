@@ -8,7 +8,7 @@
   const MOSCOW = "Europe/Moscow";
   const clock = new Intl.DateTimeFormat("ru", { timeZone: MOSCOW, hour: "2-digit", minute: "2-digit" });
   const day = new Intl.DateTimeFormat(english ? "en-GB" : "ru", { timeZone: MOSCOW, day: "numeric", month: "short" });
-  const SIDES = [["gosuslugi", "g"], ["emias", "e"]];
+  const SIDES = ["gosuslugi", "emias"];
   const INTEGER_STEPS = [0, 1, 2, 3, 4, 5, 6, 7, 8].flatMap((power) => [1, 2, 5].map((step) => step * 10 ** power));
   const charts = [...document.querySelectorAll("[data-chart]")].map((element) => ({ element, plot: null }));
   const spans = document.querySelectorAll("[data-span]");
@@ -17,9 +17,9 @@
   // Show the figures for the whole period, or for the step under the pointer.
   function updateLegend(chart, index) {
     const name = chart.element.dataset.chart;
-    for (const [side, legendClass] of SIDES) {
+    for (const side of SIDES) {
       const value = index == null ? chart.data[side].whole[name] : chart.data[side][name][index];
-      chart.element.querySelector(`.${legendClass} b`).textContent =
+      chart.element.querySelector(`.series-${side} b`).textContent =
         value == null ? "–" : number.format(value) + (chart.element.dataset.unit || "");
     }
   }
@@ -43,8 +43,8 @@
 
   function draw(chart, data) {
     const box = chart.element.querySelector(".plot"), name = chart.element.dataset.chart;
-    const axis = { stroke: color("--soft"), grid: { stroke: color("--line"), width: 1 }, ticks: { show: false }, font: "11px Golos Text" };
-    const series = [data.at, ...SIDES.map(([side]) => data[side][name])];
+    const axis = { stroke: color("--text-muted"), grid: { stroke: color("--border"), width: 1 }, ticks: { show: false }, font: "11px Golos Text" };
+    const series = [data.at, ...SIDES.map((side) => data[side][name])];
     const isLatency = name === "most";
     chart.data = data;
     if (chart.plot) chart.plot.setData(series);
@@ -57,7 +57,7 @@
         { ...axis, grid: { show: false }, size: 24, space: 70, values: (_, ticks) => ticks.map((at) => (data.step < 3600 ? clock : day).format(at * 1000)) },
         { ...axis, size: 44, space: 26, ...(isLatency ? {} : { incrs: INTEGER_STEPS }), values: (_, ticks) => ticks.map((tick) => compact.format(tick)) },
       ],
-      series: [{}, ...SIDES.map(([side]) => ({
+      series: [{}, ...SIDES.map((side) => ({
         stroke: color(`--${side}-chart`), width: 1.75, spanGaps: true,
         ...(isLatency ? { points: { show: true, size: 4, fill: color(`--${side}-chart`) } } : { points: { show: false }, fill: `${color(`--${side}-chart`)}1f` }),
       }))],

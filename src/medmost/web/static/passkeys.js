@@ -12,11 +12,11 @@
 
   // The WebAuthn ceremonies, by the value of the button's data-passkey attribute.
   const CEREMONIES = {
-    async sign() {
+    async authenticate() {
       const publicKey = PublicKeyCredential.parseRequestOptionsFromJSON(await fetchOptions("/sign-in/passkey"));
       return navigator.credentials.get({ publicKey });
     },
-    async make() {
+    async register() {
       const publicKey = PublicKeyCredential.parseCreationOptionsFromJSON(await fetchOptions("/own/passkey"));
       return navigator.credentials.create({ publicKey });
     },

@@ -22,7 +22,7 @@ document.fonts.ready.then(() => {
       .map((seconds) => dayFormat.format(seconds * 1000))
       .map((label, index, labels) => label === labels[index - 1] ? "" : label);
     const container = figure.querySelector(".plot");
-    const axis = { stroke: cssColor("--soft"), grid: { stroke: cssColor("--line"), width: 1 }, ticks: { show: false }, font: "11px Golos Text" };
+    const axis = { stroke: cssColor("--text-muted"), grid: { stroke: cssColor("--border"), width: 1 }, ticks: { show: false }, font: "11px Golos Text" };
     new uPlot({
       width: container.clientWidth, height: container.clientHeight, legend: { show: false }, cursor: { show: false },
       scales: { y: { range: (_, min, max) => [0, (max || 1) * 1.1] } },

@@ -3,15 +3,15 @@
 "use strict";
 (() => {
   const SESSION_URL = "/sign-in/session";
-  const dialogTemplate = document.getElementById("signs-in");
-  const { name: username, away: offlineMessage } = dialogTemplate.dataset;
+  const dialogTemplate = document.getElementById("sign-in-dialog");
+  const { name: username, offlineMessage } = dialogTemplate.dataset;
   let pendingSignIn; // the result of the sign-in dialog while it is open
   let approvedForm = null; // the form that has passed the session check and must not be intercepted again
 
   // Report that a form could not be submitted. Its input stays on the page.
   function showSubmitError(message) {
-    const warning = document.getElementById("unsent") ?? document.createElement("p");
-    Object.assign(warning, { id: "unsent", className: "warning", textContent: message });
+    const warning = document.getElementById("submit-error") ?? document.createElement("p");
+    Object.assign(warning, { id: "submit-error", className: "warning", textContent: message });
     warning.setAttribute("role", "alert");
     document.getElementById("content").prepend(warning);
     warning.scrollIntoView({ block: "nearest" });
@@ -42,8 +42,8 @@
     const dialog = dialogTemplate.content.firstElementChild.cloneNode(true);
     const form = dialog.querySelector("form");
     const errorText = dialog.querySelector("[role=alert]");
-    const mode = session ? "again" : "over";
-    for (const element of dialog.querySelectorAll("[data-when]")) element.hidden = element.dataset.when !== mode;
+    const mode = session ? "reauthenticate" : "expired";
+    for (const element of dialog.querySelectorAll("[data-mode]")) element.hidden = element.dataset.mode !== mode;
     document.body.append(dialog);
     dialog.showModal();
     return new Promise((resolve) => {
@@ -87,7 +87,7 @@
     form.dataset.pending = "1";
     try {
       if (form.getAttribute("action") === "/sign-out" && !(await fetchSession())) { location.assign("/sign-in"); return; }
-      if (!(await ensureSession("grave" in form.dataset))) return;
+      if (!(await ensureSession("sensitive" in form.dataset))) return;
       approvedForm = form;
       if (submitter) submitter.click(); // htmx reads the button's name and value from the click event
       else form.requestSubmit();

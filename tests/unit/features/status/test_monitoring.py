@@ -93,7 +93,7 @@ async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
             lambda tx: [orjson.loads(entry) for entry in journal.pair_history(tx, pair)]
         )
         steps = record_history(entries, pair, "ru")
-        write_step = next(step for step in steps if step.tone == "carried")
+        write_step = next(step for step in steps if step.tone == "delivered")
         same = [step.what for step in reversed(steps) if step.way == write_step.way]
         assert write_step.way
         assert same[0].startswith("Получены изменения")

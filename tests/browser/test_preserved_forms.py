@@ -137,6 +137,24 @@ async def test_reauthentication_preserves_form_input(console: Console) -> None:
     await expect(page.locator("[data-user=olga]")).to_be_visible()
 
 
+async def test_reauthentication_preserves_the_erasure_form(console: Console) -> None:
+    page = await console.open_as("link-officer", "/links/erase")
+    await console.env.backend.database.write(
+        lambda tx: tx.execute("UPDATE console_session SET proved_at = 0")
+    )
+    await page.locator("[name=policy_number]").fill("123")
+    await page.locator("[name=reason]").fill("заявление 17")
+    await page.locator("[name=sure]").check()
+    await page.locator("main form button").click()
+    dialog = page.get_by_role("dialog")
+    await expect(dialog).to_be_visible()
+    await dialog.get_by_label("Пароль").fill(PASSWORD)
+    await dialog.get_by_role("button", name="Подтвердить").click()
+    # The number is invalid, so the server returns the form with the submitted values.
+    await expect(page.locator("[aria-invalid=true]")).to_have_value("123")
+    await expect(page.locator("[name=reason]")).to_have_value("заявление 17")
+
+
 async def test_overview_continues_without_a_session(console: Console) -> None:
     page = await console.open_as("viewer", "/")
     await console.expire_sessions()

@@ -9,7 +9,7 @@ from playwright.async_api import Page
 
 COUNTER_SCRIPT = """(() => {
     if (window !== top || location.protocol === "about:") return;
-    const add = (what) => { sessionStorage[what] = Number(sessionStorage[what] ?? 0) + 1; };
+    const add = (name) => { sessionStorage[name] = Number(sessionStorage[name] ?? 0) + 1; };
     const texts = "select, textarea, input:not([type=checkbox], [type=radio])";
     add("pages");
     addEventListener("pointerdown", () => add("clicks"), true);

@@ -57,37 +57,37 @@ VIEWS = {
 }
 """Pages whose content differs substantially depending on the query string."""
 FETCH_PAGES_SCRIPT = """async (paths) => {
-  const own = (url) => new URL(url, location.href);
-  const read = async (path) => {
-    const answer = await fetch(path, {headers: {accept: "text/html"}});
-    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-    const main = (element) => element.closest("main, nav, header") !== null;
-    const acts = [...page.querySelectorAll("button")]
-      .filter((one) => one.form?.method === "post" && main(one))
-      .map((one) => one.getAttribute("formaction") ?? one.form.getAttribute("action") ?? path);
-    const asks = [...page.querySelectorAll("[hx-post]")].map((one) => one.getAttribute("hx-post"));
+  const resolveUrl = (url) => new URL(url, location.href);
+  const fetchPage = async (path) => {
+    const response = await fetch(path, {headers: {accept: "text/html"}});
+    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+    const isInLayout = (element) => element.closest("main, nav, header") !== null;
+    const formActions = [...page.querySelectorAll("button")]
+      .filter((button) => button.form?.method === "post" && isInLayout(button))
+      .map((button) => button.getAttribute("formaction") ?? button.form.getAttribute("action") ?? path);
+    const htmxActions = [...page.querySelectorAll("[hx-post]")].map((form) => form.getAttribute("hx-post"));
     return {
-      status: answer.status,
-      links: [...page.links].filter(main).map((link) => own(link.getAttribute("href"))).filter((url) =>
-        url.origin === location.origin && url.pathname !== path).map((url) => url.pathname),
-      acts: [...acts, ...asks].map((url) => own(url).pathname),
+      status: response.status,
+      links: [...page.links].filter(isInLayout).map((link) => resolveUrl(link.getAttribute("href")))
+        .filter((url) => url.origin === location.origin && url.pathname !== path).map((url) => url.pathname),
+      actions: [...formActions, ...htmxActions].map((url) => resolveUrl(url).pathname),
       title: page.querySelector("h1")?.textContent.trim() ?? "",
       text: page.querySelector("main")?.textContent ?? "",
       lang: page.documentElement.lang,
     };
   };
-  return Promise.all(paths.map(read));
+  return Promise.all(paths.map(fetchPage));
 }"""
 """Fetches pages as the signed-in user. Other tests cover their appearance and behavior."""
 POST_ACTIONS_SCRIPT = """async (paths) => {
-  const mark = document.querySelector("[name=_csrf]").value;
-  const ask = async (path) => {
-    const body = new URLSearchParams({_csrf: mark});
+  const csrfToken = document.querySelector("[name=_csrf]").value;
+  const post = async (path) => {
+    const body = new URLSearchParams({_csrf: csrfToken});
     const headers = {accept: "text/html"};
-    const answer = await fetch(path, {method: "POST", body, redirect: "manual", headers});
-    return [path, answer.status, (await answer.text()).includes("MM-WEB-FORBIDDEN")];
+    const response = await fetch(path, {method: "POST", body, redirect: "manual", headers});
+    return [path, response.status, (await response.text()).includes("MM-WEB-FORBIDDEN")];
   };
-  return Promise.all(paths.map(ask));
+  return Promise.all(paths.map(post));
 }"""
 """Submits actions as the page's own forms would, whether or not the page has those forms."""
 
@@ -167,7 +167,7 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
             path for path in response["links"] if not any(_pattern(file).fullmatch(path) for file in FILES)
         ]
         linked |= {matrix.route(path, matrix.pages) or path: route for path in pages}
-        offered |= {matrix.route(path, matrix.actions) or path for path in response["acts"]}
+        offered |= {matrix.route(path, matrix.actions) or path for path in response["actions"]}
     assert problems == []
     allowed = {route for route, permission in matrix.pages.items() if permission in rights}
     assert {path: source for path, source in linked.items() if path not in allowed} == {}, (

@@ -27,11 +27,11 @@ FLAGS = [
 ]
 RELOAD_SCRIPT = """async () => {
   const text = await (await fetch(location.href, {headers: {accept: "text/html"}})).text();
-  const shown = new Promise((done) => window.setTimeout(function look() {
-    document.readyState === "complete" ? done() : window.setTimeout(look, 20);
+  const loaded = new Promise((resolve) => window.setTimeout(function poll() {
+    document.readyState === "complete" ? resolve() : window.setTimeout(poll, 20);
   }, 0));
   document.open(); document.write(text); document.close();
-  await shown;
+  await loaded;
   return document.documentElement.lang;
 }"""
 """Fetches the current URL again and renders the response, including its scripts, in the same window."""

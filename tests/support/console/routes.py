@@ -44,7 +44,7 @@ def _is_user_facing(handler: object) -> bool:
 def address_of(route: str, paths: Mapping[str, str]) -> str:
     """Return a concrete URL path for `route`.
 
-    `paths` maps routes to the paths of existing objects, as returned by `something_everywhere`. Other routes
+    `paths` maps routes to the paths of existing objects, as returned by `populate_all_pages`. Other routes
     get sample parameter values.
     """
     base_route = re.sub(r"/(release|approve|withdraw|sign|report|revoke|pause)$", "", route)

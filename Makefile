@@ -101,7 +101,7 @@ chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each
 	PYTHONPATH=tests $(BIN)/python -m chaos $(ARGS)
 
 migration: setup-dev ## migrate 200,000 objects with 20 kills and verify the result externally; ARGS="--people N --kills N --seed N"
-	PYTHONPATH=tests $(BIN)/python -m support.e2e.migrating $(ARGS)
+	PYTHONPATH=tests $(BIN)/python -m support.e2e.migration_kills $(ARGS)
 
 fhir: setup-dev ## repeatedly kill medmost while a third-party FHIR server replaces EMIAS; ARGS="--server medplum --kills N"
 	PYTHONPATH=tests $(BIN)/python -m support.e2e.fhir_kills $(ARGS)

@@ -9,7 +9,7 @@ from zipfile import ZipFile
 import pytest
 from playwright.async_api import expect
 
-from browser.watched import MARKS, axe_violations, chromium
+from browser.chromium import MARKS, axe_violations, chromium
 from support.console.server import console_env, policy
 from support.console.users import PASSWORD
 

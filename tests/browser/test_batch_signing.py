@@ -8,7 +8,7 @@ from pathlib import Path
 
 from playwright.async_api import expect
 
-from browser.watched import MARKS, chromium
+from browser.chromium import MARKS, chromium
 from medmost.features.documents.cda.parse import read_header
 from medmost_stand.doctor import sign
 from support.e2e.processes import (

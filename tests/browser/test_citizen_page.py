@@ -11,8 +11,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.desk import PASSWORD, BrowserEnv
-from browser.watched import (
+from browser.chromium import (
     MARKS,
     MonitoredBrowser,
     axe_violations,
@@ -20,8 +19,17 @@ from browser.watched import (
     has_no_overflow,
     save_screenshot,
 )
-from support.e2e.acting import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
-from support.e2e.processes import Body, Running, Systems, medmost, run_operation, simulator_process, until
+from browser.environment import PASSWORD, BrowserEnv
+from support.e2e.processes import (
+    Body,
+    MedmostService,
+    Systems,
+    medmost,
+    run_operation,
+    simulator_process,
+    until,
+)
+from support.e2e.user_actions import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
@@ -32,8 +40,8 @@ TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 @dataclass
 class Environment:
     systems: Systems
-    running: Running
-    watched: MonitoredBrowser
+    running: MedmostService
+    browser: MonitoredBrowser
 
     async def analysis(self, number: str) -> str:
         """Create a lab result in EMIAS and return its document ID."""
@@ -49,7 +57,7 @@ class Environment:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
     async with (
-        simulator_process(tmp_path_factory.mktemp("town"), people=30, seed=12) as systems,
+        simulator_process(tmp_path_factory.mktemp("env"), people=30, seed=12) as systems,
         medmost(systems, poll=(3600, 3600)) as service,
         chromium() as browser,
     ):
@@ -83,7 +91,7 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     systems = env.systems
     citizen = (await adults(systems))[0]
     number = str(citizen["policy_number"])
-    page = await env.watched.page(**PHONE)
+    page = await env.browser.page(**PHONE)
     await page.goto(systems.urls["gosuslugi"] + "/cabinet")
     await sign_in_with_esia(page, citizen)
     await page.get_by_role("link", name="Подключить ЕМИАС").click()
@@ -122,20 +130,20 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     await env.running.wait_until_idle(TIMEOUT_SECONDS)
     assert await env.at_gosuslugi(later) is None
     assert number not in page.url
-    assert env.watched.errors == []
+    assert env.browser.errors == []
 
 
 async def test_unverified_account_gets_an_explanation(env: Environment) -> None:
     citizen = next(candidate for candidate in await env.systems.citizens() if not candidate["trusted"])
-    page = await env.watched.page(**PHONE)
+    page = await env.browser.page(**PHONE)
     await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
     await expect(page.get_by_role("alert")).to_contain_text("не подтверждена", timeout=TIMEOUT_MS)
     assert [
-        error for error in env.watched.errors if not error.startswith(("403 ", "Failed to load resource"))
+        error for error in env.browser.errors if not error.startswith(("403 ", "Failed to load resource"))
     ] == []
-    env.watched.errors.clear()
+    env.browser.errors.clear()
 
 
 async def inspect(page: Page, name: str) -> None:
@@ -150,7 +158,7 @@ async def inspect(page: Page, name: str) -> None:
 
 async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
     """Log in as a citizen whom no other test uses, and link their policy."""
-    citizen, page = (await adults(env.systems))[position], await env.watched.page(**PHONE)
+    citizen, page = (await adults(env.systems))[position], await env.browser.page(**PHONE)
     page.set_default_timeout(TIMEOUT_MS)
     await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
@@ -185,7 +193,7 @@ async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) 
     await run_operation(
         env.systems, "user.add", name="olga", role="operator", password=PASSWORD, actor="test"
     )
-    console = await BrowserEnv(env.systems, env.running, env.watched, []).sign_in("olga")
+    console = await BrowserEnv(env.systems, env.running, env.browser, []).sign_in("olga")
     await console.locator("main a[href='/reports']").first.click()
     task = console.locator("[data-report]", has_text=title)
     await expect(task.locator("blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
@@ -202,7 +210,7 @@ async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) 
     await page.goto(env.systems.console + "/link/copy?lang=en")
     await expect(page.locator("article", has_text="Standard policy")).to_contain_text(number)
     await inspect(page, "copy")
-    assert env.watched.errors == []
+    assert env.browser.errors == []
 
 
 async def test_withdrawal_has_a_lasting_printable_receipt(env: Environment) -> None:
@@ -225,4 +233,4 @@ async def test_withdrawal_has_a_lasting_printable_receipt(env: Environment) -> N
     await page.goto(env.systems.console + "/link/paper?at=0")
     await expect(page.get_by_text("Согласие отозвано", exact=True)).to_be_visible()
     await inspect(page, "consent")
-    assert env.watched.errors == []
+    assert env.browser.errors == []

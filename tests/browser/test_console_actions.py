@@ -9,8 +9,8 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from browser.desk import WITHIN, BrowserEnv, browser_env
-from browser.watched import MARKS, has_no_overflow, save_screenshot
+from browser.chromium import MARKS, has_no_overflow, save_screenshot
+from browser.environment import WITHIN, BrowserEnv, browser_env
 from support.e2e.processes import run_operation, try_operation, until
 
 DISABLE_LIVE_UPDATES = "window.EventSource = class extends EventTarget { close() {} }"
@@ -20,14 +20,14 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[BrowserEnv]:
-    async with browser_env(tmp_path_factory.mktemp("desk"), seed=14) as instance:
+    async with browser_env(tmp_path_factory.mktemp("env"), seed=14) as instance:
         yield instance
 
 
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
 async def _close_windows(env: BrowserEnv) -> AsyncIterator[None]:
     yield
-    await env.watched.close_windows()
+    await env.browser.close_windows()
 
 
 async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:

@@ -15,7 +15,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
+from browser.chromium import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
 from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
@@ -130,10 +130,10 @@ class Screen:
     def __init__(
         self, backend: StubBackend, browser: MonitoredBrowser, url: str, stop: asyncio.Event, token: str
     ) -> None:
-        self.backend, self.watched, self.url, self.stop, self.token = backend, browser, url, stop, token
+        self.backend, self.browser, self.url, self.stop, self.token = backend, browser, url, stop, token
 
     async def open(self, path: str = "/", **context: Any) -> Page:
-        page = await self.watched.page(**context)
+        page = await self.browser.page(**context)
         await page.context.add_cookies([{"name": "medmost", "value": self.token, "url": self.url}])
         await page.goto(self.url + path)
         return page
@@ -193,7 +193,7 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     await expect(banner).to_contain_text("ЕМИАС: нет связи в очереди: 13", timeout=TIMEOUT_MS)
     await expect(page).to_have_title(re.compile("^ЕМИАС: нет связи · "))
     await expect(page.locator("link[rel=icon]")).to_have_attribute("href", "/static/icon-bad.svg")
-    assert screen.watched.errors == []
+    assert screen.browser.errors == []
 
 
 async def test_page_warns_when_it_is_stale(screen: Screen) -> None:

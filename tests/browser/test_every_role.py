@@ -15,7 +15,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, Route, expect
 
-from browser.watched import (
+from browser.chromium import (
     AXE,
     MARKS,
     MonitoredBrowser,
@@ -27,7 +27,7 @@ from browser.watched import (
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.features.exports import views as exports
 from support.console.populated import populate_all_pages
-from support.console.routes import FILES, address_of, user_routes
+from support.console.routes import FILES, address_of, sensitive_actions, user_routes
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
@@ -62,15 +62,17 @@ FETCH_PAGES_SCRIPT = """async (paths) => {
     const response = await fetch(path, {headers: {accept: "text/html"}});
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const isInLayout = (element) => element.closest("main, nav, header") !== null;
-    const formActions = [...page.querySelectorAll("button")]
-      .filter((button) => button.form?.method === "post" && isInLayout(button))
-      .map((button) => button.getAttribute("formaction") ?? button.form.getAttribute("action") ?? path);
+    const buttons = [...page.querySelectorAll("button")]
+      .filter((button) => button.form?.method === "post" && isInLayout(button));
+    const actionOf = (button) =>
+      resolveUrl(button.getAttribute("formaction") ?? button.form.getAttribute("action") ?? path).pathname;
     const htmxActions = [...page.querySelectorAll("[hx-post]")].map((form) => form.getAttribute("hx-post"));
     return {
       status: response.status,
       links: [...page.links].filter(isInLayout).map((link) => resolveUrl(link.getAttribute("href")))
         .filter((url) => url.origin === location.origin && url.pathname !== path).map((url) => url.pathname),
-      actions: [...formActions, ...htmxActions].map((url) => resolveUrl(url).pathname),
+      actions: [...buttons.map(actionOf), ...htmxActions.map((url) => resolveUrl(url).pathname)],
+      ordinaryActions: buttons.filter((button) => !("sensitive" in button.form.dataset)).map(actionOf),
       title: page.querySelector("h1")?.textContent.trim() ?? "",
       text: page.querySelector("main")?.textContent ?? "",
       lang: page.documentElement.lang,
@@ -100,7 +102,7 @@ class Matrix:
     """
 
     env: ConsoleEnv
-    watched: MonitoredBrowser
+    browser: MonitoredBrowser
     page: Page
     paths: dict[str, str]
     pages: dict[str, Right] = field(default_factory=dict)
@@ -141,7 +143,7 @@ def _pattern(route: str) -> re.Pattern[str]:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def matrix(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Matrix]:
-    async with console_env(tmp_path_factory.mktemp("office")) as server, chromium() as browser:
+    async with console_env(tmp_path_factory.mktemp("env")) as server, chromium() as browser:
         page = await browser.page(viewport={"width": 1280, "height": 900})
         await page.add_init_script(path=AXE)
         yield Matrix(server, browser, page, await populate_all_pages(server))
@@ -155,6 +157,7 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
     await page.goto(matrix.env.url)
     # `linked` maps each page to a page that links to it.
     linked, offered, problems = dict[str, str](), set[str](), list[str]()
+    sensitive = sensitive_actions(matrix.env.console)
     responses = await page.evaluate(FETCH_PAGES_SCRIPT, [matrix.address(route) for route in matrix.pages])
     for (route, permission), response in zip(matrix.pages.items(), responses, strict=True):
         if permission in rights:
@@ -168,6 +171,11 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
         ]
         linked |= {matrix.route(path, matrix.pages) or path: route for path in pages}
         offered |= {matrix.route(path, matrix.actions) or path for path in response["actions"]}
+        problems += [
+            f"the form for {path} would lose its input during reauthentication"
+            for path in response["ordinaryActions"]
+            if matrix.route(path, matrix.actions) in sensitive
+        ]
     assert problems == []
     allowed = {route for route, permission in matrix.pages.items() if permission in rights}
     assert {path: source for path, source in linked.items() if path not in allowed} == {}, (
@@ -194,7 +202,7 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
 
     Each page is checked in light and dark mode, at desktop and phone width, and in both languages.
     """
-    matrix.watched.errors.clear()
+    matrix.browser.errors.clear()
     covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
     routes = [route for route, permission in matrix.pages.items() if permission in RIGHTS[role] - covered]
     page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
@@ -203,7 +211,7 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
         await page.goto(matrix.env.url + url)
         problems += [(url, *problem) for problem in await accessibility_problems(page)]
         problems += [(url, "en", *problem) for problem in await english_accessibility_problems(page)]
-    assert (problems, matrix.watched.errors) == ([], [])
+    assert (problems, matrix.browser.errors) == ([], [])
     assert routes
 
 
@@ -222,7 +230,7 @@ async def test_low_contrast_in_the_english_version_only_is_detected(matrix: Matr
         html = (await response.text()).replace("</main>", '<font color="#eee">Faint text</font></main>')
         await route.fulfill(response=response, body=html)
 
-    page = await matrix.watched.page()
+    page = await matrix.browser.page()
     await page.goto(f"{matrix.env.url}/sign-in")
     await page.route(page.url, add_faint_text)
     problems = await english_accessibility_problems(page)
@@ -248,7 +256,7 @@ async def test_audited_roles_cover_every_page(matrix: Matrix) -> None:
 @pytest.mark.parametrize("lang", ["ru", "en"])
 @pytest.mark.parametrize("path", ["/", "/sign-in", "/link"])
 async def test_public_pages_are_accessible(matrix: Matrix, path: str, lang: str) -> None:
-    page = await matrix.watched.page()
+    page = await matrix.browser.page()
     await page.goto(f"{matrix.env.url}{path}?lang={lang}")
     assert await accessibility_problems(page) == []
     await page.close()

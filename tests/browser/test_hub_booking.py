@@ -8,10 +8,10 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
+from browser.chromium import MARKS, chromium, has_no_overflow
 from browser.test_stand_screens import PHONE, WITHIN, ScreensEnv, enter_esia, enter_staff
-from browser.watched import MARKS, chromium, has_no_overflow
-from support.e2e.acting import wait_for_webhooks
 from support.e2e.processes import command, medmost, simulator_process, until
+from support.e2e.user_actions import wait_for_webhooks
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 
@@ -52,7 +52,7 @@ async def book(env: ScreensEnv, page: Page) -> tuple[str, str]:
 
 
 async def test_citizen_books_sees_the_visit_and_cancels(env: ScreensEnv) -> None:
-    page = await env.watched.page(**PHONE)
+    page = await env.browser.page(**PHONE)
     await enter_esia(page, f"{env.portal}/cabinet/health", env.linked[0])
     booking, visit = await book(env, page)
     assert await has_no_overflow(page)
@@ -62,16 +62,16 @@ async def test_citizen_books_sees_the_visit_and_cancels(env: ScreensEnv) -> None
     await card.get_by_role("button", name="Отменить приём").click()
     await expect(page.get_by_role("status")).to_contain_text("Запись отменена")
     assert (await env.systems.export("emias", "visits"))[visit]["status"] == "CANCELLED"
-    assert env.watched.errors == []
+    assert env.browser.errors == []
 
 
 @pytest.mark.parametrize("action", ["cancels", "moves"])
 async def test_citizen_sees_a_visit_that_the_clerk_cancels_or_moves(env: ScreensEnv, action: str) -> None:
     citizen = env.linked[1 if action == "cancels" else 2]
-    page = await env.watched.page(**PHONE)
+    page = await env.browser.page(**PHONE)
     await enter_esia(page, f"{env.portal}/cabinet/health", citizen)
     booking, visit = await book(env, page)
-    clerk = await env.watched.page(viewport={"width": 1100, "height": 800})
+    clerk = await env.browser.page(viewport={"width": 1100, "height": 800})
     await enter_staff(clerk, f"{env.emias}/registry", "registrar")
     await clerk.get_by_label("Номер полиса или начало фамилии").fill(str(citizen["policy_number"]))
     await clerk.get_by_role("button", name="Найти").click()
@@ -94,7 +94,7 @@ async def test_citizen_sees_a_visit_that_the_clerk_cancels_or_moves(env: Screens
 
 
 async def test_citizen_is_notified_if_synchronization_is_paused(env: ScreensEnv) -> None:
-    page = await env.watched.page(**PHONE)
+    page = await env.browser.page(**PHONE)
     await enter_esia(page, f"{env.portal}/cabinet/health", env.linked[3])
     await page.get_by_role("link", name="Записаться к врачу").click()
     await page.locator("ul.list a").first.click()

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser, chromium
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
@@ -22,12 +22,12 @@ TIMEOUT_MS = 30_000  # allows for a busy machine
 @dataclass
 class Console:
     env: ConsoleEnv
-    watched: MonitoredBrowser
+    browser: MonitoredBrowser
 
     async def open(self, path: str) -> Page:
         """Open a page as an operator."""
         token = await self.env.console.state.gate.sign_in("operator", PASSWORD)
-        page = await self.watched.page(viewport={"width": 1280, "height": 900})
+        page = await self.browser.page(viewport={"width": 1280, "height": 900})
         page.set_default_timeout(TIMEOUT_MS)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)
@@ -66,7 +66,7 @@ async def test_list_shows_decisions_of_other_users(console: Console) -> None:
     await expect(page.locator(f"#conflict-{new_id}").get_by_role("status")).to_have_text(
         "выбрано значение ЕМИАС"
     )
-    assert console.watched.errors == []
+    assert console.browser.errors == []
     await page.close()
 
 
@@ -79,7 +79,7 @@ async def test_open_record_updates_live(console: Console) -> None:
     await console.env.backend.synchronize()
     await expect(page.locator("h1 .pill")).to_have_text("совпадает")
     await expect(page.locator(".timeline")).to_contain_text("boris")
-    assert console.watched.errors == []
+    assert console.browser.errors == []
     await page.close()
 
 

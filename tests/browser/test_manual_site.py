@@ -13,7 +13,7 @@ from aiohttp import web
 from playwright.async_api import expect
 from tools.ports import free_port
 
-from browser.watched import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser, chromium
 from support.manual_searches import SEARCHES
 from support.paths import ROOT
 

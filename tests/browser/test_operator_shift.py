@@ -8,8 +8,8 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
+from browser.chromium import MARKS, MonitoredBrowser, chromium, save_screenshot
 from browser.effort import Counter, counted
-from browser.watched import MARKS, MonitoredBrowser, chromium, save_screenshot
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from medmost.store.history import events
 from support.console.server import ConsoleEnv, console_env

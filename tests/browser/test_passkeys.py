@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser, chromium
 from support.e2e.processes import medmost, run_operation, simulator_process
 
 PASSWORD = "Stand-pult-1"

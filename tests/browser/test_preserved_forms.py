@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, MonitoredBrowser, axe_violations, chromium
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations, chromium
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
@@ -20,10 +20,10 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 @dataclass
 class Console:
     env: ConsoleEnv
-    watched: MonitoredBrowser
+    browser: MonitoredBrowser
 
     async def open_as(self, role: str, path: str) -> Page:
-        page = await self.watched.page(viewport={"width": 1280, "height": 900})
+        page = await self.browser.page(viewport={"width": 1280, "height": 900})
         token = await self.env.console.state.gate.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)
@@ -68,7 +68,7 @@ async def sign_in_with_dialog(page: Page) -> None:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
     expect.set_options(timeout=30_000)  # allow for a busy machine
-    async with console_env(tmp_path_factory.mktemp("office")) as server, chromium() as browser:
+    async with console_env(tmp_path_factory.mktemp("env")) as server, chromium() as browser:
         await server.create_conflicts(2)
         await _create_date_and_type_conflicts(server)
         yield Console(server, browser)
@@ -77,7 +77,7 @@ async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Con
 @pytest_asyncio.fixture(autouse=True, loop_scope="module")
 async def _close_windows(console: Console) -> AsyncIterator[None]:
     yield
-    await console.watched.close_windows()
+    await console.browser.close_windows()
 
 
 async def test_form_is_submitted_after_the_session_expires(console: Console) -> None:

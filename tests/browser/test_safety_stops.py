@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, MonitoredBrowser, axe_violations, chromium, has_no_overflow
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations, chromium, has_no_overflow
 from medmost.store.controls import brakes
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD

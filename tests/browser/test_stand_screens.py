@@ -14,10 +14,10 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.watched import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
-from support.e2e.acting import find_record, wait_for_initial_sync, wait_for_webhooks
-from support.e2e.newcomer import ORGANIZATION, empty_simulator, representative
+from browser.chromium import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
+from support.e2e.empty_simulator import ORGANIZATION, empty_simulator, representative
 from support.e2e.processes import Body, Systems, command, link_all_citizens, medmost, simulator_process, until
+from support.e2e.user_actions import find_record, wait_for_initial_sync, wait_for_webhooks
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
 PHONE = {"viewport": {"width": 360, "height": 740}}
@@ -27,7 +27,7 @@ WITHIN = 20.0  # seconds, allowing for a busy machine; the target is 2
 @dataclass
 class ScreensEnv:
     systems: Systems
-    watched: MonitoredBrowser
+    browser: MonitoredBrowser
     linked: list[Body]
 
     @property
@@ -48,8 +48,8 @@ class ScreensEnv:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def town(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ScreensEnv]:
-    async with simulator_process(tmp_path_factory.mktemp("town"), people=40, seed=11) as systems:
+async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ScreensEnv]:
+    async with simulator_process(tmp_path_factory.mktemp("env"), people=40, seed=11) as systems:
         linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
         async with medmost(systems, poll=(3600, 3600)) as service, chromium() as browser:
             await wait_for_initial_sync(service)
@@ -74,10 +74,10 @@ async def enter_staff(page: Page, url: str, login: str) -> None:
     await page.get_by_role("button", name="Войти").click()
 
 
-async def test_citizen_booking_and_cancellation_reach_emias(town: ScreensEnv) -> None:
-    citizen = town.linked[0]
-    page = await town.watched.page(**PHONE)
-    await enter_esia(page, f"{town.portal}/cabinet/health", citizen)
+async def test_citizen_booking_and_cancellation_reach_emias(env: ScreensEnv) -> None:
+    citizen = env.linked[0]
+    page = await env.browser.page(**PHONE)
+    await enter_esia(page, f"{env.portal}/cabinet/health", citizen)
     await expect(page.get_by_role("heading", name="Моё здоровье")).to_be_visible()
     assert await has_no_overflow(page)
     await page.get_by_role("link", name="Записаться к врачу").click()
@@ -90,8 +90,8 @@ async def test_citizen_booking_and_cancellation_reach_emias(town: ScreensEnv) ->
     await expect(page.get_by_role("status")).to_contain_text("Вы записаны")
     await save_screenshot(page, "stand-health")
     visit_fields = {"Номер полиса": citizen["policy_number"], "Комментарий": "Прошу позвонить накануне"}
-    visit = await town.wait_for_record("gosuslugi", "visits", **visit_fields)
-    emias_visit = await town.wait_for_record(
+    visit = await env.wait_for_record("gosuslugi", "visits", **visit_fields)
+    emias_visit = await env.wait_for_record(
         "emias",
         "visits",
         policyNumber=citizen["policy_number"],
@@ -104,15 +104,15 @@ async def test_citizen_booking_and_cancellation_reach_emias(town: ScreensEnv) ->
     await card.get_by_label("Причина").select_option("Изменились планы")
     await card.get_by_role("button", name="Отменить приём").click()
     await expect(page.get_by_role("status")).to_contain_text("Запись отменена")
-    canceled = await town.wait_for_record("emias", "visits", id=emias_visit["id"], status="CANCELLED")
+    canceled = await env.wait_for_record("emias", "visits", id=emias_visit["id"], status="CANCELLED")
     assert canceled["cancelReason"] == "Изменились планы"
-    assert town.watched.errors == []
+    assert env.browser.errors == []
 
 
-async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: ScreensEnv) -> None:
-    citizen = town.linked[1]
-    clerk = await town.watched.page(viewport={"width": 1100, "height": 800})
-    await enter_staff(clerk, f"{town.emias}/registry", "registrar")
+async def test_clerk_enters_a_result_and_the_citizen_reads_it(env: ScreensEnv) -> None:
+    citizen = env.linked[1]
+    clerk = await env.browser.page(viewport={"width": 1100, "height": 800})
+    await enter_staff(clerk, f"{env.emias}/registry", "registrar")
     await clerk.get_by_label("Номер полиса или начало фамилии").fill(str(citizen["policy_number"]))
     await clerk.get_by_role("button", name="Найти").click()
     await clerk.locator("ul.list a").first.click()
@@ -127,26 +127,26 @@ async def test_clerk_enters_a_result_and_the_citizen_reads_it(town: ScreensEnv) 
     await save_screenshot(clerk, "stand-result")
     await clerk.get_by_role("button", name="Внести").click()
     await expect(clerk.get_by_role("status")).to_contain_text("Внесено:")
-    created = await town.wait_for_record("emias", "results", conclusion="Внесено с экрана регистратуры")
-    synchronized = await town.wait_for_record(
+    created = await env.wait_for_record("emias", "results", conclusion="Внесено с экрана регистратуры")
+    synchronized = await env.wait_for_record(
         "gosuslugi", "results", **{"Номер документа": created["documentId"]}
     )
     assert synchronized["Показатели"][0]["Значение"] == "999,5"
     assert synchronized["Показатели"][0]["Отклонение"] == "Выше"
-    page = await town.watched.page(**PHONE)
-    await enter_esia(page, f"{town.portal}/cabinet/health", citizen)
+    page = await env.browser.page(**PHONE)
+    await enter_esia(page, f"{env.portal}/cabinet/health", citizen)
     card = page.locator("article", has_text="Внесено с экрана регистратуры")
     await expect(card.get_by_text("999,5")).to_be_visible()
     await expect(card.get_by_text("Выше")).to_be_visible()
     await expect(card.get_by_role("heading", name=created["title"])).to_be_visible()
-    assert town.watched.errors == []
+    assert env.browser.errors == []
 
 
-async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: ScreensEnv) -> None:
-    citizen = town.linked[2]
+async def test_clerk_moves_a_visit_and_gives_a_vaccination(env: ScreensEnv) -> None:
+    citizen = env.linked[2]
     number = citizen["policy_number"]
-    clerk = await town.watched.page(**PHONE)
-    await enter_staff(clerk, f"{town.emias}/registry", "registrar")
+    clerk = await env.browser.page(**PHONE)
+    await enter_staff(clerk, f"{env.emias}/registry", "registrar")
     await clerk.get_by_label("Номер полиса или начало фамилии").fill(str(number))
     await clerk.get_by_role("button", name="Найти").click()
     await clerk.locator("ul.list a").first.click()
@@ -157,10 +157,10 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: ScreensEnv) -> 
     await clerk.locator("ul.list a").first.click()
     await clerk.locator("ul.choice button").first.click()
     await expect(clerk.get_by_role("status")).to_contain_text("Записан на")
-    booked = await town.wait_for_record(
+    booked = await env.wait_for_record(
         "emias", "visits", policyNumber=number, source="REGISTRY", status="BOOKED"
     )
-    await town.wait_for_record(
+    await env.wait_for_record(
         "gosuslugi",
         "visits",
         **{"Номер полиса": number, "Статус записи": "Записан", "Кем записан": "Регистратура"},
@@ -170,10 +170,10 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: ScreensEnv) -> 
     await card.get_by_role("link", name="Перенести на другое время").click()
     await clerk.locator("ul.choice button").nth(1).click()
     await expect(clerk.get_by_role("status")).to_contain_text("Перенесено на")
-    moved = await town.wait_for_record("emias", "visits", movedFrom=booked["id"])
+    moved = await env.wait_for_record("emias", "visits", movedFrom=booked["id"])
     starts = moved["startTime"]
     when = f"{starts[8:10]}.{starts[5:7]}.{starts[:4]} {starts[11:16]}"
-    await town.wait_for_record(
+    await env.wait_for_record(
         "gosuslugi", "visits", **{"Номер полиса": number, "Начало приёма": when, "Статус записи": "Записан"}
     )
     await clerk.goto(f"{patient}/vaccinations/new")
@@ -181,16 +181,16 @@ async def test_clerk_moves_a_visit_and_gives_a_vaccination(town: ScreensEnv) -> 
     await clerk.get_by_label("Вакцина").fill("АДС-М")
     await clerk.get_by_role("button", name="Внести").click()
     await expect(clerk.get_by_role("status")).to_contain_text("Внесена прививка")
-    await town.wait_for_record(
+    await env.wait_for_record(
         "gosuslugi", "vaccinations", **{"Номер полиса": number, "Инфекция": "Столбняк", "Вакцина": "АДС-М"}
     )
     assert await has_no_overflow(clerk)
-    assert town.watched.errors == []
+    assert env.browser.errors == []
 
 
-async def test_pages_support_keyboard_navigation(town: ScreensEnv) -> None:
-    page = await town.watched.page(**PHONE)
-    await enter_esia(page, f"{town.portal}/cabinet", town.linked[3])
+async def test_pages_support_keyboard_navigation(env: ScreensEnv) -> None:
+    page = await env.browser.page(**PHONE)
+    await enter_esia(page, f"{env.portal}/cabinet", env.linked[3])
     await expect(page.get_by_role("heading", name="Мои полисы")).to_be_visible()
     await page.keyboard.press("Tab")
     await expect(page.get_by_role("link", name="К содержанию")).to_be_focused()
@@ -202,7 +202,7 @@ async def test_pages_support_keyboard_navigation(town: ScreensEnv) -> None:
         "textarea')].filter(f => !f.labels.length)"
     )
     for path in ("/cabinet", "/cabinet/health", "/cabinet/orders", "/cabinet/booking"):
-        await page.goto(town.portal + path)
+        await page.goto(env.portal + path)
         assert await page.evaluate(f"{unlabeled}.length") == 0
         assert await has_no_overflow(page)
 

@@ -12,8 +12,8 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
+from browser.chromium import MARKS, MonitoredBrowser, chromium
 from browser.effort import Effort, counted
-from browser.watched import MARKS, MonitoredBrowser, chromium
 from medmost.store.history import events
 from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console.populated import populate_all_pages
@@ -29,15 +29,15 @@ HOUR = 3600.0
 
 
 @dataclass
-class Desk:
+class TaskEnv:
     """A console in which users perform tasks. Each task starts at the user's overview."""
 
     env: ConsoleEnv
-    watched: MonitoredBrowser
+    browser: MonitoredBrowser
     table: list[tuple[str, Effort]] = field(default_factory=list)
 
     async def perform(self, role: str, task: Callable[[Page], Awaitable[None]]) -> Effort:
-        page = await self.watched.page(viewport={"width": 1280, "height": 900})
+        page = await self.browser.page(viewport={"width": 1280, "height": 900})
         token = await self.env.console.state.gate.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         counter = await counted(page)
@@ -91,13 +91,13 @@ async def set_up_incident(server: ConsoleEnv) -> None:
 
 
 @pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Desk]:
+async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[TaskEnv]:
     """Yield a console on the morning after an incident, and print the efforts at the end."""
     expect.set_options(timeout=30_000)  # allow for a busy machine
     async with console_env(tmp_path_factory.mktemp("tasks")) as server, chromium() as browser:
         await populate_all_pages(server)
         await set_up_incident(server)
-        instance = Desk(server, browser)
+        instance = TaskEnv(server, browser)
         yield instance
         for name, effort in instance.table:
             print(  # noqa: T201  # the table is the purpose of these tests
@@ -215,7 +215,7 @@ async def verify_journal(page: Page) -> None:
     ids=lambda value: value.replace(" ", "-") if isinstance(value, str) else "",
 )
 async def test_task_needs_few_clicks_and_key_presses(
-    console: Desk, name: str, steps: list[tuple[str, Callable[[Page], Awaitable[None]]]], max_clicks: int
+    console: TaskEnv, name: str, steps: list[tuple[str, Callable[[Page], Awaitable[None]]]], max_clicks: int
 ) -> None:
     effort = Effort(0, 0, 0, 0, 0.0)
     for role, task in steps:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from playwright.async_api import expect
 
-from browser.watched import MARKS, axe_violations, chromium
+from browser.chromium import MARKS, axe_violations, chromium
 from support.console.server import console_env
 
 pytestmark = [pytest.mark.asyncio, *MARKS]

@@ -10,7 +10,7 @@ import pytest_asyncio
 from playwright.async_api import Page, expect
 from tools.ports import free_port
 
-from browser.watched import (
+from browser.chromium import (
     MARKS,
     MonitoredBrowser,
     accessibility_problems,
@@ -35,11 +35,11 @@ TIMEOUT_MS = 60_000  # allows for a busy machine
 @dataclass
 class Console:
     env: ConsoleEnv
-    watched: MonitoredBrowser
+    browser: MonitoredBrowser
 
     async def open_as(self, username: str, path: str, **context: object) -> Page:
         token = await self.env.console.state.gate.sign_in(username, PASSWORD)
-        page = await self.watched.page(**({"viewport": {"width": 1280, "height": 900}} | context))
+        page = await self.browser.page(**({"viewport": {"width": 1280, "height": 900}} | context))
         page.set_default_timeout(TIMEOUT_MS)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)
@@ -75,7 +75,7 @@ async def test_assigned_record_is_locked_for_other_users(console: Console) -> No
     await expect(senior_row.get_by_role("button", name="Выбрать").first).to_be_visible()
     await senior_page.goto(operator_page.url)
     await expect(senior_page.locator("tbody tr")).to_have_count(1)
-    assert console.watched.errors == []
+    assert console.browser.errors == []
     for page in (operator_page, senior_page):
         await page.close()
 
@@ -123,7 +123,7 @@ async def test_documents_can_be_filtered_by_clinic_and_doctor(console: Console) 
     await expect(colleague.locator("[data-document]")).to_have_count(1)
     assert await accessibility_problems(page) == []
     assert await english_accessibility_problems(page) == []
-    assert console.watched.errors == []
+    assert console.browser.errors == []
     for window in (page, colleague):
         await window.close()
 
@@ -142,5 +142,5 @@ async def test_invalid_email_is_explained_next_to_its_field(console: Console) ->
     await mail.fill("anna@example.ru")
     await page.get_by_role("button", name="Добавить", exact=True).click()
     await expect(page.locator('[data-contact="Анна"]')).to_contain_text("Почта")
-    console.watched.errors.clear()  # the rejected form caused a 400 response
+    console.browser.errors.clear()  # the rejected form caused a 400 response
     await page.close()

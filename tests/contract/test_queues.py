@@ -25,8 +25,8 @@ from services.brokers import broker, exclusive
 from support.databases import FreshDatabase
 from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
 from support.e2e.processes import (
+    MedmostService,
     Process,
-    Running,
     link_all_citizens,
     medmost,
     simulator_process,
@@ -325,7 +325,7 @@ async def test_several_workers_synchronize_systems(tmp_path: Path, fresh_postgre
                 await started[-1].start()
             await wait_until_ready(f"{systems.console}/health/live", started[0])
             await wait_until_in_sync(
-                systems, Running(started[0], systems.console, systems.session), linked, within=120
+                systems, MedmostService(started[0], systems.console, systems.session), linked, within=120
             )
             assert await duplicate_writes(systems) == []
         finally:

@@ -155,7 +155,7 @@ class Client:
 
 
 @dataclass(slots=True)
-class Running:
+class RunningSimulator:
     """A running simulator and its authenticated clients."""
 
     simulator: Simulator
@@ -168,7 +168,7 @@ class Running:
 @asynccontextmanager
 async def running_simulator(
     world: Callable[[], World] | None = tiny_world, only: SystemName | None = None, **settings: Any
-) -> AsyncIterator[Running]:
+) -> AsyncIterator[RunningSimulator]:
     """Run a simulator with the data from `world`, which defaults to the tiny data set.
 
     If `world` is None, generate the data from the `people` and `seed` settings.
@@ -181,6 +181,6 @@ async def running_simulator(
             clients = {name: Client(name, simulator, session) for name in simulator.servers}
             for client in clients.values():
                 await client.log_in()
-            yield Running(simulator, clients)
+            yield RunningSimulator(simulator, clients)
     finally:
         await simulator.stop()

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from medmost_stand.simulator import SystemName
-from stand.harness import Client, Running, running_simulator
+from stand.harness import Client, RunningSimulator, running_simulator
 
 SYSTEMS: list[SystemName] = ["emias", "gosuslugi"]
 
@@ -143,7 +143,7 @@ async def log_in(client: Client, form: dict[str, str], **options: Any) -> tuple[
         return response.status, await response.json()
 
 
-async def test_emias_issues_a_token_for_client_credentials(simulator: Running) -> None:
+async def test_emias_issues_a_token_for_client_credentials(simulator: RunningSimulator) -> None:
     client = simulator["emias"]
     secret = simulator.simulator.credentials.emias_client_secret
     form = {"grant_type": "client_credentials", "client_id": "medmost", "client_secret": secret}
@@ -166,7 +166,7 @@ async def test_emias_issues_a_token_for_client_credentials(simulator: Running) -
     ],
 )
 async def test_invalid_credentials_get_no_token(
-    simulator: Running, form: dict[str, str], status: int, code: str
+    simulator: RunningSimulator, form: dict[str, str], status: int, code: str
 ) -> None:
     actual_status, body = await log_in(simulator["emias"], form)
     assert (actual_status, body["error"]) == (status, code)
@@ -174,12 +174,12 @@ async def test_invalid_credentials_get_no_token(
 
 
 @pytest.fixture
-async def simulator() -> AsyncIterator[Running]:
+async def simulator() -> AsyncIterator[RunningSimulator]:
     async with running_simulator() as simulator:
         yield simulator
 
 
-async def test_token_expires_after_its_lifetime(simulator: Running) -> None:
+async def test_token_expires_after_its_lifetime(simulator: RunningSimulator) -> None:
     for client in simulator.clients.values():
         await client.call("PUT", "/stand/tokens", {"life_seconds": 5})
         await client.log_in()

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from medmost_stand.simulator import SystemName
-from stand.harness import Client, Running, running_simulator
+from stand.harness import Client, RunningSimulator, running_simulator
 from stand.http_browser import Visitor, new_session
 
 PERSONAL = ("policies", "visits", "results", "vaccinations")
@@ -16,7 +16,7 @@ ACTION_COUNT = 600
 
 
 @pytest.fixture
-async def simulator() -> AsyncIterator[Running]:
+async def simulator() -> AsyncIterator[RunningSimulator]:
     async with running_simulator(world=None, people=20, seed=5) as started:
         yield started
 
@@ -42,7 +42,7 @@ async def run_activity(client: Client) -> None:
     await client.call("PUT", "/stand/life", {"rate": 0})
 
 
-async def test_simulated_activity_skips_a_signed_in_citizen(simulator: Running) -> None:
+async def test_simulated_activity_skips_a_signed_in_citizen(simulator: RunningSimulator) -> None:
     portal, emias = simulator["gosuslugi"], simulator["emias"]
     citizens = [
         citizen
@@ -62,7 +62,7 @@ async def test_simulated_activity_skips_a_signed_in_citizen(simulator: Running) 
         assert await patient_records(client, other["policy_number"]) != before[other["oid"]]
 
 
-async def test_simulated_activity_skips_a_user_of_the_emias_portal(simulator: Running) -> None:
+async def test_simulated_activity_skips_a_user_of_the_emias_portal(simulator: RunningSimulator) -> None:
     emias = simulator["emias"]
     [policy, *_] = [
         record for record in (await emias.call("GET", "/stand/export/policies")).lines if record.get("phone")

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec import UNSET
 
-from medmost.i18n.formatting import as_text, found_in
+from medmost.i18n.formatting import as_text, translate_value_class
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
 
@@ -44,4 +44,4 @@ def invalid_value(value: Any) -> str:
 
 def describe_valid_values(allowed: str, lang: Lang) -> str:
     """Describe the valid values. Return an empty string if the reason already describes them."""
-    return "" if allowed in _DEDICATED_MESSAGES else found_in(allowed, lang)
+    return "" if allowed in _DEDICATED_MESSAGES else translate_value_class(allowed, lang)

@@ -200,7 +200,7 @@ def step_name(step: str, lang: Lang) -> str:
     return STEP_LABELS[lang].get(step) or " · ".join(names)
 
 
-def by_page(text: str, lang: Lang) -> str:
+def advice_for_console(text: str, lang: Lang) -> str:
     """Replace the commands in an advice text with the corresponding console labels.
 
     For example, `medmost audit` becomes «Сверки и миграции».
@@ -223,7 +223,7 @@ _COMMAND_LABELS: Final = {
 _COMMAND: Final = re.compile(f"medmost ({'|'.join(_COMMAND_LABELS)})")
 
 
-def found_in(value_class: str, lang: Lang) -> str:
+def translate_value_class(value_class: str, lang: Lang) -> str:
     """Translate the description of a value's type (`mapping.value_errors.value_class`)."""
     if value_class in _VALUE_CLASSES:
         return _VALUE_CLASSES[value_class].text(lang)
@@ -239,7 +239,7 @@ def found_in(value_class: str, lang: Lang) -> str:
 
 def describe_value_class(value_class: str) -> Message:
     """Return the description of an actual or expected value in both languages."""
-    return Message(found_in(value_class, "ru"), found_in(value_class, "en"))
+    return Message(translate_value_class(value_class, "ru"), translate_value_class(value_class, "en"))
 
 
 _SIZED_VALUE_CLASS: Final = re.compile(r"(text of|list of) (\d+)(?: (letters|digits|characters))?")
@@ -288,7 +288,7 @@ _DATE_PATTERN: Final = re.compile(r"\b(?:YYYY|MM|DD|HH|SS)(?:[-.:/ T]?(?:YYYY|MM
 """Matches a date pattern such as YYYY-MM-DD. Any other text can be a code, which must not be translated."""
 
 
-def lasting(value: float | None, lang: Lang) -> str:
+def short_duration(value: float | None, lang: Lang) -> str:
     """Format a duration using only its largest unit, for use in tables."""
     return "–" if value is None else " ".join(duration(value, lang).split(" ")[:2])
 

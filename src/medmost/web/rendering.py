@@ -19,16 +19,16 @@ from medmost.domain.values.pair_ids import format_pair_id
 from medmost.i18n import choices
 from medmost.i18n.field_errors import describe_valid_values, invalid_reason, invalid_value
 from medmost.i18n.formatting import (
+    advice_for_console,
     at,
-    by_page,
     decider,
     describe_brake,
     format_number,
-    found_in,
-    lasting,
     pause_note,
+    short_duration,
     step_name,
     subtle_differences,
+    translate_value_class,
 )
 from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from medmost.i18n.labels import Choices, Label, translate_label
@@ -99,12 +99,12 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         may_open,
         describe_brake,
         subtle_differences,
-        found_in,
+        translate_value_class,
         decider,
         action_name,
         actor_name,
         format_entry,
-        lasting,
+        short_duration,
         duration,
         system_name,
         format_number,
@@ -112,7 +112,7 @@ def _environment(titles: tuple[tuple[str, Message], ...] = ()) -> jinja2.Environ
         choices.stage_name,
         pause_note,
         step_name,
-        by_page,
+        advice_for_console,
         list_address,
         filter_query,
         invalid_reason,

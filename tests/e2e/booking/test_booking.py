@@ -11,7 +11,7 @@ import zeep
 from lxml import etree
 
 from support.e2e.hub_client import BY_HUB, Hub, everything_read, patient, visits
-from support.e2e.processes import Running, Systems, medmost, run_operation, simulator_process, until
+from support.e2e.processes import MedmostService, Systems, medmost, run_operation, simulator_process, until
 
 pytestmark = pytest.mark.slow
 
@@ -117,7 +117,7 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
             await until(called_off, "the unconfirmed visit is canceled", 60)
 
 
-async def fetch_systems_page(service: Running, systems: Systems) -> str:
+async def fetch_systems_page(service: MedmostService, systems: Systems) -> str:
     """Return the console's systems page as an operator sees it."""
     await run_operation(systems, "user.add", name="ann", role="operator", password="Stand-pult-1")
     login = {"name": "ann", "password": "Stand-pult-1"}

@@ -23,12 +23,11 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from support.e2e.acting import policies_at_both, wait_for_initial_sync
 from support.e2e.http_proxy import HttpProxy, http_proxy
 from support.e2e.processes import (
     SYSTEMS,
     Body,
-    Running,
+    MedmostService,
     Systems,
     medmost,
     run_operation,
@@ -36,6 +35,7 @@ from support.e2e.processes import (
     try_operation,
     until,
 )
+from support.e2e.user_actions import policies_at_both, wait_for_initial_sync
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 OTHER = {"gosuslugi": "emias", "emias": "gosuslugi"}
@@ -45,7 +45,7 @@ for_each_system = pytest.mark.parametrize("system", SYSTEMS)
 @dataclass
 class Environment:
     systems: Systems
-    running: Running
+    running: MedmostService
     proxies: dict[str, HttpProxy]
     policies: list[tuple[str, dict[str, str]]]  # policy number, and the record ID in each system
     notifications: list[Body] = field(default_factory=list)

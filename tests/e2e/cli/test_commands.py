@@ -17,10 +17,9 @@ import pytest_asyncio
 
 from medmost.domain.errors import MedmostError
 from medmost_stand.auth.openssl import has_gost
-from support.e2e.acting import find_record, ok, policies_at_both, wait_for_initial_sync, wait_for_webhooks
 from support.e2e.processes import (
     Body,
-    Running,
+    MedmostService,
     Systems,
     command,
     link_all_citizens,
@@ -29,6 +28,13 @@ from support.e2e.processes import (
     simulator_process,
     until,
 )
+from support.e2e.user_actions import (
+    find_record,
+    ok,
+    policies_at_both,
+    wait_for_initial_sync,
+    wait_for_webhooks,
+)
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 
@@ -36,7 +42,7 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 @dataclass
 class Workspace:
     systems: Systems
-    running: Running
+    running: MedmostService
     policies: list[tuple[str, str, str]]  # number, Gosuslugi id, EMIAS id
 
     def policy(self) -> tuple[str, str, str]:

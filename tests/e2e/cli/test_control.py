@@ -14,7 +14,6 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from support.e2e.acting import find_record, ok, policies_at_both, wait_for_initial_sync
 from support.e2e.processes import (
     SYSTEMS,
     Systems,
@@ -24,6 +23,7 @@ from support.e2e.processes import (
     run_operation,
     simulator_process,
 )
+from support.e2e.user_actions import find_record, ok, policies_at_both, wait_for_initial_sync
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 HOURLY_POLL = (3600, 3600)

@@ -13,8 +13,8 @@ import pytest
 import pytest_asyncio
 
 from medmost.store.backends.sqlite_lock import COMMAND, StateLock
-from support.e2e.acting import wait_for_initial_sync
 from support.e2e.processes import Systems, command, medmost, simulator_process
+from support.e2e.user_actions import wait_for_initial_sync
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 VOLATILE_FIELDS = ("token_seconds", "last_ok", "skew_seconds", "calls_per_minute")

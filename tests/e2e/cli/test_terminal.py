@@ -19,7 +19,6 @@ import pytest_asyncio
 
 from medmost.terminal import control_client
 from support.e2e import prefork
-from support.e2e.acting import policies_at_both, wait_for_initial_sync
 from support.e2e.processes import (
     Systems,
     command,
@@ -28,6 +27,7 @@ from support.e2e.processes import (
     run_operation,
     simulator_process,
 )
+from support.e2e.user_actions import policies_at_both, wait_for_initial_sync
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 WIDTH = 80

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from support.e2e.processes import (
-    Running,
+    MedmostService,
     Systems,
     command,
     medmost,
@@ -51,11 +51,11 @@ async def wait_for_mail(inbox: MailHandler, count: int, description: str) -> Non
     await until(arrived, description, TIMEOUT_SECONDS)
 
 
-async def reachable(service: Running) -> bool:
+async def reachable(service: MedmostService) -> bool:
     return bool((await service.status())["systems"]["emias"]["reachable"])
 
 
-async def stop_emias(systems: Systems, service: Running) -> None:
+async def stop_emias(systems: Systems, service: MedmostService) -> None:
     """Kill the EMIAS simulator after medmost has connected to it."""
     await until(lambda: reachable(service), "both systems in touch", TIMEOUT_SECONDS)
     await systems.processes["emias"].kill()

@@ -11,7 +11,7 @@ import pytest_asyncio
 from medmost.features.assignments.service import ASSIGNMENT_SECONDS
 from medmost.sync.engine.housekeeping import run_housekeeping
 from support.console.server import ConsoleEnv, console_env, policy
-from unit.store.test_retention import Always
+from unit.store.test_retention import PermanentLeadership
 
 CLINICS = ("1.2.643.5.1.13.13.12.2.77.8001", "1.2.643.5.1.13.13.12.2.77.8002")
 NAMES = {CLINICS[0]: "ГП 8", CLINICS[1]: "ГП 9"}
@@ -100,7 +100,7 @@ async def test_filter_options_have_display_names(env: ConsoleEnv) -> None:
 async def test_housekeeping_backfills_clinics_of_old_records(env: ConsoleEnv) -> None:
     await env.backend.database.write(lambda tx: tx.execute("DELETE FROM record_clinic"))
     assert await conflict_ids(env, clinic=CLINICS[0]) == []
-    await run_housekeeping(env.backend.context, env.backend.database, Always())
+    await run_housekeeping(env.backend.context, env.backend.database, PermanentLeadership())
     assert len(await conflict_ids(env, clinic=CLINICS[0])) == 3
 
 

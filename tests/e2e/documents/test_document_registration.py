@@ -13,7 +13,7 @@ from medmost.systems.http.transport import HttpRequest
 from medmost.systems.signing.signer import make_signer
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from support.e2e.processes import (
-    Running,
+    MedmostService,
     Systems,
     command,
     link_all_citizens,
@@ -83,7 +83,7 @@ async def is_registered(register: Register) -> bool:
     return bool(register.cards)
 
 
-def make_handler(service: Running) -> Any:
+def make_handler(service: MedmostService) -> Any:
     async def handler(call: IncomingCall) -> SoapResponse:
         async with (
             aiohttp.ClientSession() as session,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from support.e2e.acting import cabinet_page
 from support.e2e.processes import link_all_citizens, medmost, simulator_process, until
 from support.e2e.register_kills import DOCUMENTS, analyses
+from support.e2e.user_actions import cabinet_page
 
 FAULTS = [
     [{"effect": "document-early"}, {"effect": "document-twice"}],

@@ -9,8 +9,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from support.documents.schematron import FOLDER
-from support.e2e.acting import cabinet_page
 from support.e2e.processes import command, link_all_citizens, medmost, simulator_process, until
+from support.e2e.user_actions import cabinet_page
 
 
 async def test_lab_result_appears_on_portal_as_document(tmp_path: Path) -> None:

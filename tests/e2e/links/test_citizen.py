@@ -11,9 +11,17 @@ import pytest
 import pytest_asyncio
 
 from e2e.security.test_route_authorization import lines
-from support.e2e.acting import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
-from support.e2e.page import Browser, browser
-from support.e2e.processes import Body, Running, Systems, medmost, run_operation, simulator_process, until
+from support.e2e.citizen_page import Browser, browser
+from support.e2e.processes import (
+    Body,
+    MedmostService,
+    Systems,
+    medmost,
+    run_operation,
+    simulator_process,
+    until,
+)
+from support.e2e.user_actions import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
 TIMEOUT_SECONDS = 60.0
@@ -22,7 +30,7 @@ TIMEOUT_SECONDS = 60.0
 @dataclass
 class Deployment:
     systems: Systems
-    running: Running
+    running: MedmostService
     free: list[Body]  # verified, unlinked and without seeded problems
 
     def browser(self) -> AbstractAsyncContextManager[Browser]:

@@ -34,9 +34,9 @@ from medmost.domain.errors import Fatal
 from medmost.store import key_ring
 from services.brokers import broker, entry_of
 from support.decrypted_state import decrypted_bodies
-from support.e2e.acting import wait_for_initial_sync
 from support.e2e.canary import Canary, traces
 from support.e2e.processes import command, until, wait_until_ready
+from support.e2e.user_actions import wait_for_initial_sync
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 OFFSETS = (".index", ".timeindex")

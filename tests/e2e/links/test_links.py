@@ -20,18 +20,10 @@ from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.store.records import pairs
 from support.e2e import prefork
-from support.e2e.acting import (
-    analysis,
-    find_record,
-    ok,
-    vaccination,
-    wait_for_initial_sync,
-    wait_for_webhooks,
-)
 from support.e2e.processes import (
     SYSTEMS,
     Body,
-    Running,
+    MedmostService,
     Systems,
     command,
     medmost,
@@ -39,6 +31,14 @@ from support.e2e.processes import (
     simulator_process,
     try_operation,
     until,
+)
+from support.e2e.user_actions import (
+    analysis,
+    find_record,
+    ok,
+    vaccination,
+    wait_for_initial_sync,
+    wait_for_webhooks,
 )
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
@@ -48,7 +48,7 @@ PERSONAL = ("visit", "result", "vaccination", "request")
 @dataclass
 class Linking:
     systems: Systems
-    running: Running
+    running: MedmostService
     citizens: list[Body]  # verified and unlinked, with a backlog in EMIAS
 
     def citizen(self) -> Body:

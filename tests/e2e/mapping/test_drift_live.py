@@ -12,7 +12,7 @@ import pytest
 from e2e.sync.test_outage import add_contact, personal_values
 from support.e2e.processes import (
     Body,
-    Running,
+    MedmostService,
     Systems,
     command,
     medmost,
@@ -32,7 +32,7 @@ SETTINGS = {"MEDMOST_NOTICES__QUIET": "0"}
 CHANGED = 6
 
 
-async def wait_for_policies(service: Running) -> Body:
+async def wait_for_policies(service: MedmostService) -> Body:
     """Wait until no policies are behind and return the status of the kind."""
 
     async def policy_status() -> Body | None:
@@ -74,7 +74,7 @@ async def phones_at_gosuslugi(systems: Systems, expected: dict[str, str]) -> dic
     }
 
 
-async def held_field(service: Running) -> Body:
+async def held_field(service: MedmostService) -> Body:
     async def fetch_finding() -> Any:
         return (await service.status())["drift"] or None
 

@@ -15,10 +15,10 @@ from yarl import URL
 
 from support.console.users import csrf, sign_in
 from support.e2e.assert_in_sync import duplicate_writes
+from support.e2e.citizen_page import Browser
 from support.e2e.hub_client import Hub, everything_read, patient, visits
-from support.e2e.page import Browser
 from support.e2e.processes import (
-    Running,
+    MedmostService,
     Systems,
     link_all_citizens,
     medmost,
@@ -126,7 +126,7 @@ async def staff_sign_in_and_receive_events(nginx: dict[str, Any], systems: Syste
                 await stream.content.readuntil(b"event: now")
 
 
-async def webhooks_arrive(systems: Systems, service: Running, policy_number: str) -> None:
+async def webhooks_arrive(systems: Systems, service: MedmostService, policy_number: str) -> None:
     """The next poll is an hour away, so only a webhook can announce the change."""
 
     async def policy(system: str, field: str) -> dict[str, Any]:
@@ -142,13 +142,13 @@ async def webhooks_arrive(systems: Systems, service: Running, policy_number: str
     assert (await service.metrics())['medmost_webhooks_total{outcome="accepted",system="emias"}'] >= 1
 
 
-async def hub_books_a_visit(nginx: dict[str, Any], systems: Systems, service: Running) -> None:
+async def hub_books_a_visit(nginx: dict[str, Any], systems: Systems, service: MedmostService) -> None:
     before = set(await visits(systems))
     async with client(nginx, FEDERAL) as session:
         endpoint = f"{nginx['url']}/fer/ErWebService"
         async with session.get(f"{endpoint}?wsdl") as wsdl:
             assert f'location="{endpoint}"' in await wsdl.text()
-        hub = Hub(Running(service.process, nginx["url"], session))
+        hub = Hub(MedmostService(service.process, nginx["url"], session))
         await hub.call("GetPatientInfo", await patient(systems))
         booked = await hub.call("CreateAppointment", f"<Slot_Id>{(await hub.free_times())[0]}</Slot_Id>")
     assert booked.findtext(".//{*}Status_Code") == "SUCCESS"

@@ -13,11 +13,11 @@ from pathlib import Path
 import orjson
 import pytest
 
-from support.e2e.acting import ok
 from support.e2e.clerks import FAULTY_MAPPING, Clerks, wait_for_output
-from support.e2e.migrating import migrate
-from support.e2e.newcomer import answers_file, empty_simulator
+from support.e2e.empty_simulator import answers_file, empty_simulator
+from support.e2e.migration_kills import migrate
 from support.e2e.processes import KINDS, SYSTEMS, Body, Systems, command, medmost
+from support.e2e.user_actions import ok
 
 pytestmark = pytest.mark.slow
 REQUIRED_MATCHES = 50

@@ -14,9 +14,9 @@ from medmost.domain.record import Side
 from medmost.features.runs.migration.dry_run import Plan, mask_value, plan_migration
 from medmost.features.runs.migration.report import write_plan
 from medmost.systems.error_mapping import lost_response_error, rate_limit_error
-from support.e2e.acting import policies_at_both
-from support.e2e.migrating import migrate
+from support.e2e.migration_kills import migrate
 from support.e2e.processes import Systems, command, simulator_process
+from support.e2e.user_actions import policies_at_both
 from support.memory.app import MemoryEnv, memory_env
 
 TODAY = datetime.now(ZoneInfo("Europe/Moscow")).date()

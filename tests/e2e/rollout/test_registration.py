@@ -23,9 +23,9 @@ from medmost.domain.errors import MedmostError
 from medmost.features.access.config_editor import Installation
 from medmost.features.access.registration import register
 from medmost.features.access.service import RegistrationStatus, apply_answers, registration_status
-from stand.harness import Running as InProcess
+from stand.harness import RunningSimulator as InProcess
 from stand.harness import running_simulator
-from support.e2e.newcomer import OPERATOR, ORGANIZATION, answers_file, empty_simulator
+from support.e2e.empty_simulator import OPERATOR, ORGANIZATION, answers_file, empty_simulator
 from support.e2e.processes import KINDS, Systems, command, until
 
 pytestmark = pytest.mark.slow

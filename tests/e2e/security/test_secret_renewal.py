@@ -25,7 +25,7 @@ from medmost.features.keys.secret_reload import DAY, SecretReloader, check_secre
 from medmost.store.backends.postgresql_connection import ServerConnection
 from medmost.sync.inbound.webhooks import SECRET_GRACE_SECONDS, Receiver
 from support.console.server import ConsoleEnv, console_env
-from support.e2e.newcomer import ORGANIZATION
+from support.e2e.empty_simulator import ORGANIZATION
 from support.e2e.processes import Systems, simulator_process
 
 KEY, CLIENT = "systems.emias.api_key", "medmost-5"

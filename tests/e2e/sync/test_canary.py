@@ -16,20 +16,11 @@ from typing import Any
 
 import pytest
 
-from support.e2e.acting import (
-    analysis,
-    find_record,
-    free_slots,
-    plain,
-    policies_at_both,
-    vaccination,
-    wait_for_initial_sync,
-)
 from support.e2e.canary import Canary, as_bytes, forms, traces, traces_in_folder
 from support.e2e.http_proxy import HttpProxy, http_proxy
 from support.e2e.processes import (
     SYSTEMS,
-    Running,
+    MedmostService,
     Systems,
     command,
     medmost,
@@ -38,6 +29,15 @@ from support.e2e.processes import (
     until,
 )
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
+from support.e2e.user_actions import (
+    analysis,
+    find_record,
+    free_slots,
+    plain,
+    policies_at_both,
+    vaccination,
+    wait_for_initial_sync,
+)
 
 pytestmark = [
     pytest.mark.slow,
@@ -54,7 +54,7 @@ class CanaryEnv:
     """Two systems behind recording proxies, a mailbox, and all output collected from medmost."""
 
     systems: Systems
-    running: Running
+    running: MedmostService
     proxies: dict[str, HttpProxy]
     letters: MailHandler
     outputs: dict[str, bytes] = field(default_factory=dict)

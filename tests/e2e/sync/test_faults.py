@@ -14,10 +14,10 @@ import pytest
 import pytest_asyncio
 
 from medmost_stand.faults.table import DOCUMENT_EFFECTS, EFFECTS
-from support.e2e.acting import plain, policies_at_both
 from support.e2e.assert_in_sync import wait_until_in_sync
 from support.e2e.every_fault import FAULT_PARAMETERS, SETTINGS, FaultEnv, every_fault, wait_for_recovery
 from support.e2e.processes import SYSTEMS, Body, Systems, link_all_citizens, medmost, simulator_process
+from support.e2e.user_actions import plain, policies_at_both
 
 SECONDS, MIXTURE = 3.0, 20.0
 BEFORE = 10

@@ -19,7 +19,7 @@ from medmost.cli.main import app
 from support.e2e.processes import (
     Body,
     CommandResult,
-    Running,
+    MedmostService,
     Systems,
     command,
     link_all_citizens,
@@ -322,7 +322,7 @@ async def test_outage_is_reported_and_changes_catch_up(systems: Systems) -> None
         await check_restart_after_kill(systems, service, gosuslugi_ref, emias_ref)
 
 
-async def is_logged(service: Running, code: str) -> bool:
+async def is_logged(service: MedmostService, code: str) -> bool:
     return code in service.logged()
 
 
@@ -331,7 +331,7 @@ async def has_phone(systems: Systems, ref: str, phone: str) -> bool:
 
 
 async def check_restart_after_kill(
-    systems: Systems, service: Running, gosuslugi_ref: str, emias_ref: str
+    systems: Systems, service: MedmostService, gosuslugi_ref: str, emias_ref: str
 ) -> None:
     """Kill the server with a write in flight and check that the restart does not repeat it.
 

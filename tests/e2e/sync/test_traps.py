@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from support.e2e.citizen_page import browser
 from support.e2e.compare_exports import compare_all
-from support.e2e.page import browser
 from support.e2e.processes import (
     SYSTEMS,
     Systems,

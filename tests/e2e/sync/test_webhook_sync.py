@@ -12,7 +12,17 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from support.e2e.acting import (
+from support.e2e.processes import (
+    SYSTEMS,
+    Body,
+    MedmostService,
+    Systems,
+    link_all_citizens,
+    medmost,
+    simulator_process,
+    until,
+)
+from support.e2e.user_actions import (
     FreeSlot,
     analysis,
     cabinet_page,
@@ -22,16 +32,6 @@ from support.e2e.acting import (
     vaccination,
     wait_for_initial_sync,
     wait_for_webhooks,
-)
-from support.e2e.processes import (
-    SYSTEMS,
-    Body,
-    Running,
-    Systems,
-    link_all_citizens,
-    medmost,
-    simulator_process,
-    until,
 )
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.slow]
@@ -43,7 +43,7 @@ BURST = 25
 @dataclass
 class WebhookEnv:
     systems: Systems
-    running: Running
+    running: MedmostService
     linked: list[Body]
     hours: list[FreeSlot]
 

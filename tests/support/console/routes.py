@@ -28,6 +28,16 @@ def user_routes(console: Litestar) -> tuple[dict[str, Right], dict[str, Right]]:
     return pages, actions
 
 
+def sensitive_actions(console: Litestar) -> set[str]:
+    """Return the routes of the actions that require recent authentication."""
+    return {
+        route.path
+        for route in console.routes
+        for handler in getattr(route, "route_handlers", ())
+        if _is_user_facing(handler) and handler.opt.get("sensitive")
+    }
+
+
 def _is_user_facing(handler: object) -> bool:
     """Return whether `handler` serves a page or a form to signed-in users.
 

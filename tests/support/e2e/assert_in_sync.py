@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable
 
 from support.e2e.compare_exports import DELETED, compare
-from support.e2e.processes import COLLECTIONS, SYSTEMS, Body, ProgressTimeout, Running, Systems
+from support.e2e.processes import COLLECTIONS, SYSTEMS, Body, MedmostService, ProgressTimeout, Systems
 from support.field_tables import KEYS, read
 
 OWNER = {"gosuslugi": "Номер полиса", "emias": "policyNumber"}
@@ -84,7 +84,7 @@ def _moved_on(exported: dict[str, dict[str, dict[str, Body]]], collection: str) 
 
 
 async def wait_until_in_sync(
-    systems: Systems, service: Running, linked: Collection[str], within: float = 60.0
+    systems: Systems, service: MedmostService, linked: Collection[str], within: float = 60.0
 ) -> float:
     """Wait until no work is pending and the exports match, and return the elapsed seconds.
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from itertools import groupby
 from typing import Any
 
-from support.e2e.acting import ok
 from support.e2e.processes import SYSTEMS, Body, Systems, command, until
+from support.e2e.user_actions import ok
 
 TYPOS: dict[str, dict[str, Body]] = {  # the mistyped value by field and system
     "phone": {"gosuslugi": {"Телефон": "+7(910)0000000"}, "emias": {"phone": "+79100000000"}},

@@ -22,7 +22,7 @@ from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
 from support.e2e.processes import (
     SYSTEMS,
     Body,
-    Running,
+    MedmostService,
     Systems,
     link_all_citizens,
     medmost,
@@ -122,7 +122,7 @@ class FaultEnv:
     """Both systems, the running medmost and the number of user actions per second."""
 
     systems: Systems
-    running: Running
+    running: MedmostService
     linked: Collection[str]
     life: float
 

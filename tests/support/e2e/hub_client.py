@@ -5,7 +5,7 @@ from __future__ import annotations
 import aiohttp
 from lxml import etree
 
-from support.e2e.processes import Body, Running, Systems
+from support.e2e.processes import Body, MedmostService, Systems
 
 V2 = "http://www.rt-eu.ru/med/er/v2_0"
 KINDS = ("ORGANIZATION", "SCHEDULE", "SLOT", "VISIT")
@@ -15,7 +15,7 @@ BY_HUB = {f"MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__{kind}": "fer" for kind in KIN
 class Hub:
     """A client that calls medmost as the hub does."""
 
-    def __init__(self, running: Running) -> None:
+    def __init__(self, running: MedmostService) -> None:
         self._running = running
 
     async def call(self, method: str, fields: str = "", seconds: float = 20) -> etree._Element:
@@ -71,6 +71,6 @@ async def visits(systems: Systems) -> dict[str, Body]:
     }
 
 
-async def everything_read(running: Running) -> bool:
+async def everything_read(running: MedmostService) -> bool:
     kinds = (await running.status())["kinds"]
     return all(kind["freshness_seconds"] is not None for kind in kinds.values())

@@ -409,7 +409,7 @@ async def link_all_citizens(systems: Systems, leave: Iterable[str] = ()) -> list
 
 
 @dataclass
-class Running:
+class MedmostService:
     """A `medmost run` process and a client for its HTTP endpoints."""
 
     process: Process
@@ -450,7 +450,7 @@ class Running:
 @asynccontextmanager
 async def medmost(
     systems: Systems, *, poll: tuple[float, float] | None = None, name: str = "medmost", **environ: str
-) -> AsyncIterator[Running]:
+) -> AsyncIterator[MedmostService]:
     """Start `medmost run`, wait until it responds, and stop it at the end of the block.
 
     Args:
@@ -464,7 +464,7 @@ async def medmost(
         name, ["medmost.cli.main", "run"], systems.folder.parent / f"{name}.log", process_environ
     )
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=30)) as session:
-        service = Running(process, systems.console, session)
+        service = MedmostService(process, systems.console, session)
         try:
             await process.start()
             await wait_until_ready(f"{systems.console}/health/live", process)

@@ -13,8 +13,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from support.e2e.acting import cabinet_page
 from support.e2e.processes import Systems, link_all_citizens, medmost, simulator_process, until
+from support.e2e.user_actions import cabinet_page
 
 WRONG = "silent twice early forgotten file-twice elsewhere late refused".split()
 DOCUMENTS = "Медицинские документы"

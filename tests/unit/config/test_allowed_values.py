@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from medmost.i18n.formatting import found_in
+from medmost.i18n.formatting import translate_value_class
 from medmost.mapping.formats import LENSES
 from medmost.mapping.value_errors import BadValue
 
@@ -31,4 +31,6 @@ def test_every_format_describes_allowed_values_in_russian(name: str) -> None:
     allowed = allowed_descriptions(name)
     assert allowed
     for description in allowed:
-        assert not re.search("[A-Za-z]", LATIN_NOTATION.sub("", found_in(description, "ru"))), description
+        assert not re.search("[A-Za-z]", LATIN_NOTATION.sub("", translate_value_class(description, "ru"))), (
+            description
+        )

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from medmost.i18n.formatting import at, compared, format_value, found_in
+from medmost.i18n.formatting import at, compared, format_value, translate_value_class
 
 
 @pytest.mark.parametrize("codes", ["BOOKED, NOSHOW, CLOSED", "FREE, BUSY", "M, F", "MM, DD", "HH", "MMR"])
 def test_allowed_codes_are_not_translated(codes: str) -> None:
-    assert found_in(codes, "ru") == codes
+    assert translate_value_class(codes, "ru") == codes
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ def test_allowed_codes_are_not_translated(codes: str) -> None:
     [("DD.MM.YYYY", "ДД.ММ.ГГГГ"), ("YYYYMMDD", "ГГГГММДД"), ("DD.MM.YYYY HH:MM", "ДД.ММ.ГГГГ ЧЧ:ММ")],
 )
 def test_date_patterns_are_translated(pattern: str, russian: str) -> None:
-    assert found_in(pattern, "ru") == russian
+    assert translate_value_class(pattern, "ru") == russian
 
 
 def test_each_language_has_one_date_format() -> None:

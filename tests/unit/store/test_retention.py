@@ -14,7 +14,7 @@ from medmost.sync.engine.housekeeping import run_housekeeping
 from support.memory.app import memory_env
 
 
-class Always(Leadership):
+class PermanentLeadership(Leadership):
     def holds(self, tx: Any) -> bool:
         return True
 
@@ -53,7 +53,7 @@ async def test_only_reported_rows_are_deleted(tmp_path: Path) -> None:
         assert set(before) == {item.name for item in retention.CATEGORIES}
         assert (before["webhook_ids"], before["ended_proposals"]) == ((5, 3), (10, 1))
         assert await env.database.read(review) == before  # a dry run deletes nothing
-        await run_housekeeping(env.context, env.database, Always())
+        await run_housekeeping(env.context, env.database, PermanentLeadership())
         after = await env.database.read(review)
         assert (after["webhook_ids"], after["ended_proposals"]) == ((2, 0), (9, 0))
         days["proposals"] = 100
@@ -81,7 +81,7 @@ async def test_registered_document_files_are_retained_for_25_years(tmp_path: Pat
                 )
 
         await env.database.write(fill)
-        await run_housekeeping(env.context, env.database, Always())
+        await run_housekeeping(env.context, env.database, PermanentLeadership())
         query = "SELECT uid FROM document ORDER BY uid"
         remaining = await env.database.read(lambda tx: tx.execute(query).fetchall())
         assert [int(uid) for (uid,) in remaining] == [0, 2, 4, 5]

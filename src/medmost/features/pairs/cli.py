@@ -54,7 +54,7 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
     Field titles and code labels are taken from the mapping.
     """
     from medmost.i18n.field_errors import invalid_reason, invalid_value
-    from medmost.i18n.formatting import format_value, found_in
+    from medmost.i18n.formatting import format_value, translate_value_class
 
     if len(cards) > MAX_CARDS:
         out.print(_summary_table(cards))
@@ -84,7 +84,9 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
             out.print(f"  {localized(names)}: {side_state['ref'] or localized(_('no record'))}, {version}")
             for problem in (problem for problem in card["unfit"] if problem["side"] == side):
                 reason = invalid_reason(problem["reason"], problem["allowed"], lang())
-                value_text = invalid_value(problem.get("value")) or found_in(problem["value_class"], lang())
+                value_text = invalid_value(problem.get("value")) or translate_value_class(
+                    problem["value_class"], lang()
+                )
                 suffix = f" ({value_text})" if problem["reason"] != "missing" else ""
                 out.print(f"    {problem['title'][lang()]}: {reason}{suffix}", style="red")
             for name, value in (side_state.get("now") or {}).items():

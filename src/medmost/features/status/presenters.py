@@ -21,7 +21,7 @@ from medmost.features.status.choices import (
     PROBLEM_LABELS,
 )
 from medmost.i18n.choices import stage_name
-from medmost.i18n.formatting import format_number, lasting
+from medmost.i18n.formatting import format_number, short_duration
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, parse, system_name
 from medmost.logging import mask
@@ -282,8 +282,8 @@ def _kind_view(name: str, status: Mapping[str, Any], lang: Lang, titles: Titles)
         held=held,
         held_sum=sum(count for _, _, count in held),
         aside=excluded,
-        freshness=lasting(status.get("freshness_seconds"), lang),
-        next_poll=lasting(status.get("next_poll_seconds"), lang),
+        freshness=short_duration(status.get("freshness_seconds"), lang),
+        next_poll=short_duration(status.get("next_poll_seconds"), lang),
         stale=bool(status.get("stale")),
         paused=bool(status.get("paused")),
     )

@@ -148,5 +148,5 @@ async def counts(request: WebRequest, ports: Ports) -> dict[str, Any]:
         "word": current[0].title if current else HEALTH_LABELS[lang][health] if tone else "",
         "banners": render_template("banners.html", lang, me=me, banners=current).strip(),
     }
-    by_page = {f"/{name}": by_list.get(name, 0) for name in COUNTED_PAGES}
-    return by_page | {page: approvals[page] for page in APPROVAL_PAGES} | {"exchange": exchange}
+    advice_for_console = {f"/{name}": by_list.get(name, 0) for name in COUNTED_PAGES}
+    return advice_for_console | {page: approvals[page] for page in APPROVAL_PAGES} | {"exchange": exchange}

@@ -11,11 +11,10 @@ from typing import Any
 
 from playwright.async_api import Page, expect
 
-from browser.watched import MonitoredBrowser, chromium
-from support.e2e.acting import wait_for_initial_sync, wait_for_webhooks
+from browser.chromium import MonitoredBrowser, chromium
 from support.e2e.processes import (
     Body,
-    Running,
+    MedmostService,
     Systems,
     link_all_citizens,
     medmost,
@@ -24,6 +23,7 @@ from support.e2e.processes import (
     try_operation,
     until,
 )
+from support.e2e.user_actions import wait_for_initial_sync, wait_for_webhooks
 
 PASSWORD = "Stand-pult-1"
 USERS = {
@@ -45,19 +45,19 @@ class BrowserEnv:
     """The simulator, medmost and the browser, with helpers that create conflicts and dead letters."""
 
     systems: Systems
-    running: Running
-    watched: MonitoredBrowser
+    running: MedmostService
+    browser: MonitoredBrowser
     linked: list[Body]
 
     def pop_errors(self) -> list[str]:
         """Return and clear the errors that the browser has reported."""
-        errors = list(self.watched.errors)
-        self.watched.errors.clear()
+        errors = list(self.browser.errors)
+        self.browser.errors.clear()
         return errors
 
     async def sign_in(self, username: str, **context: Any) -> Page:
         """Open a window and sign in through the sign-in page."""
-        page = await self.watched.page(**(context or WIDE))
+        page = await self.browser.page(**(context or WIDE))
         page.set_default_timeout(WITHIN * 1000)
         await page.goto(f"{self.running.url}/sign-in")
         await page.get_by_label("Имя").fill(username)

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from stand.http_browser import Visitor, new_session
-from support.e2e.processes import SERVER_FIELDS, Body, Running, Systems, command, until
+from support.e2e.processes import SERVER_FIELDS, Body, MedmostService, Systems, command, until
 from support.field_tables import MOSCOW
 
 
@@ -158,7 +158,7 @@ def _value(record: Body, path: str) -> Any:
     return value
 
 
-async def wait_for_initial_sync(service: Running, within: float = 60.0) -> Body:
+async def wait_for_initial_sync(service: MedmostService, within: float = 60.0) -> Body:
     """Wait until every kind has been read from both systems and the resulting writes are delivered."""
 
     async def fetch_status() -> Body | None:

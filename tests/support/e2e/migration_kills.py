@@ -1,6 +1,6 @@
 """Kill a migration repeatedly, and verify the result with the simulator's exports and write log.
 
-`make migration` runs it at full size: `python -m support.e2e.migrating --people 31000 --kills 20 --seed 7`.
+`make migration` runs it at full size. Pass `--people`, `--kills` and `--seed` to change the defaults.
 
 Kills are timed in CPU seconds, so that they cover the entire migration even on a busy machine.
 """

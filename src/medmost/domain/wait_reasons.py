@@ -31,6 +31,10 @@ class WaitReason(DescribedEnum):
         "parent",
         _("the record that it references must be delivered first"),
     )
+    PREVIOUS_HOLDER = (
+        "number",
+        _("the system still has another patient's policy with this number"),
+    )
     HOUR = ("slot", _("the appointment slot is still taken"))
     HELD_FIELD = (
         "drift",

@@ -155,6 +155,16 @@ def reassignments(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes
     return [(row[0], row[1], row[2]) for row in query_in(tx, query, (), sorted(set(numbers)))]
 
 
+def predecessors(tx: Transaction, pair: int) -> set[int]:
+    """Return the policies from which a number has passed to this one, directly or through other policies."""
+    query = (
+        "WITH RECURSIVE holder (id) AS (SELECT CAST(? AS BIGINT) UNION "
+        "SELECT other FROM person_policy JOIN holder ON pair = holder.id WHERE state = 'reused') "
+        "SELECT id FROM holder"
+    )
+    return {row[0] for row in tx.execute(query, (pair,))} - {pair}
+
+
 def has_successor(tx: Transaction, pair: int) -> bool:
     """Return whether a number of this policy has passed to another patient."""
     query = "SELECT 1 FROM person_policy WHERE other = ? AND state = 'reused'"

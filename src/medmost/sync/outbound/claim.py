@@ -37,6 +37,7 @@ from medmost.sync.guards.held_releases import tasks
 from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
 from medmost.sync.outbound.create_search import CreateSearch
+from medmost.sync.outbound.previous_holders import PreviousHolders
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context
@@ -61,6 +62,7 @@ NON_RETRY_REASONS = frozenset(
         WaitReason.STAGE,
         WaitReason.FIRST_READING,
         WaitReason.PARENT,
+        WaitReason.PREVIOUS_HOLDER,
         WaitReason.TURN,
         WaitReason.SIGNATURE,
         WaitReason.FINAL,
@@ -145,11 +147,13 @@ def claim(
     rows = _postpone_kinds(work, rows, unmerged_kinds)
     if slots is not None:
         rows = _apply_patient_limits(work, rows, slots)
-    search = CreateSearch(work, side, [work.rows[row.pair] for row in rows])
+    pair_rows = [work.rows[row.pair] for row in rows]
+    search, holders = CreateSearch(work, side, pair_rows), PreviousHolders(work, side, pair_rows)
     requests = [
         request
         for row in rows
-        if (request := _prepare_request(work, row, side, open_kinds, polled_kinds, search)) is not None
+        if (request := _prepare_request(work, row, side, open_kinds, polled_kinds, search, holders))
+        is not None
     ]
     set_correlation(work, [(request.pair, request.correlation) for request in requests])
     work.commit(side=side.value, claimed=len(requests))
@@ -235,7 +239,7 @@ def _is_still_in_flight(work: UnitOfWork, row: Delivery, active_tokens: Mapped[i
     return True
 
 
-def _postpone(work: UnitOfWork, row: Delivery, seconds: float, reason: WaitReason) -> None:
+def _postpone(work: UnitOfWork, row: Delivery, seconds: float, reason: str) -> None:
     """Postpone a delivery for which nothing was sent, without counting an attempt."""
     row.state, row.not_before, row.reason = DeliveryState.WAITING, work.now + seconds, reason
     row.attempts -= 1
@@ -274,6 +278,7 @@ def _prepare_request(
     stages: Mapped[str, Stage],
     polled_kinds: Container[str],
     search: CreateSearch,
+    holders: PreviousHolders,
 ) -> OutboundRequest | None:
     """Build the request for a claimed delivery, or return None if there is nothing to send now.
 
@@ -289,8 +294,9 @@ def _prepare_request(
         replan(work, row)
         work.drop_delivery(pair.id, side)
         return None
-    if not stages[kind.name].writes(row.bucket):
-        _postpone(work, claimed, STAGE_RECHECK_SECONDS, WaitReason.STAGE)
+    reason = holders.wait_reason(row) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
+    if reason is not None:
+        _postpone(work, claimed, STAGE_RECHECK_SECONDS, reason)
         return None
     if pair.side(side).sent is not None:
         return _prepare_read_back(work, row, claimed, side)

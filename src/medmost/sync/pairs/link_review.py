@@ -22,7 +22,7 @@ from medmost.domain.identity import (
     shares_snils_with_consenter,
 )
 from medmost.domain.record import Side
-from medmost.domain.states import Hold
+from medmost.domain.states import Hold, Presence
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.store import settings
 from medmost.store.records import links, pairs, patients
@@ -332,13 +332,19 @@ class LinkReview:
             link.death_dismissed, link.suspension = True, None
         live = [row for row in covered if not is_deleted(row)]
         self._store_age(link, live)
-        sharing = [row for row in self._with_number(link) if not is_deleted(row) and row not in covered]
+        others = [row for row in self._with_number(link) if row not in covered]
+        sharing = [row for row in others if not is_deleted(row)]
+        # Until its deletion is delivered, a policy at Gosuslugi still receives the records under its number.
+        remaining = [
+            row for row in others if is_deleted(row) and row.pair.gosuslugi.presence == Presence.HERE
+        ]
         verdicts = {self._compare(link, row) for row in (*live, *sharing)}
         if covered and not live and "different" in verdicts:
             self._ended.add(link.id)  # the policy was deleted, and its number is another patient's now
             self.affected |= work.group(self._index(link))
             link.suspension = Suspension.OTHER_PERSON
         elif link.suspension not in _NEEDS_OPERATOR:
+            verdicts |= {self._compare(link, row) for row in remaining}
             died = self.death_reported or any(map(reports_death, live))
             held = any(row.pair.hold in (Hold.QUARANTINED, Hold.IDENTITY) for row in (*live, *sharing))
             causes = (

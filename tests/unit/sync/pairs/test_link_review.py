@@ -24,13 +24,14 @@ from medmost.features.links.schemas import ConfirmLink
 from medmost.features.links.service import confirm_link
 from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.pairs.service import list_pairs, release_pair
+from medmost.store.controls import stages
 from medmost.store.records import links, pairs
 from medmost.sync.pairs.link_review import report_death
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, MemoryEnv, memory_env
-from support.memory.patients import document, result, results
+from support.memory.patients import document, records, result, results
 
-FIRST, SECOND = "7756410834123459", "7752410895000045"
+FIRST, SECOND, THIRD = "7756410834123459", "7752410895000045", "7754240826000015"
 ANNA: dict[str, Any] = {
     "last_name": "Ольхова",
     "first_name": "Анна",
@@ -40,6 +41,12 @@ ANNA: dict[str, Any] = {
     "sex": "female",
 }
 ZOYA = ANNA | {"last_name": "Чужова", "first_name": "Зоя", "birth_date": "1944-01-01", "snils": "08765430300"}
+VERA = ANNA | {
+    "last_name": "Лесина",
+    "first_name": "Вера",
+    "birth_date": "1962-05-05",
+    "snils": "20000000119",
+}
 CHILD = ANNA | {"birth_date": "2009-06-01"}
 EIGHTEENTH_BIRTHDAY = datetime(2027, 6, 1, tzinfo=MOSCOW).timestamp()
 
@@ -94,6 +101,18 @@ class Clinic:
 
     def has_sent(self, name: str) -> bool:
         return name in dict(results(self.env, Side.GOSUSLUGI))
+
+    def last_names_at_gosuslugi(self, number: str) -> list[str]:
+        policies = records(self.env, Side.GOSUSLUGI, "policy")
+        return [policy["last_name"] for policy in policies if policy["policy_number"] == number]
+
+    async def set_policy_stage(self, stage: str) -> None:
+        await self.env.database.write(lambda tx: stages.set_stage(tx, "policy", stage))
+
+    async def wait_minutes(self, minutes: int) -> None:
+        for _ in range(minutes):
+            self.clock.at += 61
+            await self.sync()
 
     async def stored(self, link: int = 1) -> links.StoredLink:
         result = await self.env.database.read(lambda tx: links.by_id(tx, self.env.context.cipher, link))
@@ -195,6 +214,56 @@ async def test_the_new_holders_policy_waits_until_the_old_records_are_moved(
     clinic.env.emias.put("result", result(SECOND, "old", title="old"), old)
     await clinic.sync()
     assert results(clinic.env, Side.GOSUSLUGI) == [("old", SECOND)]
+
+
+@pytest.mark.parametrize("change", ["corrected", "corrected twice", "registered first"])
+async def test_new_holders_records_wait_while_gosuslugi_has_the_previous_holders_policy(
+    clinic: Clinic, change: str
+) -> None:
+    ref = await clinic.register(FIRST, ANNA)
+    await clinic.set_policy_stage("observe")
+    if change == "registered first":
+        await clinic.register(FIRST, ZOYA)
+    await clinic.edit(ref, policy_number=SECOND)
+    if change == "corrected twice":
+        await clinic.edit(await clinic.register(FIRST, VERA), policy_number=THIRD)
+    if change != "registered first":
+        await clinic.register(FIRST, ZOYA)
+    await clinic.release("policy", "ambiguous")
+    await clinic.link(FIRST, "2")
+    assert not await clinic.sends(FIRST, "Zoya's")
+    assert clinic.last_names_at_gosuslugi(FIRST) == [ANNA["last_name"]]
+
+    await clinic.set_policy_stage("full")
+    await clinic.wait_minutes(3)
+    assert clinic.last_names_at_gosuslugi(FIRST) == [ZOYA["last_name"]]
+    assert clinic.has_sent("Zoya's")
+
+
+@pytest.mark.parametrize("deleted_first", [True, False])
+async def test_link_is_suspended_while_gosuslugi_has_the_previous_holders_deleted_policy(
+    clinic: Clinic, deleted_first: bool
+) -> None:
+    ref = await clinic.register(FIRST, ANNA)
+    await clinic.set_policy_stage("observe")
+    if deleted_first:
+        await clinic.delete(ref)
+    await clinic.register(FIRST, ZOYA)
+    if not deleted_first:
+        await clinic.delete(ref)
+    await clinic.link(FIRST, "2", proven=True, holder=Person(policy_number=FIRST, **ZOYA))
+    with pytest.raises(Fatal, match="cannot be resumed"):
+        await clinic.confirm()
+    assert not await clinic.sends(FIRST, "Zoya's")
+    assert clinic.last_names_at_gosuslugi(FIRST) == [ANNA["last_name"]]
+    assert (await clinic.stored()).suspension == Suspension.OTHER_PERSON
+
+    await clinic.set_policy_stage("full")
+    await clinic.sync()
+    await clinic.release("policy", "ambiguous")
+    await clinic.confirm()
+    assert await clinic.sends(FIRST, "after the review")
+    assert clinic.last_names_at_gosuslugi(FIRST) == [ZOYA["last_name"]]
 
 
 async def test_a_deleted_policy_suspends_the_link_and_a_reassigned_number_ends_it(

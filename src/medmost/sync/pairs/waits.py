@@ -24,7 +24,7 @@ PARENT_RETRY_SECONDS = 3600.0
 
 
 def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
-    """Return the ID of a parent pair that does not exist on `side` yet, or None.
+    """Return the ID of a parent pair that `side` does not have under the referenced key yet, or None.
 
     The parent may be in transit or may need a manual fix. In both cases, its children need no separate
     attention.
@@ -37,7 +37,9 @@ def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
         parent = work.context.kind(parent_kind)
         key = work.context.key_index(parent, {parent.key[0]: fields.get(name)})
         for candidate in work.with_key(parent_kind, key):
-            if candidate is not row and candidate.pair.side(side).presence != Presence.HERE:
+            state = candidate.pair.side(side)
+            has_old_key = state.current is not None and work.context.key_index(parent, state.current) != key
+            if candidate is not row and (state.presence != Presence.HERE or has_old_key):
                 return candidate.pair.id
     return None
 

@@ -240,6 +240,22 @@ async def test_new_holders_records_wait_while_gosuslugi_has_the_previous_holders
     assert clinic.has_sent("Zoya's")
 
 
+async def test_records_under_a_corrected_number_wait_until_the_correction_is_delivered(
+    clinic: Clinic, card: str
+) -> None:
+    clinic.env.gosuslugi.reject_writes(
+        "result", "unknown_reference", when=lambda _: not clinic.last_names_at_gosuslugi(SECOND)
+    )
+    await clinic.set_policy_stage("observe")
+    await clinic.edit(card, policy_number=SECOND)
+    assert not await clinic.sends(SECOND, "new")
+    await clinic.wait_minutes(10)
+    assert await clinic.env.states("result") == {"level": 1, "behind": 1}
+    await clinic.set_policy_stage("full")
+    await clinic.sync()
+    assert clinic.has_sent("new")
+
+
 @pytest.mark.parametrize("deleted_first", [True, False])
 async def test_link_is_suspended_while_gosuslugi_has_the_previous_holders_deleted_policy(
     clinic: Clinic, deleted_first: bool

@@ -21,6 +21,7 @@ from medmost.features.citizen.export import as_json, collect
 from medmost.features.citizen.policies import choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.matching import person_of_holder
+from medmost.store.controls import stages
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from simulation.documents import letters, new_document
 from simulation.faults import BIRTHDAY, CORRECTED, IDENTITY_EVENTS, NAMESAKE, OVERWRITTEN, REUSED, TWIN_BIRTH
@@ -33,6 +34,8 @@ from simulation.system_model import EPOCH, Doc
 MIDNIGHT = 86_400 - (EPOCH + 3 * 3600) % 86_400
 """The loop time at which 19 November 2026 starts in Moscow."""
 TURNS_EIGHTEEN, NEWBORN = "2008-11-19", "2026-11-01"
+PAUSE_PROBABILITY, PAUSE_SECONDS = 0.3, 150.0
+"""How often, and for how long, an operator has paused policies when a clinic makes a mistake."""
 _CARD = {"phone": "79100000000", "email": "a@example.ru", "insurer_name": "СМО", "clinic_oid": "1.2.3"}
 
 
@@ -74,6 +77,14 @@ class IdentityProcess(Process):
 
         self.start_task(self.database.write(link))
 
+    def pause_policies(self, *, paused: bool) -> None:
+        """Pause or resume the delivery of policies. Polling and the delivery of results continue."""
+        self.start_task(self.database.write(lambda tx: stages.set_paused(tx, "policy", paused)))
+
+    def review_brakes(self) -> None:
+        super().review_brakes()
+        self.pause_policies(paused=self.simulation.loop.now < self.simulation.policies_paused_until)
+
     def page_of(self, person: TruePerson) -> list[str]:
         """Return the labels of the results that the person gets after logging in."""
 
@@ -89,6 +100,11 @@ class IdentityProcess(Process):
         """Return the version of a policy in EMIAS that medmost has stored, and the state of its pair."""
         query = "SELECT e_version, state FROM pair WHERE kind = 'policy' AND e_ref = ?"
         return self.database.read_sync(lambda tx: tx.execute(query, (ref,)).fetchone()) or (-1, "")
+
+    def known_results(self) -> set[str]:
+        """Return the IDs of the results in EMIAS that medmost has read."""
+        query = "SELECT e_ref FROM pair WHERE kind = 'result'"
+        return self.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})
 
     def is_linked(self, person: TruePerson) -> bool:
         query = "SELECT 1 FROM link WHERE state = 'active' AND account_index = ?"
@@ -123,6 +139,8 @@ class IdentitySimulation(Simulation):
         self.workload_rng = random.Random(f"identities {plan.seed}")
         self.emias = self.systems["emias"]
         self.emias.rules.async_writes = False
+        self.pause_rng = random.Random(f"policy pauses {plan.seed}")
+        self.policies_paused_until = 0.0
         self.count = 0
         self.everyone: list[TruePerson] = []
         self.patients_now: list[TruePerson] = []  # patients for whom the clinic has a card
@@ -176,6 +194,7 @@ class IdentitySimulation(Simulation):
     # ------------------------------------------------------------ actions
     def perform_action(self) -> None:
         self._observe()
+        self._apply_pause()
         draw = self.workload_rng.random()
         if self.teenagers and self.loop.now > MIDNIGHT + 60:
             self.record_fault(BIRTHDAY, "emias", "policies", self.teenagers[0].ref, None)
@@ -217,7 +236,14 @@ class IdentitySimulation(Simulation):
             name = self.workload_rng.choice(names)
             self.untouched.remove(person)
             self.record_fault(name, "emias", "policies", person.ref, None)
+            if self.pause_rng.random() < PAUSE_PROBABILITY:
+                self.policies_paused_until = self.loop.now + PAUSE_SECONDS
+            self._apply_pause()
             actions[name](person)
+
+    def _apply_pause(self) -> None:
+        if self.process is not None and self.process.ready:
+            self.process.pause_policies(paused=self.loop.now < self.policies_paused_until)
 
     def _correct_number(self, person: TruePerson) -> None:
         """The number was mistyped, and its real owner is registered later."""
@@ -299,7 +325,8 @@ class IdentitySimulation(Simulation):
         self._observe()
         system = self.systems["gosuslugi"]
         arrived = {system.doc("results", ref)["Наименование"] for ref in system.live_refs("results")}
-        return [
+        unread = set(self.emias.live_refs("results")) - self.process.known_results()
+        return [f"out-of-sync: the result {ref} has not been read" for ref in sorted(unread)] + [
             f"out-of-sync: {label} of a linked person has not arrived"
             for label, (person, number) in self.expected.items()
             if label not in arrived

@@ -13,9 +13,9 @@ import pytest
 from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
-domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic schedule
-evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths stages
-policy_checks waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
+domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic
+schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
+stages policy_checks waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
 record_bounds error_messages
 """.split()
 NEEDS_APP = "planned_work or one_of_many or registry_does_not_affect or work_on_postgresql"

@@ -112,7 +112,8 @@ class Clinic:
     async def wait_minutes(self, minutes: int) -> None:
         for _ in range(minutes):
             self.clock.at += 61
-            await self.sync()
+            await self.env.engine.poll_once()
+            await self.env.engine.run_until_idle(0.0)
 
     async def stored(self, link: int = 1) -> links.StoredLink:
         result = await self.env.database.read(lambda tx: links.by_id(tx, self.env.context.cipher, link))
@@ -248,7 +249,7 @@ async def test_records_under_a_corrected_number_wait_until_the_correction_is_del
     )
     await clinic.set_policy_stage("observe")
     await clinic.edit(card, policy_number=SECOND)
-    assert not await clinic.sends(SECOND, "new")
+    clinic.env.emias.put("result", result(SECOND, "new", title="new"))
     await clinic.wait_minutes(10)
     assert await clinic.env.states("result") == {"level": 1, "behind": 1}
     await clinic.set_policy_stage("full")

@@ -6,11 +6,11 @@ a reused number are. It holds them until the clinic corrects their number or an 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from medmost.domain.identity import compare_with_consenter
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
@@ -85,18 +85,14 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
     work = UnitOfWork(source.tx, source.context, "link.review", source.correlation)
     for number, *policies in found:
         work.load(policies)
-        # Neither policy can have been modified for the last time before the number changed hands.
-        stamps = [
-            stamp for id_ in policies if id_ in work.rows and (stamp := work.rows[id_].pair.emias.stamp)
-        ]
+        changes = [work.rows[id_].pair.emias for id_ in policies if id_ in work.rows]
         late = [
             row.pair.id
             for row in records
             if row.patient_index == number
-            and stamps
             and not row.pair.hold
             and not row.pair.closed
-            and any((stamp := row.pair.side(side).stamp) and stamp <= min(stamps) for side in BOTH)
+            and _may_precede(row, changes)
         ]
         work.load(late)
         for id_ in late:
@@ -104,6 +100,25 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
             replan(work, work.rows[id_])
             work.add_journal_note("incident", NUMBER_REUSED)
     work.commit()
+
+
+def _may_precede(record: PairRow, policies: list[SideState]) -> bool:
+    """Return whether a record may be older than the change of holder, given both policies in EMIAS.
+
+    The number changed hands no later than the last modification of either policy. Times from EMIAS are also
+    compared without the correction for clock skew, because its estimate can change between two reads.
+    """
+    corrected = [policy.stamp.timestamp() for policy in policies if policy.stamp]
+    reported = [policy.modified_ms for policy in policies if policy.modified_ms is not None]
+    stamps = [stamp.timestamp() for side in BOTH if (stamp := record.pair.side(side).stamp)]
+    return any(_is_before(stamp, corrected) for stamp in stamps) or _is_before(
+        record.pair.emias.modified_ms, reported
+    )
+
+
+def _is_before(time: float | None, changes: Sequence[float]) -> bool:
+    """Return whether `time` is before the last change, or simultaneous with the first."""
+    return time is not None and bool(changes) and (time < max(changes) or time <= min(changes))
 
 
 def _has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> bool:

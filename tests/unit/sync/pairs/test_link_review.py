@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from datetime import datetime
+from datetime import datetime, timedelta
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
@@ -26,6 +27,7 @@ from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.pairs.service import list_pairs, release_pair
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs
+from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.link_review import report_death
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, MemoryEnv, memory_env
@@ -194,10 +196,29 @@ async def test_a_link_follows_its_corrected_number_and_leaves_the_old_one(
     assert await clinic.exported_results(await clinic.choice(ZOYA, FIRST, "2")) == ["Zoya's"]
 
 
-async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(clinic: Clinic) -> None:
+async def test_late_result_is_held_although_the_estimated_clock_skew_has_changed(clinic: Clinic) -> None:
+    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    entered = datetime.now(MOSCOW)
+    env.emias.put("policy", document("policy", Side.EMIAS, policy_number=SECOND, **ANNA), ref)
+    new_ref = env.emias.put("policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA))
+    for observation in (env.emias.observation("policy", id_) for id_ in (ref, new_ref)):
+        skewed = replace(observation, stamp=observation.stamp - timedelta(seconds=40), skew_ms=40_000)
+        page = [env.context.map_observation(skewed)]
+        await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=WEBHOOK))
+    await clinic.link(FIRST, "2")
+    env.emias.put("result", result(FIRST, "Anna's"), at=entered)
+    assert await clinic.sends(FIRST, "Zoya's")
+    assert not clinic.has_sent("Anna's")
+
+
+@pytest.mark.parametrize("before_correction", [True, False])
+async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(
+    clinic: Clinic, before_correction: bool
+) -> None:
     ref = await clinic.register(FIRST, ANNA)
     entered = datetime.now(MOSCOW)
     await clinic.edit(ref, policy_number=SECOND)
+    entered = entered if before_correction else datetime.now(MOSCOW)
     await clinic.register(FIRST, ZOYA)
     await clinic.link(FIRST, "2")
     clinic.env.emias.put("result", result(FIRST, "Anna's"), at=entered)

@@ -144,10 +144,9 @@ DEDICATED_TESTS = {
 }
 """Sync modules whose own tests must cover every branch, except those of `FEATURE_TESTS`."""
 FEATURE_TESTS = {
-    "ingest": ("restored_systems", "isolation", "horizon", "unchanged_records"),
+    "ingest": ("restored_systems", "isolation", "horizon", "unchanged_records", "rollback"),
     "find_pair": ("restored_systems", "swaps", "rollback"),
     "claim": ("create_search", "isolation", "swaps", "link_review"),
-    "waits": ("link_review",),
     "deliver": ("isolation",),
     "send": ("create_search",),
     "results": ("restored_systems", "isolation", "swaps"),

@@ -27,6 +27,10 @@ def test_visit_waits_for_its_policy(work: UnitOfWork) -> None:
     assert pending_parent(work, visit, G) == policy.pair.id
     policy.pair.gosuslugi.presence = Presence.HERE
     assert pending_parent(work, visit, G) is None
+    policy.pair.gosuslugi.current = dict(policy.pair.emias.current)
+    assert pending_parent(work, visit, G) is None
+    policy.pair.gosuslugi.current["policy_number"] = "7754240826000015"
+    assert pending_parent(work, visit, G) == policy.pair.id, "a corrected number has not been delivered"
 
 
 def test_organization_does_not_wait_for_itself(work: UnitOfWork) -> None:

@@ -7,7 +7,6 @@ A record that was sent in the meantime would appear as the previous holder's (ru
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Sequence
 from functools import cached_property
 
@@ -16,7 +15,7 @@ from medmost.domain.states import Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import patients
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.policy_identity import POLICY
+from medmost.sync.pairs.reused_numbers import outdated_policy
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -33,29 +32,14 @@ class PreviousHolders:
             return None
         if row.pair.hold or row.pair.side(self._side.other).presence != Presence.HERE:
             return None  # the delivery can only read the record back or delete it
-        ids = sorted(self._previous_policies.get(number, ()))
-        self._work.load(ids)
-        for id_ in ids:
-            if id_ in self._work.rows and self._may_have(self._work.rows[id_], number):
+        for reused, previous, current in self._reassignments:
+            if reused == number and (
+                id_ := outdated_policy(self._work, number, previous, current, self._side)
+            ):
                 return f"{WaitReason.PREVIOUS_HOLDER}:{id_}"
         return None
 
     @cached_property
-    def _previous_policies(self) -> dict[bytes, set[int]]:
+    def _reassignments(self) -> list[tuple[bytes, int, int]]:
         numbers = {row.patient_index for row in self._claimed if row.patient_index}
-        found: defaultdict[bytes, set[int]] = defaultdict(set)
-        for number, previous, current in patients.reassignments(self._work.tx, numbers):
-            found[number] |= {previous, *patients.predecessors(self._work.tx, previous)} - {current}
-        return found
-
-    def _may_have(self, policy: PairRow, number: bytes) -> bool:
-        """Return whether the target system has the policy under this number, or an unconfirmed write may."""
-        context, state = self._work.context, policy.pair.side(self._side)
-        if policy.pair.closed:
-            return False
-        if state.is_unread:
-            return True
-        versions = [state.current] if state.presence == Presence.HERE else []
-        versions += [state.sent.fields] if state.sent is not None else []
-        kind = context.kind(POLICY)
-        return any(fields and context.patient_index(kind, fields) == number for fields in versions)
+        return patients.reassignments(self._work.tx, numbers)

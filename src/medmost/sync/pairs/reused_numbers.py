@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from medmost.domain.identity import compare_with_consenter
-from medmost.domain.record import BOTH, Side, SideState
+from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import pairs, patients
 from medmost.store.records.pairs import PairRow
@@ -78,21 +78,25 @@ def separate_patients(work: UnitOfWork, candidates: Iterable[Reuse]) -> None:
 
 
 def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
-    """Hold new records that were last modified before their number passed to its current holder."""
+    """Hold new records that may have been entered while their number was still the previous holder's."""
     found = patients.reassignments(source.tx, {row.patient_index for row in records if row.patient_index})
     if not found:
         return
     work = UnitOfWork(source.tx, source.context, "link.review", source.correlation)
-    for number, *policies in found:
-        work.load(policies)
-        changes = [work.rows[id_].pair.emias for id_ in policies if id_ in work.rows]
+    for number, previous, current in found:
+        work.load([previous, current])
+        policies = [work.rows[id_].pair for id_ in (previous, current) if id_ in work.rows]
+        outdated = [side for side in BOTH if outdated_policy(work, number, previous, current, side)]
         late = [
             row.pair.id
             for row in records
             if row.patient_index == number
             and not row.pair.hold
             and not row.pair.closed
-            and _may_precede(row, changes)
+            and (
+                _may_precede(row.pair, policies)
+                or any(row.pair.side(side).presence == Presence.HERE for side in outdated)
+            )
         ]
         work.load(late)
         for id_ in late:
@@ -102,18 +106,44 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
     work.commit()
 
 
-def _may_precede(record: PairRow, policies: list[SideState]) -> bool:
-    """Return whether a record may be older than the change of holder, given both policies in EMIAS.
+def outdated_policy(work: WorkingSet, number: bytes, previous: int, current: int, side: Side) -> int | None:
+    """Return the pair ID of an earlier holder's policy that may still have a reused number in one system.
 
-    The number changed hands no later than the last modification of either policy. Times from EMIAS are also
-    compared without the correction for clock skew, because its estimate can change between two reads.
+    `previous` and `current` are the policies between which the number has passed.
     """
-    corrected = [policy.stamp.timestamp() for policy in policies if policy.stamp]
-    reported = [policy.modified_ms for policy in policies if policy.modified_ms is not None]
-    stamps = [stamp.timestamp() for side in BOTH if (stamp := record.pair.side(side).stamp)]
-    return any(_is_before(stamp, corrected) for stamp in stamps) or _is_before(
-        record.pair.emias.modified_ms, reported
-    )
+    ids = sorted({previous, *patients.predecessors(work.tx, previous)} - {current})
+    work.load(ids)
+    return next((id_ for id_ in ids if id_ in work.rows and _may_have(work, id_, number, side)), None)
+
+
+def _may_have(work: WorkingSet, policy_id: int, number: bytes, side: Side) -> bool:
+    """Return whether a system has the policy under this number, or an unconfirmed write may put it there."""
+    pair = work.rows[policy_id].pair
+    state, kind = pair.side(side), work.context.kind(POLICY)
+    if pair.closed:
+        return False
+    if state.is_unread:
+        return True
+    versions = [state.current] if state.presence == Presence.HERE else []
+    versions += [state.sent.fields] if state.sent is not None else []
+    return any(fields and work.context.patient_index(kind, fields) == number for fields in versions)
+
+
+def _may_precede(record: Pair, policies: list[Pair]) -> bool:
+    """Return whether a record may be older than the change of holder, given both policies.
+
+    In each system, the number changed hands no later than the last modification of either policy. Times from
+    one system are compared as it reported them, because the estimate of its clock skew can change.
+    """
+    in_emias = [policy.emias.stamp.timestamp() for policy in policies if policy.emias.stamp]
+    for side in BOTH:
+        state = record.side(side)
+        reported = [time for policy in policies if (time := policy.side(side).modified_ms) is not None]
+        if _is_before(state.modified_ms, reported):
+            return True
+        if state.stamp is not None and _is_before(state.stamp.timestamp(), in_emias):
+            return True
+    return False
 
 
 def _is_before(time: float | None, changes: Sequence[float]) -> bool:

@@ -31,7 +31,7 @@ from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.link_review import report_death
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
 from support.memory.app import ManualClock, MemoryEnv, memory_env
-from support.memory.patients import document, records, result, results
+from support.memory.patients import document, records, result, results, visit, visits
 
 FIRST, SECOND, THIRD = "7756410834123459", "7752410895000045", "7754240826000015"
 ANNA: dict[str, Any] = {
@@ -260,6 +260,30 @@ async def test_new_holders_records_wait_while_gosuslugi_has_the_previous_holders
     await clinic.wait_minutes(3)
     assert clinic.last_names_at_gosuslugi(FIRST) == [ZOYA["last_name"]]
     assert clinic.has_sent("Zoya's")
+
+
+@pytest.mark.parametrize("read_late", [False, True])
+async def test_booking_under_the_previous_holders_outdated_policy_is_held(
+    clinic: Clinic, read_late: bool
+) -> None:
+    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    await clinic.set_policy_stage("observe")
+    await clinic.edit(ref, policy_number=SECOND)
+    await clinic.register(FIRST, ZOYA)
+    await clinic.link(FIRST, "2")
+    booked = datetime.now(MOSCOW)
+    if read_late:
+        await clinic.set_policy_stage("full")
+        await clinic.wait_minutes(2)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), at=booked)
+    await clinic.wait_minutes(1)
+    assert (visits(env, Side.EMIAS), await env.states("visit")) == ([], {"ambiguous": 1})
+
+    await clinic.set_policy_stage("full")
+    await clinic.wait_minutes(2)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10))
+    await clinic.wait_minutes(1)
+    assert visits(env, Side.EMIAS) == [(FIRST, 10, "booked")]
 
 
 async def test_records_under_a_corrected_number_wait_until_the_correction_is_delivered(

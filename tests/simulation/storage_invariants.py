@@ -12,7 +12,7 @@ from typing import Any
 
 from simulation.documents import BOTH, KIND, PERSONAL, natural_key, normalize_value, patient_of, slot_of
 from simulation.effect_log import EffectLog
-from simulation.system_model import SystemModel
+from simulation.system_model import Doc, SystemModel
 
 COLLECTION = {kind: collection for collection, kind in KIND.items()}
 StateDump = dict[str, Any]
@@ -54,16 +54,16 @@ def _wrong_patient_values(
     log: EffectLog, systems: dict[str, SystemModel], snapshot: StateDump, bodies: Bodies
 ) -> Iterator[str]:
     """Report pairs that store a value entered for another patient."""
-    for id_, kind, _, _, g_ref, _, _, e_ref, _, _ in snapshot["pairs"]:
+    for id_, kind, state, _, g_ref, g_version, _, e_ref, e_version, _ in snapshot["pairs"]:
         collection = COLLECTION[kind]
         if collection not in PERSONAL:
             continue
-        record_keys = zip(BOTH, (g_ref, e_ref), strict=True)
-        docs = [
-            (side, record.doc)
-            for side, ref in record_keys
-            if (record := systems[side].records_in(collection).get(ref or ""))
-        ]
+        docs = []
+        for side, ref, version in zip(BOTH, (g_ref, e_ref), (g_version, e_version), strict=True):
+            if record := systems[side].records_in(collection).get(ref or ""):
+                # A quarantined pair remains with the patient of the version that it stored last.
+                stored = _version(systems[side], collection, ref, version) if state == "quarantined" else None
+                docs.append((side, stored or record.doc))
         patients = {
             log.current_number(patient_of(side, collection, doc)) for side, doc in docs if doc is not None
         }
@@ -77,6 +77,12 @@ def _wrong_patient_values(
                 and not any(log.is_about(entry, record) for record in patients)
             ):
                 yield f"wrong-patient: {entry.name} of another patient is stored in {kind} pair {id_}"
+
+
+def _version(system: SystemModel, collection: str, ref: str, version: int) -> Doc | None:
+    """Return the document that a record had in this version, or None if there was none."""
+    key = (collection, ref, version)
+    return next((e.after for e in system.effects if (e.collection, e.ref, e.version) == key), None)
 
 
 def _texts(value: Any) -> Iterator[str]:

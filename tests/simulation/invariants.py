@@ -381,6 +381,7 @@ class _Checker:
             state
             for side in BOTH
             for ref in self.refs[id_]
+            if not self._was_deleted_in_quarantine(id_, side, ref)
             for state in self.log.statuses.get((side, ref), ())
         ]
         return [
@@ -388,6 +389,16 @@ class _Checker:
             for state in user_statuses
             if state != current and current not in NEXT_STATUSES.get(state, ())
         ]
+
+    def _was_deleted_in_quarantine(self, id_: int, side: str, ref: str) -> bool:
+        """Return whether a user deleted this record of a pair for which a system returned a wrong record.
+
+        Such a pair is quarantined, so the record's status may never have been propagated.
+        """
+        return any(key[2] in self.refs[id_] for key in self.log.substituted_records) and any(
+            (effect.ref, effect.op, effect.by) == (ref, "delete", "person")
+            for effect in self.systems[side].effects
+        )
 
     # ------------------------------------------------------------ global invariants
     def check_shared_records(self) -> list[str]:

@@ -122,9 +122,11 @@ class RestoreLog(EffectLog):
             copies = records[collection][label]
             if label in self.unmatchable | self.lookalikes:
                 continue
-            # A restore can revive a copy that medmost had replaced. The pair must then be held for review.
-            if any(len(copies[side]) > 1 for side in BOTH) and label not in self.revived & held:
-                problems.append(f"duplicate: {label} exists twice in one system")
+            if any(len(copies[side]) > 1 for side in BOTH):
+                # A restore can revive a copy that medmost had replaced. The pair must then be held for
+                # review, unless the visit is canceled in every record.
+                if label not in self.revived or not (label in held or _all_cancelled(collection, copies)):
+                    problems.append(f"duplicate: {label} exists twice in one system")
             elif label in self.lost | held or patient in self.withdrawing or not self.has_link(patient or ""):
                 continue
             else:
@@ -152,6 +154,12 @@ def _records(systems: dict[str, SystemModel], collection: str) -> dict[str, dict
             doc = system.doc(collection, ref)
             records[doc[LABEL[collection][side]]][side].append(doc)
     return records
+
+
+def _all_cancelled(collection: str, copies: dict[str, list[Doc]]) -> bool:
+    return collection == "visits" and all(
+        status_of(side, doc) == "cancelled" for side in BOTH for doc in copies[side]
+    )
 
 
 def _content(collection: str, side: str, doc: Doc) -> tuple[Any, ...]:

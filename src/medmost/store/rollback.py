@@ -84,8 +84,13 @@ def renew_identifiers(tx: Transaction, now: float, after: int = 0) -> None:
 
 def recovered_at(tx: Transaction) -> float | None:
     """Return the Unix time of the last recovery, or None if there was none."""
-    value = settings.setting(tx, RECOVERED_AT)
-    return float(value) if value else None
+    return defer_recovered_at(tx)()
+
+
+def defer_recovered_at(tx: Transaction) -> Deferred[float | None]:
+    """Submit the query of `recovered_at`."""
+    rows = tx.execute("SELECT value FROM setting WHERE name = ?", (RECOVERED_AT,))
+    return lambda: next((float(value) for (value,) in rows if value), None)
 
 
 def min_incarnation(tx: Transaction) -> int:

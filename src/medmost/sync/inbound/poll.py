@@ -11,7 +11,7 @@ import msgspec
 
 from medmost import failures
 from medmost.domain.errors import MedmostError, Transient, Unusable
-from medmost.domain.record import Observation, Side
+from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database, T, Work
@@ -162,7 +162,7 @@ class Poller:
         if await self._write(
             leadership, partial(self._finish_cycle, kind=kind, listed=result.live, known=known)
         ):
-            self.wakeup.notify(*delivery_topics([self.side]))
+            self.wakeup.notify(*delivery_topics(BOTH))
 
     async def _write(self, leadership: Leadership, work: Work[T]) -> T:
         """Run a write transaction if this process holds the lease, or raise `PollLeaseLost`.
@@ -186,7 +186,8 @@ class Poller:
         """
         first = cursors.finish_cycle(tx, self.side.value, kind, self.context.clock.now())
         if first:
-            wakeups.release(tx, self.side.value, [WaitReason.FIRST_READING])
+            for side in BOTH:  # after a recovery, writes to the other side wait for this list too
+                wakeups.release(tx, side.value, [WaitReason.FIRST_READING])
         if known is not None:
             check_emptied(tx, self.context, self.side, kind, listed, known)
         return first

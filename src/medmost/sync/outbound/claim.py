@@ -7,7 +7,7 @@ committed in the claiming transaction, before it is sent (rule: recorded-before-
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Container, Iterable
+from collections.abc import Callable, Collection, Iterable
 from collections.abc import Mapping as Mapped
 from functools import partial
 from types import MappingProxyType
@@ -24,10 +24,10 @@ from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.traffic.bulkheads import SlotsSnapshot
 from medmost.domain.wait_reasons import WaitReason
-from medmost.store import settings
+from medmost.store import rollback, settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.held_changes import DELETES
-from medmost.store.records import broker_marks, cursors, deliveries
+from medmost.store.records import broker_marks, deliveries
 from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
@@ -37,6 +37,7 @@ from medmost.sync.guards.held_releases import tasks
 from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
 from medmost.sync.outbound.create_search import CreateSearch
+from medmost.sync.outbound.first_polls import FirstPolls
 from medmost.sync.outbound.previous_holders import PreviousHolders
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.authorization import authorize
@@ -137,12 +138,12 @@ def claim(
     if not taken:
         return EMPTY_CLAIM  # nothing was written, so an idle iteration needs no commit
     on_taken([row.pair for row in taken])
-    work = UnitOfWork(tx, context, "claim")
+    work, recovered_at = UnitOfWork(tx, context, "claim"), rollback.defer_recovered_at(tx)
     work.load([row.pair for row in taken])
     for row in taken:
         work.save_delivery(row)
     rows = [row for row in taken if not _is_still_in_flight(work, row, active_tokens)]
-    polled_kinds = _PolledKinds(tx, side)
+    polls = FirstPolls(work, side, recovered_at())
     unmerged_kinds = {task.kind for task in tasks(tx) if task.side is side}
     rows = _postpone_kinds(work, rows, unmerged_kinds)
     if slots is not None:
@@ -152,28 +153,11 @@ def claim(
     requests = [
         request
         for row in rows
-        if (request := _prepare_request(work, row, side, open_kinds, polled_kinds, search, holders))
-        is not None
+        if (request := _prepare_request(work, row, side, open_kinds, polls, search, holders)) is not None
     ]
     set_correlation(work, [(request.pair, request.correlation) for request in requests])
     work.commit(side=side.value, claimed=len(requests))
     return Claimed(requests, more)
-
-
-class _PolledKinds:
-    """The set of kinds for which a side has completed at least one full polling cycle.
-
-    The set is loaded on the first membership test, because only creates need it.
-    """
-
-    def __init__(self, tx: Transaction, side: Side) -> None:
-        self._tx, self._side = tx, side
-        self._completed_at: dict[tuple[str, str], float | None] | None = None
-
-    def __contains__(self, kind: object) -> bool:
-        if self._completed_at is None:
-            self._completed_at = cursors.cycle_finish_times(self._tx)
-        return self._completed_at.get((self._side.value, str(kind))) is not None
 
 
 def _claim_due(
@@ -276,15 +260,11 @@ def _prepare_request(
     claimed: Delivery,
     side: Side,
     stages: Mapped[str, Stage],
-    polled_kinds: Container[str],
+    polls: FirstPolls,
     search: CreateSearch,
     holders: PreviousHolders,
 ) -> OutboundRequest | None:
-    """Build the request for a claimed delivery, or return None if there is nothing to send now.
-
-    `polled_kinds` contains the kinds for which this side has completed a full polling cycle. Until then, it
-    is not known which records already exist there.
-    """
+    """Build the request for a claimed delivery, or return None if there is nothing to send now."""
     row = work.rows[claimed.pair]
     # Derive the fencing token from the clock so that it stays unique after a restore from backup.
     claimed.token = int(work.now * 1e6) + row.row_version
@@ -295,8 +275,8 @@ def _prepare_request(
         work.drop_delivery(pair.id, side)
         return None
     reason = holders.wait_reason(row) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
-    if reason is not None:
-        _postpone(work, claimed, STAGE_RECHECK_SECONDS, reason)
+    if reason is not None or polls.has_outdated_source(row):
+        _postpone(work, claimed, STAGE_RECHECK_SECONDS, reason or WaitReason.FIRST_READING)
         return None
     if pair.side(side).sent is not None:
         return _prepare_read_back(work, row, claimed, side)
@@ -315,7 +295,7 @@ def _prepare_request(
         _postpone(work, claimed, STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
         return None
     # A matching record may already exist on this side and not have been polled yet.
-    if merged.writes[side].op == "create" and kind.name not in polled_kinds:
+    if merged.writes[side].op == "create" and not polls.has_read_target(kind.name):
         _postpone(work, claimed, FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
     is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)

@@ -31,6 +31,7 @@ from support.memory.patients import (
     ANNA,
     BORIS,
     VERA,
+    records,
     register_patients,
     release_stops,
     result,
@@ -193,20 +194,20 @@ async def ingest(env: MemoryEnv, observations: list[Observation]) -> None:
     await env.database.write(lambda tx: ingest_mapped(tx, env.context, records, action=WEBHOOK))
 
 
+def mark_for_recreation(tx, env: MemoryEnv, copy: str) -> None:
+    work = UnitOfWork(tx, env.context, "test")
+    row = work.rows[work.alias("visit", G, copy)[0]]
+    row.pair.gosuslugi.must_recreate = True
+    replan(work, row)
+    work.commit()
+
+
 async def replace_copy(env: MemoryEnv, copy: str, *, recreated: bool) -> None:
     """Let medmost delete a copy as in a swap, after which the clinic moves the visit back."""
-
-    def mark_for_recreation(tx) -> None:
-        work = UnitOfWork(tx, env.context, "test")
-        row = work.rows[work.alias("visit", G, copy)[0]]
-        row.pair.gosuslugi.must_recreate = True
-        replan(work, row)
-        work.commit()
-
     (ref,) = env.emias.refs("visit")
     env.emias.put("visit", visit(E, ANNA, 10), ref)
     await env.engine.pollers[E].poll_once("visit")
-    await env.database.write(mark_for_recreation)
+    await env.database.write(lambda tx: mark_for_recreation(tx, env, copy))
     if not recreated:
         env.gosuslugi.reject_writes("visit", "slot_taken", when=lambda doc: "10:00" in doc["Начало приёма"])
     await env.engine.deliverers[G].run_until_idle(0.0)
@@ -311,3 +312,94 @@ async def test_deletion_after_a_recovery_is_propagated(
         await ingest(env, [tombstone if dated else msgspec.structs.replace(tombstone, stamp=None)])
         await env.synchronize()
         assert visits(env, E) == ([] if propagated else [(ANNA, 9, "booked")])
+
+
+async def deliver_without_polling(env: MemoryEnv, side: Side) -> None:
+    await release_stops(env)
+    await env.engine.deliverers[side].run_until_idle(0.0)
+
+
+def conclusions(env: MemoryEnv) -> list[str]:
+    return [fields["conclusion"] for fields in records(env, G, "result")]
+
+
+async def test_corrected_result_is_not_reverted_before_its_source_is_read_again(machine: Machine) -> None:
+    await machine.prepare()
+    async with machine.run() as env:
+        (ref,) = env.emias.refs("result")
+        env.emias.put("result", result(ANNA, "old", conclusion="corrected"), ref)
+        await env.synchronize()
+    machine.restore_file()
+    async with machine.run() as env:
+        await env.engine.pollers[G].poll_once("result")
+        await deliver_without_polling(env, G)
+        assert conclusions(env) == ["corrected"]
+        await env.synchronize()
+        assert (conclusions(env), await env.states("result")) == (["corrected"], {"level": 1})
+
+
+async def test_replaced_booking_is_not_booked_again_after_a_rollback(machine: Machine) -> None:
+    booking = machine.systems[G].put("visit", visit(G, ANNA, 9))
+    await machine.prepare()
+    async with machine.run() as env:
+        (ref,) = env.emias.refs("visit")
+        env.emias.put("visit", visit(E, ANNA, 10), ref)
+        await env.engine.pollers[E].poll_once("visit")
+        await env.database.write(lambda tx: mark_for_recreation(tx, env, booking))
+        await env.synchronize()
+        (copy,) = env.gosuslugi.refs("visit")
+        assert copy != booking
+    machine.restore_file()
+    async with machine.run() as env:
+        await env.engine.pollers[E].poll_once("visit")
+        await ingest(env, [env.gosuslugi.observation("visit", copy)])
+        await deliver_without_polling(env, E)
+        await env.synchronize()
+        assert visits(env, E) == visits(env, G) == [(ANNA, 10, "booked")]
+
+
+async def test_pending_write_is_sent_once_its_source_is_read_again(machine: Machine) -> None:
+    await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        (ref,) = env.emias.refs("visit")
+        env.emias.put("visit", visit(E, ANNA, 10), ref)
+        await env.engine.pollers[E].poll_once("visit")
+        await env.database.write(lambda tx: recover(tx, env.context, machine.files))
+        await deliver_without_polling(env, G)
+        assert visits(env, G) == [(ANNA, 9, "booked")]
+        await env.engine.pollers[E].poll_once("visit")
+        await deliver_without_polling(env, G)
+        assert visits(env, G) == [(ANNA, 10, "booked")]
+
+
+async def test_new_cancellation_does_not_wait_for_the_poll_after_a_rollback(machine: Machine) -> None:
+    copy = await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        await env.database.write(lambda tx: recover(tx, env.context, machine.files))
+        env.gosuslugi.put("visit", visit(G, ANNA, 9, "cancelled"), copy)
+        await ingest(env, [env.gosuslugi.observation("visit", copy)])
+        await deliver_without_polling(env, E)
+        assert visits(env, E) == [(ANNA, 9, "cancelled")]
+
+
+async def test_clock_set_back_after_a_recovery_delays_no_write(machine: Machine) -> None:
+    await back_up_with_a_visit(machine)
+    async with machine.run() as env:
+        env.context.clock.skipped_seconds += 3600
+        await env.database.write(lambda tx: recover(tx, env.context, machine.files))
+        env.context.clock.skipped_seconds -= 3600
+        (ref,) = env.emias.refs("visit")
+        env.emias.put("visit", visit(E, ANNA, 10), ref)
+        await env.synchronize()
+        assert visits(env, G) == [(ANNA, 10, "booked")]
+
+
+async def test_wrong_patients_copy_is_deleted_before_the_poll_after_a_rollback(machine: Machine) -> None:
+    await machine.prepare()
+    async with machine.run() as env:
+        (ref,) = env.emias.refs("result")
+        env.emias.put("result", result(BORIS, "old"), ref)
+        await env.engine.pollers[E].poll_once("result")
+        await env.database.write(lambda tx: recover(tx, env.context, machine.files))
+        await deliver_without_polling(env, G)
+        assert results(env, G) == []

@@ -1,0 +1,45 @@
+"""Delay a write until polling has read the records on which it depends.
+
+A create depends on the target's list, because a matching record may already exist there. After the database
+was rolled back, every write also depends on the source's list, because the stored source record may have been
+changed or deleted in the lost period (rule: rollback-stops-sending).
+"""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from medmost.domain.reassignment import side_to_delete
+from medmost.domain.record import Side
+from medmost.domain.states import Presence
+from medmost.store.records import cursors
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+
+class FirstPolls:
+    """The checks for the deliveries of one claim. They query the cursors only if a delivery needs them."""
+
+    def __init__(self, work: UnitOfWork, side: Side, recovered_at: float | None) -> None:
+        self._work, self._side, self._recovered_at = work, side, recovered_at
+
+    def has_read_target(self, kind: str) -> bool:
+        """Return whether the target system has completed a polling cycle of this kind."""
+        return self._finish_times.get((self._side.value, kind)) is not None
+
+    def has_outdated_source(self, row: PairRow) -> bool:
+        """Return whether the source record was stored before a recovery and has not been polled since."""
+        source, kind = self._side.other, self._work.context.kind(row.pair.kind)
+        if self._recovered_at is None or row.observed_at.get(source.value, 0.0) >= self._recovered_at:
+            return False
+        if not kind.is_remote(source) or row.pair.side(source).presence != Presence.HERE:
+            return False
+        if side_to_delete(row.pair, kind) is self._side:
+            return False  # a copy that the wrong patient can see is deleted without delay
+        finished_at = self._finish_times.get((source.value, kind.name))
+        # A recovery time in the future means that the clock was set back (rule: own-clock-prolongs-nothing).
+        return finished_at is None or finished_at < self._recovered_at <= self._work.now
+
+    @cached_property
+    def _finish_times(self) -> dict[tuple[str, str], float | None]:
+        return cursors.cycle_finish_times(self._work.tx)

@@ -1,6 +1,7 @@
 """Tests that concurrent writes are sent in one bulk request and have independent results."""
 
 import asyncio
+import gc
 from collections.abc import AsyncIterator
 
 import msgspec
@@ -103,3 +104,23 @@ async def test_writes_are_sent_individually_after_bulk_failure(remote: SystemHar
         system, creation(remote, policy, 503, key="c3"), creation(remote, policy, 504, key="c4")
     )
     assert [observation.origin for observation in created] == ["mm-503", "mm-504"]
+
+
+async def test_bulk_failure_after_all_writers_timed_out_logs_no_traceback(remote: SystemHarness) -> None:
+    policy, system = await remote.some_policy(), remote.adapter()
+    await remote.faults({"path": BULK[remote.side], "effect": "status", "code": 500})
+    unhandled: list[str] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: unhandled.append(context["message"]))
+    writers = [
+        asyncio.create_task(system.write(creation(remote, policy, number, key=f"c{number}")))
+        for number in (501, 502)
+    ]
+    while not (batches := [task for task in asyncio.all_tasks() if "BulkWrites._send" in repr(task)]):
+        await asyncio.sleep(0)
+    for writer in writers:
+        writer.cancel()
+    await asyncio.wait([*writers, *batches])
+    del writer, writers, batches
+    await asyncio.sleep(0)
+    gc.collect()
+    assert (await remote.calls_to(BULK[remote.side]), unhandled) == (1, [])

@@ -56,6 +56,8 @@ class BulkWrites:
         if batch is None:
             batch = self._batches[kind] = _Batch()
             batch.responses = asyncio.create_task(self._send(kind, batch))
+            # If every writer times out first, asyncio would log the batch's error as never retrieved.
+            batch.responses.add_done_callback(lambda task: task.cancelled() or task.exception())
         index = len(batch.writes)
         batch.writes.append(filled_body(template, {**values, "record": record}))
         batch.until.append(until)

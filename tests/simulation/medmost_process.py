@@ -371,13 +371,17 @@ class Process:
             # Record this first, because the process may be killed during the call.
             self.simulation.log.exempt.update(exemptions)
             try:
-                await resolve_conflict(app, ResolveConflict(id=conflict.id, take=Side(take)))
+                winner = await self.choose_winner(app, conflict.id, Side(take))
+                await resolve_conflict(app, ResolveConflict(id=conflict.id, take=winner))
             except MedmostError:
                 self.simulation.log.exempt.subtract(exemptions)  # a concurrent decision may still be valid
                 return
             self.simulation.log.record_decision(conflict.id)
 
         self.start_task(run())
+
+    async def choose_winner(self, app: Any, conflict_id: int, drawn: Side) -> Side:
+        return drawn
 
     def review_brakes(self) -> None:
         """Act as an operator: release all brakes, confirm new policies and clear resolved schema drift."""

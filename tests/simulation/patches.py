@@ -704,8 +704,8 @@ MISTAKES: tuple[Mistake, ...] = (
         "store",
         "aliases are not stored",
         "store/records/refs.py",
-        '{update}", rows)\n',
-        '{update}", rows[:3])\n',
+        "            values,\n",
+        "            values[:3],\n",
         "requests",
     ),
     Mistake(

@@ -23,6 +23,7 @@ class RestoreLog(EffectLog):
     owners: dict[str, str | None] = field(default_factory=dict)  # label -> patient
     cancelled: set[str] = field(default_factory=set)
     lost: set[str] = field(default_factory=set)  # labels that a restore destroyed beyond medmost's reach
+    mistakes: set[str] = field(default_factory=set)  # labels that a user has deleted
     withdrawing: set[str] = field(default_factory=set)  # patients who have started to withdraw
     copied: set[str] = field(default_factory=set)
     unpaired: set[str] = field(default_factory=set)  # visits whose pair a rollback has destroyed
@@ -49,6 +50,8 @@ class RestoreLog(EffectLog):
             self._labels_by_key[slot_of(side, doc)].add(label)
             self._exempt_shared_keys()
         if effect.by != "medmost":
+            if effect.op == "delete":
+                self.mistakes.add(label)
             if collection == "visits" and status_of(side, doc) == "cancelled":
                 self.cancelled.add(label)
             return
@@ -62,7 +65,7 @@ class RestoreLog(EffectLog):
             self.problems.append(f"no-consent: {where} without an active link")
         if effect.op == "delete":
             self.deleted_copies.add(label)
-        if effect.op == "delete" and side == "emias":
+        if effect.op == "delete" and side == "emias" and label not in self.mistakes | self.lookalikes:
             self.problems.append(f"deleted: {where} although no user deleted it")
         if effect.op == "create" and effect.origin is not None:
             self.copied.add(label)
@@ -80,6 +83,8 @@ class RestoreLog(EffectLog):
         same_patient = {other for other in labels if self.owners[other] == self.owners[label]}
         if effect.by != "medmost" and effect.op == "put" and len(same_patient) > 1:
             (self.lookalikes if effect.collection == "visits" else self.renumbered).update(same_patient)
+        if effect.by != "medmost" and effect.op == "delete" and len(labels) > 1:
+            self.lookalikes |= labels  # a tombstone does not say which of the records was deleted
 
     def _exempt_shared_keys(self) -> None:
         """Exempt a patient's visits that have had the same time if a rollback destroyed the pair of one.
@@ -122,6 +127,8 @@ class RestoreLog(EffectLog):
             copies = records[collection][label]
             if label in self.unmatchable | self.lookalikes:
                 continue
+            if label in self.mistakes and not any(copies.values()):
+                continue
             if any(len(copies[side]) > 1 for side in BOTH):
                 # A restore can revive a copy that medmost had replaced. The pair must then be held for
                 # review, unless the visit is canceled in every record.
@@ -133,6 +140,14 @@ class RestoreLog(EffectLog):
                 problems += self._compare(collection, label, copies)
         return problems
 
+    def _status_was_decided(self, label: str) -> bool:
+        """Return whether an operator has resolved a conflict about the status of this visit."""
+        return any(
+            self.exempt[ref, "status"] > 0
+            for (_, ref), labels in self._labels_by_id.items()
+            if label in labels
+        )
+
     def _compare(self, collection: str, label: str, copies: dict[str, list[Doc]]) -> list[str]:
         contents = [_content(collection, side, doc) for side in BOTH for doc in copies[side]]
         if len(contents) == 1 and "rejected" in contents[0]:
@@ -141,7 +156,7 @@ class RestoreLog(EffectLog):
             return [f"lost: {label} is missing from a system"]
         if contents[0] != contents[1]:
             return [f"out-of-sync: {label} differs: {contents}"]
-        if label in self.cancelled and "booked" in contents[0]:
+        if label in self.cancelled and "booked" in contents[0] and not self._status_was_decided(label):
             return [f"lost: the cancellation of {label}"]
         return []
 

@@ -16,6 +16,8 @@ from typing import Any
 
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
+from medmost.features.conflicts.schemas import ShowConflict
+from medmost.features.conflicts.service import show_conflict
 from medmost.features.runs.audit.repair import repair
 from medmost.features.runs.audit.schemas import AuditFinding
 from medmost.store.records import links
@@ -63,6 +65,11 @@ class RecoveringProcess(Process):
             files.append(entry)
 
         database.open, database.make_durable = open_and_check, append_inline  # type: ignore[method-assign]  # test doubles
+
+    async def choose_winner(self, app: Any, conflict_id: int, drawn: Side) -> Side:
+        """Take the EMIAS record if the conflict warns of a deletion before a rollback, as the guide says."""
+        conflict = await show_conflict(app, ShowConflict(id=conflict_id))
+        return Side.EMIAS if conflict.before_rollback else drawn
 
     def withdraw(self, patient: str) -> None:
         async def run() -> None:
@@ -170,7 +177,7 @@ class RestoreSimulation(Simulation):
         side = self.workload_rng.choice(BOTH)
         if self.outages.get((side, ""), 0.0) > self.loop.now or self.loop.now < 30:
             return
-        actions = [self._book] * 5 + [self._cancel] * 3
+        actions = [self._book] * 5 + [self._cancel] * 3 + [self._enter_by_mistake]
         if side == "emias":
             actions += [self._enter_result, self._correct_result] * 2 + [self._swap] * 2 * (
                 SWAP in self.events
@@ -201,6 +208,13 @@ class RestoreSimulation(Simulation):
         slot = (1 + self.count // 10, 8 + self.count % 10, 0, DOCTORS[0])
         values = {"comment": "1", "room": "1", "doctor_name": label}
         system.user_create("visits", new_document(system.side, "visits", patient, slot, values))
+
+    def _enter_by_mistake(self, system: SystemModel) -> None:
+        """Create a record and delete it at once, so that medmost may see only its tombstone."""
+        is_result = system.side == "emias" and self.workload_rng.random() < 0.5
+        collection = "results" if is_result else "visits"
+        (self._enter_result if is_result else self._book)(system)
+        system.user_delete(collection, system.effects[-1].ref)
 
     def _cancel(self, system: SystemModel) -> None:
         if booked := self._editable(system):

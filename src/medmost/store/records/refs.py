@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import NamedTuple
 
 import orjson
@@ -130,21 +131,36 @@ def backfill_modified(tx: Transaction, pair: int, side: str, modified_ms: int | 
     tx.execute(query, (modified_ms, pair))
 
 
+def tombstone_time(tx: Transaction, kind: str, side: str, ref: str) -> int | None:
+    """Return the modification time of a ref's tombstone in milliseconds, if it is stored."""
+    query = "SELECT gone_modified FROM alias WHERE kind = ? AND side = ? AND ref = ?"
+    row = tx.execute(query, (kind, side, ref)).fetchone()
+    return row[0] if row else None
+
+
 def save(
-    tx: Transaction, rows: Sequence[tuple[str, str, str, int | None, int | None]], *, new: bool = False
+    tx: Transaction,
+    rows: Sequence[tuple[str, str, str, int | None, int | None]],
+    *,
+    new: bool = False,
+    tombstone_times: Mapping[tuple[str, str, str], int | None] = MappingProxyType({}),
 ) -> None:
     """Insert or update (kind, side, ref, pair, gone_version) rows.
 
     If the refs are expected to be `new`, other writers are not blocked. If one of them exists after all, the
     backend restarts the unit of work with the exclusive lock.
     """
-    insert = "INSERT INTO alias (kind, side, ref, pair, gone_version) VALUES (?,?,?,?,?)"
+    insert = "INSERT INTO alias (kind, side, ref, pair, gone_version, gone_modified) VALUES (?,?,?,?,?,?)"
+    values = [(*row, tombstone_times.get(row[:3])) for row in rows]
     if new and creates_by_key(tx):
-        tx.executemany(insert, sorted(rows))  # a fixed order prevents deadlocks
+        tx.executemany(insert, sorted(values))  # a fixed order prevents deadlocks
     elif rows:
         lock_exclusive(tx)
-        update = "DO UPDATE SET pair = excluded.pair, gone_version = excluded.gone_version"
-        tx.executemany(f"{insert} ON CONFLICT (kind, side, ref) {update}", rows)
+        tx.executemany(
+            f"{insert} ON CONFLICT (kind, side, ref) DO UPDATE SET pair = excluded.pair, "
+            "gone_version = excluded.gone_version, gone_modified = excluded.gone_modified",
+            values,
+        )
 
 
 def delete_side(tx: Transaction, kind: str, side: str) -> None:

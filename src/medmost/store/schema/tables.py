@@ -114,6 +114,7 @@ alias = Table(
     Column("ref", String, nullable=False),
     Column("pair", INT64),  # NULL for the tombstone of an unknown record
     Column("gone_version", BigInteger),
+    Column("gone_modified", BigInteger),  # the tombstone's modification time in milliseconds, if it is known
     PrimaryKeyConstraint("kind", "side", "ref"),
     Index("alias_pair", "pair"),
 )

@@ -105,7 +105,7 @@ def _tombstone_of_unknown(
     """
     if origin_row is None or origin_row.pair.side(observation.side).ref is not None:
         if tombstone_version is None or tombstone_version < observation.version:
-            work.bind(observation.kind, observation.side, observation.ref, None, observation.version)
+            work.store_tombstone(observation)
         return None
     if origin_row.pair.side(observation.side).sent is not None:  # deleted before the create was confirmed
         pairing.confirm_deleted_create(origin_row.pair, observation.side)

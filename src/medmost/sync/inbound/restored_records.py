@@ -34,15 +34,17 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
     """
     observation = record.observation
     side, kind = observation.side, work.context.kind(observation.kind)
-    row = work.rows.get(work.alias(observation.kind, side, observation.ref)[0] or 0)
-    if row is None or not kind.is_remote(side):
+    if not kind.is_remote(side):
+        return
+    pair_id, gone_version = work.alias(observation.kind, side, observation.ref)
+    row = work.rows.get(pair_id or 0)
+    if row is None:
+        if gone_version is not None and _follows_tombstone(work, record, gone_version, repairing=repairing):
+            work.bind(kind.name, side, observation.ref, None)
         return
     state = row.pair.side(side)
     if state.ref != observation.ref:
-        if _reuses_previous_id(work, row, record):
-            work.bind(kind.name, side, observation.ref, None)
-        elif _is_current(work, row, record) and (repairing or _recently_restored(work, side)):
-            _reconcile_previous_id(work, row, record)
+        _check_previous_id(work, row, record, repairing=repairing)
         return
     if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
         return
@@ -61,12 +63,35 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
             reset_side(row.pair, side)
             replan(work, row)
         return
-    reading = record.reading
+    _rewind(work, row, record, edited=order > 0)
+
+
+def _rewind(work: UnitOfWork, row: PairRow, record: MappedObservation, *, edited: bool) -> None:
+    """Prepare the pair to accept a version that is not newer than the stored one."""
+    observation, reading = record.observation, record.reading
+    side, kind = observation.side, work.context.kind(observation.kind)
     fields = None if reading is None or reading.problems else reading.fields
-    rewind_side(row.pair, kind, side, observation.version, fields, edited=order > 0)
+    rewind_side(row.pair, kind, side, observation.version, fields, edited=edited)
+    if observation.gone and kind.source is None:
+        # The tombstone may belong to a new record with this ID. Without a baseline, it is a conflict.
+        row.pair.side(side.other).baseline = None
     for field in list(work.open_conflicts.get(row.pair.id, {})):  # version numbers no longer identify them
         work.end_conflict(row.pair.id, field)
     work.dirty.add(row.pair.id)
+
+
+def _follows_tombstone(
+    work: UnitOfWork, record: MappedObservation, gone_version: int, *, repairing: bool
+) -> bool:
+    """Return whether a record exists although its ID has a tombstone that belongs to no pair.
+
+    A repair has just read the record. Any other response may be outdated, so it needs a later time.
+    """
+    observation = record.observation
+    if observation.gone or observation.version > gone_version or work.may_be_outdated:
+        return False
+    deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
+    return repairing or compare_times(deleted_ms, observation.modified_ms) > 0
 
 
 def _diverges(work: UnitOfWork, row: PairRow, record: MappedObservation, order: int) -> bool:
@@ -112,16 +137,40 @@ def _is_different_record(work: UnitOfWork, row: PairRow, record: MappedObservati
     return is_new and record.key_index not in (None, row.key_index)
 
 
+def _check_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation, *, repairing: bool) -> None:
+    """Check a record whose ID the pair has stopped using, and detach the ID if it has been reused."""
+    observation = record.observation
+    if _was_created_for_other_pair(work, row, record) or _reuses_previous_id(work, row, record):
+        work.bind(observation.kind, observation.side, observation.ref, None)
+    elif observation.gone:
+        work.store_previous_tombstone(observation)
+    elif _is_current(work, row, record) and (repairing or _recently_restored(work, observation.side)):
+        _reconcile_previous_id(work, row, record)
+
+
 def _reuses_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
-    """Return whether another patient's new record has an ID that this pair has stopped using."""
-    state = row.pair.side(record.observation.side)
-    later = compare_times(state.modified_ms, record.observation.modified_ms) > 0
-    return (
-        later
-        and not work.may_be_outdated
-        and record.moved_to is None
-        and is_for_other_patient(work, row, record)
-    )
+    """Return whether a new record has an ID that this pair has stopped using.
+
+    The pair's previous record cannot be in its first version and also be newer than its tombstone or its
+    successor, unless it is a duplicate that medmost created.
+    """
+    observation = record.observation
+    if observation.gone or work.may_be_outdated or record.moved_to is not None:
+        return False
+    deleted_ms = work.tombstone_time(observation.kind, observation.side, observation.ref)
+    if compare_times(deleted_ms or row.pair.side(observation.side).modified_ms, observation.modified_ms) <= 0:
+        return False
+    is_new = observation.version == 1 and work.context.cipher.parse_origin_id(observation.origin) is None
+    return is_for_other_patient(work, row, record) or is_new
+
+
+def _was_created_for_other_pair(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the record is the result of another pair's unconfirmed create."""
+    observation = record.observation
+    origin = work.context.cipher.parse_origin_id(observation.origin)
+    creator = None if origin is None else work.rows.get(origin[0])
+    sent = None if creator is None or creator is row else creator.pair.side(observation.side).sent
+    return sent is not None and sent.origin == observation.origin
 
 
 def _is_current(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:

@@ -149,6 +149,8 @@ def _handle_success(
     work.drop_delivery(row.pair.id, side)
     if request.op == "delete":
         pairing.confirm_delete(row.pair, side, observation.version)
+        if row.pair.side(side).ref is None:  # the record will be created again
+            work.store_previous_tombstone(observation)
     elif observed.reading is None:  # the record was deleted concurrently
         row.pair.side(side).sent = None
         ingest_record(work, observed)
@@ -213,7 +215,7 @@ def _bind_created(work: UnitOfWork, row: PairRow, side: Side, observation: Obser
     if owner_id is not None and owner_id != row.pair.id:
         other = work.rows[owner_id]
         row.pair.hold = other.pair.hold = Hold.DUPLICATE
-        state.sent = None
+        pairing.discard_unconfirmed_write(row.pair, side)  # its idempotency key has been used
         replan(work, row)
         replan(work, other)
         return False
@@ -225,7 +227,7 @@ def _bind_created(work: UnitOfWork, row: PairRow, side: Side, observation: Obser
     ):
         return True
     row.pair.hold = Hold.SURPLUS
-    state.sent = None
+    pairing.discard_unconfirmed_write(row.pair, side)
     replan(work, row)
     return False
 
@@ -307,6 +309,7 @@ def _handle_read_back(
         return
     observation = observed.observation
     if request.op == "create":
+        reconcile_history(work, observed)  # a restored system may have reused another pair's ID
         if observation.gone:
             work.bind(observation.kind, side, observation.ref, pair.id)
             pairing.created_then_deleted(pair, side, observation)

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from functools import cached_property
 from itertools import chain
 
-from medmost.domain.record import Pair, Side
+from medmost.domain.record import Observation, Pair, Side
 from medmost.domain.rollout.stages import Stage, bucket_of
 from medmost.domain.states import DeliveryState, PairState
 from medmost.store.channels import documents
@@ -59,6 +59,7 @@ class UnitOfWork(WorkingSet):
         self.trials: dict[str, tuple[Trial, Stage]] | None = None
         self._journal = journal.defer_head(tx, context.writer)
         self._new_aliases: dict[tuple[str, str, str], tuple[int | None, int | None]] = {}
+        self._tombstone_times: dict[tuple[str, str, str], int | None] = {}
         self._previous_keys: list[tuple[str, bytes, int]] = []
         self._previous_policy_numbers: list[tuple[bytes, int]] = []
         self._dirty_deliveries: set[tuple[int, str]] = set()
@@ -88,8 +89,30 @@ class UnitOfWork(WorkingSet):
                 return
             self._replaces_alias = True
         self._aliases[key] = self._new_aliases[key] = (pair, gone_version)
+        if self._tombstone_times:
+            self._tombstone_times.pop(key, None)
         if pair in self.rows and kind != POLICY and self.context.kind(kind).personal:
             self.block_if_reported(self.rows[pair], key)
+
+    def store_tombstone(self, tombstone: Observation) -> None:
+        """Store the tombstone of a record that belongs to no pair."""
+        self.bind(tombstone.kind, tombstone.side, tombstone.ref, None, tombstone.version)
+        self._tombstone_times[tombstone.kind, tombstone.side.value, tombstone.ref] = tombstone.modified_ms
+
+    def store_previous_tombstone(self, tombstone: Observation) -> None:
+        """Store the time at which a record that its pair no longer uses was deleted."""
+        kind, side, ref = tombstone.kind, tombstone.side, tombstone.ref
+        if tombstone.modified_ms is not None and self.tombstone_time(kind, side, ref) is None:
+            key = (kind, side.value, ref)
+            self._new_aliases[key], self._replaces_alias = self.alias(kind, side, ref), True
+            self._tombstone_times[key] = tombstone.modified_ms
+
+    def tombstone_time(self, kind: str, side: Side, ref: str) -> int | None:
+        """Return the modification time of the tombstone of an unknown or previous record, if it is stored."""
+        key = (kind, side.value, ref)
+        if key in self._tombstone_times:
+            return self._tombstone_times[key]
+        return refs.tombstone_time(self.tx, *key)
 
     @cached_property
     def _lost_reports(self) -> lost_reports.Waiting:
@@ -226,7 +249,7 @@ class UnitOfWork(WorkingSet):
         self._lock_new_keys(changed)
         if self._new_aliases:
             aliases = [(*key, *value) for key, value in self._new_aliases.items()]
-            refs.save(tx, aliases, new=not self._replaces_alias)
+            refs.save(tx, aliases, new=not self._replaces_alias, tombstone_times=self._tombstone_times)
         if self._previous_keys:
             refs.add_previous_keys(tx, self._previous_keys)
         if self._previous_policy_numbers:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -14,7 +15,8 @@ from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import repair
 from medmost.store.controls import drift
 from medmost.store.records import refs
-from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.guards.repair import RepairTask, repair_pairs
+from medmost.sync.inbound.ingest import WEBHOOK, ingest_list_page, ingest_mapped
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from support.memory.app import ManualClock, MemoryEnv, memory_env
@@ -346,3 +348,111 @@ async def test_previous_record_of_a_moved_visit_is_not_held_after_a_restore(env:
     await env.engine.pollers[E].poll_once("visit", "everything")
     assert visits(env, G) == [(ANNA, 10, "booked")]
     assert await env.states("visit") == {"level": 1}
+
+
+async def lose_a_tombstone(env: MemoryEnv, side: Side) -> str:
+    """Delete a visit before medmost reads it, restore the system, and return the ID that is free again."""
+    system = env.systems[side]
+    restore = system.back_up()
+    ref = system.put("visit", visit(side, BORIS, 8))
+    system.remove("visit", ref)
+    await env.synchronize()
+    restore()
+    return ref
+
+
+@pytest.mark.parametrize("restored", BOTH)
+@pytest.mark.parametrize("booked_at", BOTH)
+async def test_id_of_a_record_that_was_deleted_unread_can_be_reused(
+    env: MemoryEnv, restored: Side, booked_at: Side
+) -> None:
+    ref = await lose_a_tombstone(env, restored)
+    env.systems[booked_at].put("visit", visit(booked_at, ANNA, 9))
+    await env.synchronize()
+    assert env.systems[restored].refs("visit") == [ref]
+    assert visits(env, G) == visits(env, E) == [(ANNA, 9, "booked")]
+    assert await env.states("visit") == {"level": 1}
+
+
+async def test_repair_finds_a_record_behind_a_tombstone_without_a_time(env: MemoryEnv) -> None:
+    await lose_a_tombstone(env, E)
+    await env.database.write(lambda tx: tx.execute("UPDATE alias SET gone_modified = NULL"))
+    env.emias.put("visit", visit(E, ANNA, 9))
+    await env.synchronize()
+    assert visits(env, G) == []
+    await audit_and_repair(env)
+    await env.synchronize()
+    assert visits(env, G) == [(ANNA, 9, "booked")]
+
+
+@pytest.mark.parametrize("same_page", [True, False])
+async def test_outdated_page_does_not_revive_a_record_that_was_deleted_unread(
+    env: MemoryEnv, same_page: bool
+) -> None:
+    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    outdated = env.emias.observation("visit", ref)
+    env.emias.remove("visit", ref)
+    tombstone = env.emias.observation("visit", ref)
+    for page in [[tombstone, outdated]] if same_page else [[tombstone], [outdated]]:
+        await env.database.write(partial(ingest_list_page, context=env.context, page=page, action="poll"))
+    assert await env.states("visit") == {}
+
+
+@pytest.mark.parametrize("response_lost", [False, True])
+async def test_copy_can_receive_a_previous_id_of_the_same_patients_other_visit(
+    env: MemoryEnv, response_lost: bool
+) -> None:
+    restore = env.gosuslugi.back_up()
+    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    await env.synchronize()
+    await move_and_replace_copy(env, ref)
+    await env.synchronize()
+    restore()
+    env.emias.put("visit", visit(E, ANNA, 11))
+    if response_lost:
+        env.gosuslugi.drop_responses()
+    await env.synchronize()
+    assert visits(env, G) == [(ANNA, 11, "booked")]
+    assert await env.states("visit") == {"level": 2}
+
+
+@pytest.mark.parametrize("side", BOTH)
+async def test_tombstone_with_a_reused_version_needs_a_decision(env: MemoryEnv, side: Side) -> None:
+    restored = env.systems[side]
+    restore = restored.back_up()
+    lost = restored.put("visit", visit(side, ANNA, 9))
+    restored.put("visit", visit(side, ANNA, 9, room="2"), lost)
+    await env.synchronize()
+    restore()
+    assert restored.put("visit", visit(side, BORIS, 10)) == lost
+    restored.remove("visit", lost)
+    await env.synchronize()
+    assert (visits(env, side.other), await env.states("visit")) == ([(ANNA, 9, "booked")], {"conflict": 1})
+
+
+@pytest.mark.parametrize("patient", [ANNA, BORIS])
+@pytest.mark.parametrize("recreated_first", [False, True])
+async def test_booking_can_receive_a_previous_id_of_another_visit(
+    env: MemoryEnv, patient: str, recreated_first: bool
+) -> None:
+    restore = env.gosuslugi.back_up()
+    ref = env.emias.put("visit", visit(E, ANNA, 9))
+    await env.synchronize()
+    (previous,) = env.gosuslugi.refs("visit")
+    await move_and_replace_copy(env, ref)
+    await env.synchronize()
+    restore()
+    assert env.gosuslugi.put("visit", visit(G, patient, 11)) == previous
+    if recreated_first:  # the pair's current record is then newer than the booking
+        env.emias.put("visit", visit(E, ANNA, 10, room="2"), ref)
+        await env.engine.pollers[E].poll_once("visit")
+        await env.database.write(lambda tx: repair_lost_copy(tx, env, ref))
+        await env.engine.deliverers[G].run_until_idle(0.0)
+        assert len(env.gosuslugi.refs("visit")) == 2
+    await env.synchronize()
+    assert visits(env, E) == [(ANNA, 10, "booked"), (patient, 11, "booked")]
+
+
+def repair_lost_copy(tx, env: MemoryEnv, ref: str) -> None:
+    task = RepairTask(refs.pair_id_for(tx, "visit", E.value, ref), lost=[G])
+    repair_pairs(tx, env.context, "test", [task], "")

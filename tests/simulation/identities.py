@@ -23,9 +23,9 @@ from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.matching import person_of_holder
 from medmost.store.controls import stages
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
-from simulation.documents import letters, new_document
+from simulation.documents import BOTH, DOCTORS, STATES, STATUS, letters, new_document, status_of
 from simulation.faults import BIRTHDAY, CORRECTED, IDENTITY_EVENTS, NAMESAKE, OVERWRITTEN, REUSED, TWIN_BIRTH
-from simulation.identity_oracle import IdentityLog, TruePerson
+from simulation.identity_oracle import IdentityLog, TruePerson, describes
 from simulation.medmost_process import Process
 from simulation.restores import FAULTS
 from simulation.runner import Plan, Simulation
@@ -36,6 +36,8 @@ MIDNIGHT = 86_400 - (EPOCH + 3 * 3600) % 86_400
 TURNS_EIGHTEEN, NEWBORN = "2008-11-19", "2026-11-01"
 PAUSE_PROBABILITY, PAUSE_SECONDS = 0.3, 150.0
 """How often, and for how long, an operator has paused policies when a clinic makes a mistake."""
+VISIT_PROBABILITY = 0.5
+"""How often an action is accompanied by a booking or a cancellation."""
 _CARD = {"phone": "79100000000", "email": "a@example.ru", "insurer_name": "СМО", "clinic_oid": "1.2.3"}
 
 
@@ -78,7 +80,7 @@ class IdentityProcess(Process):
         self.start_task(self.database.write(link))
 
     def pause_policies(self, *, paused: bool) -> None:
-        """Pause or resume the delivery of policies. Polling and the delivery of results continue."""
+        """Pause or resume the delivery of policies. Polling and all other deliveries continue."""
         self.start_task(self.database.write(lambda tx: stages.set_paused(tx, "policy", paused)))
 
     def review_brakes(self) -> None:
@@ -86,7 +88,7 @@ class IdentityProcess(Process):
         self.pause_policies(paused=self.simulation.loop.now < self.simulation.policies_paused_until)
 
     def page_of(self, person: TruePerson) -> list[str]:
-        """Return the labels of the results that the person gets after logging in."""
+        """Return the labels of the records that the person gets after logging in."""
 
         def export(tx: sqlite3.Connection) -> dict[str, Any]:
             return as_json(collect(tx, self.context, choices_of(tx, self.context, [holder_of(person)])), 0)
@@ -94,7 +96,8 @@ class IdentityProcess(Process):
         records = [
             record for policy in self.database.read_sync(export)["policies"] for record in policy["records"]
         ]
-        return [record["emias"]["title"] for record in records if "emias" in record]
+        copies = [record[side] for record in records for side in BOTH if side in record]
+        return [fields.get("doctor_name") or fields["title"] for fields in copies]
 
     def card(self, ref: str) -> tuple[int, str]:
         """Return the version of a policy in EMIAS that medmost has stored, and the state of its pair."""
@@ -104,6 +107,11 @@ class IdentityProcess(Process):
     def known_results(self) -> set[str]:
         """Return the IDs of the results in EMIAS that medmost has read."""
         query = "SELECT e_ref FROM pair WHERE kind = 'result'"
+        return self.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})
+
+    def known_bookings(self) -> set[str]:
+        """Return the IDs of the visits at Gosuslugi that medmost has read."""
+        query = "SELECT g_ref FROM pair WHERE kind = 'visit'"
         return self.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})
 
     def is_linked(self, person: TruePerson) -> bool:
@@ -121,7 +129,7 @@ class IdentitySimulation(Simulation):
     def __init__(self, plan: Plan, directory: Path, kill_at: dict[str, int] | None = None) -> None:
         plan = replace(
             plan,
-            collections=("policies", "results"),
+            collections=("policies", "visits", "results"),
             patients=0,
             actions=min(plan.actions, 200),
             actions_per_second=0.25,
@@ -140,12 +148,14 @@ class IdentitySimulation(Simulation):
         self.emias = self.systems["emias"]
         self.emias.rules.async_writes = False
         self.pause_rng = random.Random(f"policy pauses {plan.seed}")
+        self.visit_rng = random.Random(f"visits {plan.seed}")
         self.policies_paused_until = 0.0
         self.count = 0
         self.everyone: list[TruePerson] = []
         self.patients_now: list[TruePerson] = []  # patients for whom the clinic has a card
         self.untouched: list[TruePerson] = []  # linked patients whose card is still correct
         self.to_link: list[TruePerson] = []
+        self.unread_bookings: dict[str, str] = {}  # labels by ID at the portal
         self.follow_ups: list[Callable[[], None]] = []
         self.expected: dict[str, tuple[TruePerson, str]] = {}  # results that must arrive, with their numbers
 
@@ -175,6 +185,7 @@ class IdentitySimulation(Simulation):
     def _register(self, person: TruePerson, **mistakes: Any) -> TruePerson:
         card = new_document("emias", "policies", person.number, None, _CARD | {"last_name": person.last_name})
         person.ref = self.emias.user_create("policies", card | _identity(person) | mistakes)
+        self.log.cardholders[person.ref] = person
         return person
 
     def _edit(self, person: TruePerson, **changes: Any) -> int:
@@ -195,6 +206,8 @@ class IdentitySimulation(Simulation):
     def perform_action(self) -> None:
         self._observe()
         self._apply_pause()
+        if self.visit_rng.random() < VISIT_PROBABILITY:
+            self.visit_rng.choice((self._book_at_clinic, self._book_at_portal, self._cancel_visit))()
         draw = self.workload_rng.random()
         if self.teenagers and self.loop.now > MIDNIGHT + 60:
             self.record_fault(BIRTHDAY, "emias", "policies", self.teenagers[0].ref, None)
@@ -223,6 +236,41 @@ class IdentitySimulation(Simulation):
         self.emias.user_create(
             "results", new_document("emias", "results", person.number, label.split()[1], values)
         )
+
+    def _book(self, side: str, person: TruePerson, number: str) -> None:
+        index = len(self.log.owners)
+        self.log.owners[label := f"метка {index}"] = person
+        slot, values = (1 + index // 12, 8 + index % 12, 0, DOCTORS[0]), {"comment": "1", "room": "1"}
+        visit = new_document(side, "visits", number, slot, values | {"doctor_name": label})
+        ref = self.systems[side].user_create("visits", visit)
+        if side == "gosuslugi":
+            self.unread_bookings[ref], self.log.bookings_read_at[label] = label, math.inf
+
+    def _book_at_clinic(self) -> None:
+        person = self.visit_rng.choice(self.patients_now[-12:])
+        self._book("emias", person, person.number)
+
+    def _book_at_portal(self) -> None:
+        """Book under the number that the portal has for a citizen, which may be outdated."""
+        portal = self.systems["gosuslugi"]
+        citizens = [person for person in self.everyone if person.consents and person not in self.untouched]
+        person = self.visit_rng.choice(citizens or self.everyone)
+        for policy in (portal.doc("policies", ref) for ref in portal.live_refs("policies")):
+            number = policy["Номер полиса"]
+            if number in (person.esia_number, person.number) and describes(policy, person):
+                self._book("gosuslugi", person, number)
+
+    def _cancel_visit(self) -> None:
+        side = self.visit_rng.choice(BOTH)
+        system = self.systems[side]
+        refs = [
+            ref
+            for ref in system.live_refs("visits")
+            if status_of(side, system.doc("visits", ref)) == "booked"
+        ]
+        if refs:
+            ref, cancelled = self.visit_rng.choice(refs), {STATUS[side]: STATES["cancelled"][side == "emias"]}
+            system.user_update("visits", ref, system.doc("visits", ref) | cancelled)
 
     def _mix_up(self, person: TruePerson) -> None:
         actions = {
@@ -290,6 +338,7 @@ class IdentitySimulation(Simulation):
     def _overwrite_card(self, person: TruePerson) -> None:
         """Overwrite the card with another patient's data, in one edit or starting with the name."""
         other_patient = self._new_person(number=person.number, ref=person.ref)
+        self.log.cardholders[person.ref] = other_patient
         self.patients_now.remove(person)
         person.undisturbed = False
         changes = _identity(other_patient)
@@ -310,6 +359,8 @@ class IdentitySimulation(Simulation):
                 version, state = process.card(person.ref)
                 if version >= person.identifying_version or state == "quarantined":
                     person.identified_at = self.loop.now
+        for ref in self.unread_bookings.keys() & process.known_bookings():
+            self.log.bookings_read_at[self.unread_bookings.pop(ref)] = self.loop.now
         self.to_link = [person for person in self.to_link if not process.is_linked(person)]
         for person in self.to_link:
             if person.identified_at < math.inf:

@@ -1,7 +1,7 @@
 """True identities and the invariants checked against them. This module imports nothing from medmost.
 
-Every result has a label, and only the simulation knows its owner. The invariants apply to a patient as soon
-as medmost has read a policy that identifies that patient uniquely.
+Every result and visit has a label, and only the simulation knows its owner. The invariants apply to a
+patient as soon as medmost has read a policy that identifies that patient uniquely.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import math
 from dataclasses import dataclass, field
 
 from simulation.effect_log import EffectLog
+from simulation.restore_oracle import LABEL
 from simulation.system_model import Doc, Effect, StoredRecord, SystemModel
 
 IN_FLIGHT_SECONDS = 30.0
@@ -39,34 +40,59 @@ class TruePerson:
 
 @dataclass
 class IdentityLog(EffectLog):
-    owners: dict[str, TruePerson] = field(default_factory=dict)  # by the label of a result
+    owners: dict[str, TruePerson] = field(default_factory=dict)  # by the label of a result or visit
+    bookings_read_at: dict[str, float] = field(default_factory=dict)  # by the label of a portal booking
+    cardholders: dict[str, TruePerson] = field(default_factory=dict)  # by the ID of a card in EMIAS
 
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
         if effect.by != "medmost":
             return
         self.writes += 1
-        if effect.side != "gosuslugi" or effect.after is None:
+        if effect.after is None:
+            return
+        if effect.side == "emias":
+            if effect.collection == "visits":
+                self._check_booking(system, effect, effect.after)
             return
         self.synced[effect.op if effect.op != "put" else "edit"] += 1
         number, since = effect.after["Номер полиса"], effect.requested_at - IN_FLIGHT_SECONDS
-        if effect.collection == "results":
-            label = effect.after["Наименование"]
+        if effect.collection in LABEL:
+            label = effect.after[LABEL[effect.collection]["gosuslugi"]]
             owner = self.owners[label]
             if owner.identified_at < since:
                 if not owner.has_consented(since, effect.requested_at):
                     self.problems.append(f"no-consent: {label} was sent without its owner's valid consent")
-                if not all(_describes(policy, owner) for policy in _with_number(system, "policies", number)):
+                if not all(describes(policy, owner) for policy in _with_number(system, "policies", number)):
                     self.problems.append(f"wrong-patient: {label} was sent under another person's policy")
         elif effect.op == "create":
+            labels = [
+                doc[names["gosuslugi"]]
+                for collection, names in LABEL.items()
+                for doc in _with_number(system, collection, number)
+            ]
             self.problems += [
-                f"wrong-patient: a new policy exposes {result['Наименование']} to another person"
-                for result in _with_number(system, "results", number)
-                if not _describes(effect.after, self.owners[result["Наименование"]])
-                and self.owners[result["Наименование"]].identified_at < since
+                f"wrong-patient: a new policy exposes {label} to another person"
+                for label in labels
+                if not describes(effect.after, self.owners[label])
+                and self.owners[label].identified_at < since
+                and self.bookings_read_at.get(label, 0.0) < since  # medmost cannot protect an unread booking
             ]
 
+    def _check_booking(self, emias: SystemModel, effect: Effect, visit: Doc) -> None:
+        """Check a portal booking or cancellation that medmost has written to EMIAS."""
+        label, since = visit[LABEL["visits"]["emias"]], effect.requested_at - IN_FLIGHT_SECONDS
+        owner = self.owners[label]
+        self.synced["booking"] += 1
+        if owner.identified_at < since and not owner.has_consented(since, effect.requested_at):
+            self.problems.append(f"no-consent: {label} was booked without its owner's valid consent")
+        for ref in emias.live_refs("policies"):
+            holder = self.cardholders[ref]
+            has_number = emias.doc("policies", ref)["policyNumber"] == visit["policyNumber"]
+            if has_number and holder is not owner and holder.identified_at < since:
+                self.problems.append(f"wrong-patient: {label} was booked on another person's card")
+
     def check_page(self, viewer: TruePerson, labels: list[str]) -> None:
-        """Check the results that medmost shows to a citizen."""
+        """Check the records that medmost shows to a citizen."""
         self.problems += [
             f"wrong-patient: {label} was shown to another person"
             for label in labels
@@ -79,6 +105,6 @@ def _with_number(system: SystemModel, collection: str, number: str) -> list[Doc]
     return [doc for doc in docs if doc["Номер полиса"] == number]
 
 
-def _describes(policy: Doc, person: TruePerson) -> bool:
+def describes(policy: Doc, person: TruePerson) -> bool:
     """Compare by birth date, which differs for all people who can share a number."""
     return "-".join(reversed(policy["Дата рождения"].split("."))) == person.birth_date

@@ -30,6 +30,7 @@ def test_no_record_is_sent_to_wrong_patient_or_without_consent(directory: Path) 
     assert not result.problems
     assert all(result.faults[event] for event in IDENTITY_EVENTS)
     assert result.synced["create"] > 40
+    assert result.synced["booking"] > 5
 
 
 def test_links_that_are_never_reviewed_break_both_invariants(

@@ -67,10 +67,7 @@ def separate_patients(work: UnitOfWork, candidates: Iterable[Reuse]) -> None:
         patients.reassign_number(work.tx, number, previous_id, current_id)
         work.patients_merged()
         records = hold_records(work, [number])
-        # A system that receives the new holder's policy would show those records as the new holder's.
-        if not current.pair.hold and any(_would_expose(work, current, records, side) for side in BOTH):
-            current.pair.hold = Hold.IDENTITY
-            replan(work, current)
+        _hold_exposing_policy(work, current, records)
         if records:
             work.add_journal_note("incident", NUMBER_REUSED)
             if current.pair.hold or work.linked(previous.patient_index) or work.linked(number):
@@ -103,7 +100,27 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
             work.rows[id_].pair.hold = Hold.IDENTITY
             replan(work, work.rows[id_])
             work.add_journal_note("incident", NUMBER_REUSED)
+        policy, held = work.rows.get(current), [work.rows[id_] for id_ in late]
+        if (
+            policy is not None
+            and policy.patient_index == number
+            and _hold_exposing_policy(work, policy, held)
+        ):
+            work.emit_event("link", "", POLICY, NUMBER_REUSED)
     work.commit()
+
+
+def _hold_exposing_policy(work: UnitOfWork, policy: PairRow, records: list[PairRow]) -> bool:
+    """Hold the new holder's policy if a system that receives it would show `records` as the new holder's.
+
+    Return whether the policy was put on hold.
+    """
+    pair = policy.pair
+    if pair.hold or pair.closed or not any(_would_expose(work, policy, records, side) for side in BOTH):
+        return False
+    pair.hold = Hold.IDENTITY
+    replan(work, policy)
+    return True
 
 
 def outdated_policy(work: WorkingSet, number: bytes, previous: int, current: int, side: Side) -> int | None:

@@ -277,6 +277,9 @@ async def test_booking_under_the_previous_holders_outdated_policy_is_held(
         await clinic.wait_minutes(2)
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9), at=booked)
     await clinic.wait_minutes(1)
+    if not read_late:  # the booking is held even after an operator has released the new holder's policy
+        await clinic.release("policy", "ambiguous")
+        await clinic.wait_minutes(1)
     assert (visits(env, Side.EMIAS), await env.states("visit")) == ([], {"ambiguous": 1})
 
     await clinic.set_policy_stage("full")
@@ -284,6 +287,19 @@ async def test_booking_under_the_previous_holders_outdated_policy_is_held(
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10))
     await clinic.wait_minutes(1)
     assert visits(env, Side.EMIAS) == [(FIRST, 10, "booked")]
+
+
+async def test_new_holders_policy_is_held_while_it_would_expose_a_late_booking(clinic: Clinic) -> None:
+    ref = await clinic.register(FIRST, ANNA)
+    await clinic.set_policy_stage("observe")
+    await clinic.edit(ref, policy_number=SECOND)
+    await clinic.register(FIRST, ZOYA)
+    clinic.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    await clinic.wait_minutes(1)
+    await clinic.set_policy_stage("full")
+    await clinic.wait_minutes(2)
+    assert (len(clinic.last_names_at_gosuslugi(SECOND)), clinic.last_names_at_gosuslugi(FIRST)) == (1, [])
+    assert await clinic.env.states("policy") == {"level": 1, "ambiguous": 1}
 
 
 async def test_records_under_a_corrected_number_wait_until_the_correction_is_delivered(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sqlite3
 from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
@@ -777,3 +778,12 @@ def plans(tx: Transaction, work: Callable[[Transaction], object]) -> str:
     return str(
         [tx.execute(f"EXPLAIN QUERY PLAN {query}", values).fetchall() for query, values in recorder.queries]
     )
+
+
+async def test_read_submitted_during_close_does_not_connect_again(tmp_path: Path) -> None:
+    database = await SqliteDatabase(tmp_path / "state.db").open()
+    closing = asyncio.create_task(database.close())
+    await asyncio.sleep(0)
+    with pytest.raises(RuntimeError, match="shutdown"):
+        await database.read(lambda tx: tx.execute("SELECT 1").fetchone())
+    await closing

@@ -37,8 +37,10 @@ async def serve_metrics(app: App, stop: asyncio.Event) -> None:
         elif not await _console_wants_port(app):
             leave = asyncio.Event()
             watch = asyncio.create_task(_leave_for_console(app, stop, leave))
-            await _serve_if_free(metrics_app, app, app.config.console.port, leave)
-            watch.cancel()
+            try:
+                await _serve_if_free(metrics_app, app, app.config.console.port, leave)
+            finally:
+                watch.cancel()
         await paused(stop, AGAIN_SECONDS)
 
 

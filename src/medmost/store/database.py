@@ -14,6 +14,7 @@ import asyncio
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from concurrent.futures import Executor
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -125,3 +126,11 @@ class Database(ABC):
     @abstractmethod
     async def close(self) -> None:
         """Wait for running transactions to finish, then close all connections."""
+
+
+async def close_on_thread(thread: Executor, close: Callable[[], None]) -> None:
+    """Run `close` as the thread's last task. A later task is rejected, because it would connect again."""
+    closing = asyncio.get_running_loop().run_in_executor(thread, close)
+    thread.shutdown(wait=False)
+    await closing
+    thread.shutdown(wait=True)

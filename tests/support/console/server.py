@@ -22,7 +22,14 @@ from litestar import Litestar
 from tools.ports import free_port
 
 from medmost.app import App
-from medmost.config.settings import Config, ConsoleSettings, EnvironmentSettings, StateSettings, Systems
+from medmost.config.settings import (
+    AuditSettings,
+    Config,
+    ConsoleSettings,
+    EnvironmentSettings,
+    StateSettings,
+    Systems,
+)
 from medmost.console.app import make_console
 from medmost.dispatch import operate
 from medmost.domain.record import Side
@@ -45,6 +52,7 @@ CONFIG = Config(
     state=StateSettings(key=MASTER_KEY),
     environment=EnvironmentSettings(name="stand"),
     console=ConsoleSettings(public_url="http://127.0.0.1:8800"),
+    audit=AuditSettings(at=""),  # a scheduled audit would make the results depend on the time of day
     systems=Systems(
         gosuslugi=GosuslugiSettings(
             base_url="http://127.0.0.1:1",

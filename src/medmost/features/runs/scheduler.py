@@ -32,21 +32,26 @@ SCHEDULE = "schedule"
 
 
 async def run_requested_jobs(app: App, operate: Operate, stop: asyncio.Event) -> None:
-    """Execute queued runs one at a time until `stop` is set, then cancel the run in progress."""
+    """Execute queued runs one at a time until `stop` is set.
+
+    The run in progress is canceled however this function ends, so it never outlives its database.
+    """
     current_task: asyncio.Task[None] | None = None
-    while not stop.is_set():
-        await app.database.write(partial(_run_periodic_checks, app=app))
-        if current_task is not None and current_task.done():
-            current_task.result()  # propagate unexpected exceptions
-            current_task = None
-        if current_task is None and (
-            request := await app.database.write(partial(_claim_next, now=app.context.clock.now()))
-        ):
-            current_task = asyncio.create_task(_execute(operate, request))
-        await app.wakeup.wait("runs", CHECK_INTERVAL_SECONDS)
-    if current_task is not None:
-        current_task.cancel()
-        await asyncio.gather(current_task, return_exceptions=True)
+    try:
+        while not stop.is_set():
+            await app.database.write(partial(_run_periodic_checks, app=app))
+            if current_task is not None and current_task.done():
+                current_task.result()  # propagate unexpected exceptions
+                current_task = None
+            if current_task is None and (
+                request := await app.database.write(partial(_claim_next, now=app.context.clock.now()))
+            ):
+                current_task = asyncio.create_task(_execute(operate, request))
+            await app.wakeup.wait("runs", CHECK_INTERVAL_SECONDS)
+    finally:
+        if current_task is not None:
+            current_task.cancel()
+            await asyncio.gather(current_task, return_exceptions=True)
 
 
 async def execute_slices(app: App, stop: asyncio.Event) -> None:
@@ -63,10 +68,12 @@ async def execute_slices(app: App, stop: asyncio.Event) -> None:
                 await asyncio.sleep(SLICE_INTERVAL_SECONDS)
 
     tasks = (asyncio.create_task(work()), asyncio.create_task(stop.wait()))
-    done, pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    for task in pending:
-        task.cancel()
-    await asyncio.gather(*pending, return_exceptions=True)
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
     for task in done:
         task.result()  # propagate unexpected exceptions
 

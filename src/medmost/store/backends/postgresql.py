@@ -52,7 +52,7 @@ from medmost.store.backends.postgresql_connection import (
 )
 from medmost.store.backends.postgresql_sql import PostgresqlTransaction
 from medmost.store.backends.sqlite_errors import by_its_own_means
-from medmost.store.database import Database, Keys, T, Work
+from medmost.store.database import Database, Keys, T, Work, close_on_thread
 from medmost.store.key_ring import VERSION_QUERY
 from medmost.store.records import counts
 from medmost.store.recovery_files import Entry
@@ -422,11 +422,9 @@ class PostgresqlDatabase(Database):
         if self._closing.is_set():
             return
         self._closing.set()
-        loop = asyncio.get_running_loop()
-        await loop.run_in_executor(self._writer_thread, self._compact_counts)
-        for thread, server in ((self._reader_thread, self._reading), (self._writer_thread, self._writing)):
-            await loop.run_in_executor(thread, server.close)
-            thread.shutdown(wait=True)
+        await asyncio.get_running_loop().run_in_executor(self._writer_thread, self._compact_counts)
+        await close_on_thread(self._reader_thread, self._reading.close)
+        await close_on_thread(self._writer_thread, self._writing.close)
 
 
 def _by_keys(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:

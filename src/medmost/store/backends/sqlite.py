@@ -21,7 +21,7 @@ from medmost.files.access import inherit_owner, make_directory
 from medmost.store import rollback
 from medmost.store.backends.sqlite_backup import back_up
 from medmost.store.backends.sqlite_errors import damaged, is_io_error, translate_file_error
-from medmost.store.database import Database, T, Work
+from medmost.store.database import Database, T, Work, close_on_thread
 from medmost.store.schema import upgrade
 
 WRITER_CACHE, READER_CACHE = 24_576, 8_192
@@ -198,11 +198,8 @@ class SqliteDatabase(Database):
                 self._writer.close()
             self._writer = None
 
-        loop = asyncio.get_running_loop()
-        await loop.run_in_executor(self._reader_thread, close_reader)
-        await loop.run_in_executor(self._writer_thread, close_writer)
-        for thread in (self._writer_thread, self._reader_thread):
-            thread.shutdown(wait=True)
+        await close_on_thread(self._reader_thread, close_reader)
+        await close_on_thread(self._writer_thread, close_writer)
 
 
 def _let_go(error: BaseException) -> None:

@@ -146,13 +146,13 @@ DEDICATED_TESTS = {
 FEATURE_TESTS = {
     "ingest": ("restored_systems", "isolation", "horizon", "unchanged_records", "rollback"),
     "find_pair": ("restored_systems", "swaps", "rollback"),
-    "claim": ("create_search", "isolation", "swaps", "link_review"),
+    "claim": ("create_search", "isolation", "swaps", "link_review", "reused_numbers", "rollback"),
     "deliver": ("isolation",),
     "send": ("create_search",),
     "results": ("restored_systems", "isolation", "swaps"),
     "slot_waits": ("swaps",),
-    "policy_changes": ("link_review",),
-    "patient_guard": ("link_review",),
+    "policy_changes": ("link_review", "reused_numbers"),
+    "patient_guard": ("link_review", "reused_numbers"),
 }
 """Additional tests for features that have branches in several modules."""
 TESTS_BY_MODULE |= {

@@ -36,6 +36,7 @@ _PAIR_STATEMENTS = (
     "DELETE FROM former_key WHERE pair = ?",
     "DELETE FROM former_patient WHERE pair = ?",
     "DELETE FROM known_snils WHERE pair = ?",
+    "DELETE FROM number_history WHERE pair = ?",
     "UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?",
 )
 _PATIENT_STATEMENTS = (
@@ -44,6 +45,7 @@ _PATIENT_STATEMENTS = (
     "DELETE FROM policy_check WHERE link IN (SELECT id FROM link WHERE policy_index = ?)",
     "DELETE FROM link WHERE policy_index = ?",
     "DELETE FROM former_patient WHERE patient_index = ?",
+    "DELETE FROM number_history WHERE patient_index = ?",
     "UPDATE comparison SET body = NULL, patient_index = NULL WHERE patient_index = ?",
 )
 

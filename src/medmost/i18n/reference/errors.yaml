@@ -852,10 +852,10 @@ linking:
         - "Обновите все процессы. После первого такого обращения старые версии не смогут открыть базу."
     MM-LINK-NUMBER-REUSED:
       en:
-        - a policy number has passed to another patient, and the records under it are held
+        - two patients have or had the same policy number, so a policy or records are held
         - '[have the clinic correct the records](consent-rules.md#who-a-link-belongs-to)'
       ru:
-        - номер полиса перешёл к другому пациенту, записи под ним задержаны
+        - один номер полиса указан или был указан у двух пациентов, поэтому полис или записи задержаны
         - '[попросите клинику исправить записи](consent-rules.md#кому-принадлежит-подключение)'
     MM-LINK-POLICY-DROPPED:
       en:

@@ -11,6 +11,7 @@ from typing import Literal
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Pair
+from medmost.store.records import number_history
 from medmost.store.rows import put
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, lock_keys, query_in
 
@@ -120,6 +121,18 @@ def separate(tx: Transaction, pair: int) -> None:
         relate(tx, other, first, "same")
 
 
+def current_holders(tx: Transaction, numbers: Iterable[bytes]) -> dict[bytes, list[int]]:
+    """Return the open policies that are indexed by each of these numbers."""
+    query = (
+        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "  # noqa: S608  # interpolates only constants
+        "AND state || '' != 'closed'"
+    )
+    holders: dict[bytes, list[int]] = {}
+    for number, pair in query_in(tx, query, (), sorted(set(numbers))):
+        holders.setdefault(number, []).append(pair)
+    return holders
+
+
 def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int]]:
     """Return each number with every policy that had it before it was renumbered or deleted."""
     wanted = sorted(set(numbers))
@@ -136,6 +149,7 @@ def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[by
 def reassign_number(tx: Transaction, number: bytes, previous: int, current: int) -> None:
     """Record that a number has passed from the policy `previous` to another patient's policy `current`."""
     relate(tx, current, previous, "reused")
+    number_history.add(tx, [(number, previous)])
     tx.execute("DELETE FROM former_patient WHERE patient_index = ? AND pair = ?", (number, previous))
 
 
@@ -146,23 +160,11 @@ def was_reassigned(tx: Transaction, previous: int, current: int) -> bool:
 
 def reassignments(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int, int]]:
     """Return those numbers that have passed to another patient, with the previous and the current policy."""
-    if tx.execute("SELECT 1 FROM person_policy WHERE state = 'reused' LIMIT 1").fetchone() is None:
-        return []
     query = (
         "SELECT pair.patient_index, person_policy.other, pair.id FROM pair JOIN person_policy "
         "ON person_policy.pair = pair.id AND person_policy.state = 'reused' WHERE pair.patient_index IN (?…)"
     )
     return [(row[0], row[1], row[2]) for row in query_in(tx, query, (), sorted(set(numbers)))]
-
-
-def predecessors(tx: Transaction, pair: int) -> set[int]:
-    """Return the policies from which a number has passed to this one, directly or through other policies."""
-    query = (
-        "WITH RECURSIVE holder (id) AS (SELECT CAST(? AS BIGINT) UNION "
-        "SELECT other FROM person_policy JOIN holder ON pair = holder.id WHERE state = 'reused') "
-        "SELECT id FROM holder"
-    )
-    return {row[0] for row in tx.execute(query, (pair,))} - {pair}
 
 
 def has_successor(tx: Transaction, pair: int) -> bool:

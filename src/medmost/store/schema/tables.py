@@ -138,6 +138,15 @@ former_patient = Table(
     Index("former_patient_pair", "pair"),
 )
 
+number_history = Table(
+    "number_history",
+    metadata,
+    Column("patient_index", LargeBinary, nullable=False),  # blind index of a number in either system
+    Column("pair", INT64, nullable=False),  # pair ID of the policy
+    PrimaryKeyConstraint("patient_index", "pair"),
+    Index("number_history_pair", "pair"),
+)
+
 known_snils = Table(
     "known_snils",
     metadata,

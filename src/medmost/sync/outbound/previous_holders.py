@@ -2,7 +2,8 @@
 
 After a number has passed to a new patient, the previous holder's policy retains it in the target system until
 medmost delivers the correction. That can take long, for example during an outage or at the `observe` stage.
-A record that was sent in the meantime would appear as the previous holder's (rule: link-follows-person).
+A policy can also receive the number by mistake, in the target system only. A record that was sent in the
+meantime would appear as the other patient's (rule: link-follows-person).
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ from functools import cached_property
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.wait_reasons import WaitReason
-from medmost.store.records import patients
+from medmost.store.records import number_history
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.reused_numbers import outdated_policy
+from medmost.sync.pairs.number_changes import other_patients_policy
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -32,14 +33,10 @@ class PreviousHolders:
             return None
         if row.pair.hold or row.pair.side(self._side.other).presence != Presence.HERE:
             return None  # the delivery can only read the record back or delete it
-        for reused, previous, current in self._reassignments:
-            if reused == number and (
-                id_ := outdated_policy(self._work, number, previous, current, self._side)
-            ):
-                return f"{WaitReason.PREVIOUS_HOLDER}:{id_}"
-        return None
+        id_ = other_patients_policy(self._work, number, self._history.get(number, ()), self._side)
+        return None if id_ is None else f"{WaitReason.PREVIOUS_HOLDER}:{id_}"
 
     @cached_property
-    def _reassignments(self) -> list[tuple[bytes, int, int]]:
+    def _history(self) -> dict[bytes, list[int]]:
         numbers = {row.patient_index for row in self._claimed if row.patient_index}
-        return patients.reassignments(self._work.tx, numbers)
+        return number_history.policies_by_number(self._work.tx, numbers)

@@ -29,7 +29,7 @@ from medmost.store.records import links, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs import reused_numbers
+from medmost.sync.pairs import number_changes, reused_numbers
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.policy_identity import (
@@ -71,12 +71,12 @@ def after_policy_changes(source: UnitOfWork, changes: Mapping[int, PolicySnapsho
                 link_ids.add(status.id)
             if (before.hold == Hold.QUARANTINED) != (source.rows[id_].pair.hold == Hold.QUARANTINED):
                 quarantine_changed |= source.group(before.number)  # affects visits booked without a link
-    reuses = reused_numbers.find_candidates(source, changes)
-    if not (link_ids or reuses or quarantine_changed):
+    shared = number_changes.track(source, changes)
+    if not (link_ids or shared.reuses or shared.claims or quarantine_changed):
         return set()
     review = LinkReview(UnitOfWork(source.tx, source.context, "link.review", source.correlation), changes)
     review.affected |= quarantine_changed
-    review.run(_load(source.tx, source.context, link_ids), reuses)
+    review.run(_load(source.tx, source.context, link_ids), shared)
     return review.work.due_sides
 
 
@@ -147,7 +147,7 @@ class LinkReview:
     dropped: list[PairRow] = field(default_factory=list)
     _ended: set[int] = field(default_factory=set)
 
-    def run(self, stored: list[StoredLink], reuses: Iterable[reused_numbers.Reuse] = ()) -> None:
+    def run(self, stored: list[StoredLink], shared: number_changes.NumberChanges | None = None) -> None:
         work, reviewed = self.work, deepcopy(stored)
         groups = {link.id: work.group(self._index(link)) for link in stored}
         covered = {link.id: self._covered_policies(link) for link in reviewed}
@@ -163,7 +163,9 @@ class LinkReview:
             if (old.suspension, old.policy_number) != (new.suspension, new.policy_number):
                 self.affected |= groups[old.id] | work.group(self._index(new))
                 self._report(old, new)
-        reused_numbers.separate_patients(work, reuses)
+        if shared is not None:
+            reused_numbers.hold_claimants(work, shared)
+            reused_numbers.separate_patients(work, shared)
         for row in reused_numbers.personal_records(work, self.affected):
             replan(work, row)
         if self.affected:

@@ -30,6 +30,11 @@ class PolicySnapshot(NamedTuple):
     deleted: bool
     deceased: bool
 
+    def numbers(self) -> set[str]:
+        """Return the numbers that the two systems show."""
+        copies = (values for values in (self.emias, self.gosuslugi) if values is not None)
+        return {str(number) for values in copies if (number := values[ATTRIBUTES.index("policy_number")])}
+
     def person(self) -> Person | None:
         values = self.emias or self.gosuslugi
         return None if values is None else person_of(dict(zip(ATTRIBUTES, values, strict=True)))

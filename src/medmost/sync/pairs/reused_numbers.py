@@ -6,15 +6,21 @@ a reused number are. It holds them until the clinic corrects their number or an 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
-from medmost.domain.identity import compare_with_consenter
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Hold, Presence
-from medmost.store.records import pairs, patients
+from medmost.store.records import number_history, pairs, patients
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, person_on
+from medmost.sync.pairs.number_changes import (
+    NumberChanges,
+    has_number,
+    has_same_holder,
+    other_patients,
+    other_patients_policy,
+)
+from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
@@ -22,68 +28,73 @@ from medmost.sync.pairs.working_set import WorkingSet
 NUMBER_REUSED: Final = "MM-LINK-NUMBER-REUSED"
 
 
-class Reuse(NamedTuple):
-    """A number that belonged to the policy `previous` and now belongs to the policy `current`."""
-
-    number: bytes
-    previous: int
-    current: int
-
-
-def find_candidates(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> list[Reuse]:
-    """Return the numbers that may have passed to another patient through these changes of policies."""
-    arrivals: dict[bytes, list[int]] = {}
-    found = set()
-    for id_, before in changes.items():
-        row = work.rows[id_]
-        old, new = before.number if before else None, None if row.pair.closed else row.patient_index
-        if new is not None and (new != old or (before is not None and before.emias is None)):
-            arrivals.setdefault(new, []).append(id_)
-        if old is not None and old != new and _was_synchronized_as(work, row, old):
-            found |= {Reuse(old, id_, other) for other in pairs.ids_of_patient(work.tx, old, [POLICY])}
-    for number, previous in patients.previous_holders(work.tx, arrivals):
-        found |= {Reuse(number, previous, current) for current in arrivals[number]}
-    return sorted(reuse for reuse in found if reuse.previous != reuse.current)
-
-
-def _was_synchronized_as(work: WorkingSet, row: PairRow, number: bytes) -> bool:
-    """Return False if the policy had this number only as a typo that was never propagated."""
-    baselines = [baseline for side in BOTH if (baseline := row.pair.side(side).baseline)]
-    kind = work.context.kind(POLICY)
-    return not baselines or any(work.context.patient_index(kind, fields) == number for fields in baselines)
-
-
-def separate_patients(work: UnitOfWork, candidates: Iterable[Reuse]) -> None:
+def separate_patients(work: UnitOfWork, changes: NumberChanges) -> None:
     """Take each reused number away from its previous holder, and hold the records under it."""
-    for number, previous_id, current_id in candidates:
-        work.load([previous_id, current_id])
-        previous, current = work.rows.get(previous_id), work.rows.get(current_id)
-        if previous is None or current is None or current.pair.closed:
-            continue
-        if _has_same_holder(work, previous, current) or patients.was_reassigned(
-            work.tx, previous_id, current_id
-        ):
-            continue
-        patients.reassign_number(work.tx, number, previous_id, current_id)
+    for number, previous, current in _of_different_patients(work, changes.reuses):
+        patients.reassign_number(work.tx, number, previous.pair.id, current.pair.id)
         work.patients_merged()
         records = hold_records(work, [number])
-        _hold_exposing_policy(work, current, records)
+        _hold_exposing_policy(work, current, number, records)
         if records:
             work.add_journal_note("incident", NUMBER_REUSED)
             if current.pair.hold or work.linked(previous.patient_index) or work.linked(number):
                 work.emit_event("link", "", POLICY, NUMBER_REUSED)
 
 
+def hold_claimants(work: UnitOfWork, changes: NumberChanges) -> None:
+    """Hold each policy that has received another patient's number, and the records entered since then.
+
+    The other patient's records wait while the target system shows both (`sync.outbound.previous_holders`).
+    """
+    for number, claimant, _ in _of_different_patients(work, changes.claims):
+        number_history.add(work.tx, [(number, claimant.pair.id)])
+        sides = [side for side in BOTH if has_number(work, claimant.pair.side(side).current, number)]
+        records = [
+            row
+            for row in personal_records(work, [number])
+            if not row.pair.hold and any(_is_later(row.pair, claimant.pair, side) for side in sides)
+        ]
+        _hold(work, records)
+        if _hold_policy(work, claimant) or records:
+            work.add_journal_note("incident", NUMBER_REUSED)
+            work.emit_event("link", "", POLICY, NUMBER_REUSED)
+
+
+def _is_later(record: Pair, policy: Pair, side: Side) -> bool:
+    """Return whether the record was entered or changed in one system since the policy's last change."""
+    state, since = record.side(side), policy.side(side).modified_ms
+    return (
+        not state.origin
+        and since is not None
+        and state.modified_ms is not None
+        and state.modified_ms >= since
+    )
+
+
+def _of_different_patients(
+    work: WorkingSet, shared: Iterable[tuple[bytes, int, int]]
+) -> Iterator[tuple[bytes, PairRow, PairRow]]:
+    for number, *ids in sorted(shared):
+        work.load(ids)
+        first, second = map(work.rows.get, ids)
+        if first and second and not second.pair.closed and not has_same_holder(work, first, second):
+            yield number, first, second
+
+
 def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
-    """Hold new records that may have been entered while their number was still the previous holder's."""
-    found = patients.reassignments(source.tx, {row.patient_index for row in records if row.patient_index})
-    if not found:
+    """Hold new records that may have been entered while their number was another patient's."""
+    numbers = {row.patient_index for row in records if row.patient_index}
+    history = number_history.policies_by_number(source.tx, numbers)
+    if not history:
         return
     work = UnitOfWork(source.tx, source.context, "link.review", source.correlation)
-    for number, previous, current in found:
-        work.load([previous, current])
-        policies = [work.rows[id_].pair for id_ in (previous, current) if id_ in work.rows]
-        outdated = [side for side in BOTH if outdated_policy(work, number, previous, current, side)]
+    reassignments = patients.reassignments(work.tx, history)
+    for number, policy_ids in history.items():
+        handovers = [ids for reused, *ids in reassignments if reused == number]
+        work.load([id_ for ids in handovers for id_ in ids])
+        policies = [[work.rows[id_].pair for id_ in ids if id_ in work.rows] for ids in handovers]
+        policies += [[row.pair] for row in other_patients(work, number, policy_ids)]
+        misleading = [side for side in BOTH if other_patients_policy(work, number, policy_ids, side)]
         late = [
             row.pair.id
             for row in records
@@ -91,59 +102,44 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
             and not row.pair.hold
             and not row.pair.closed
             and (
-                _may_precede(row.pair, policies)
-                or any(row.pair.side(side).presence == Presence.HERE for side in outdated)
+                any(_may_precede(row.pair, both) for both in policies)
+                or any(row.pair.side(side).presence == Presence.HERE for side in misleading)
             )
         ]
         work.load(late)
-        for id_ in late:
-            work.rows[id_].pair.hold = Hold.IDENTITY
-            replan(work, work.rows[id_])
-            work.add_journal_note("incident", NUMBER_REUSED)
-        policy, held = work.rows.get(current), [work.rows[id_] for id_ in late]
-        if (
-            policy is not None
-            and policy.patient_index == number
-            and _hold_exposing_policy(work, policy, held)
-        ):
-            work.emit_event("link", "", POLICY, NUMBER_REUSED)
+        held = [work.rows[id_] for id_ in late]
+        _hold(work, held)
+        for _, current in handovers:
+            if _hold_exposing_policy(work, work.rows[current], number, held):
+                work.emit_event("link", "", POLICY, NUMBER_REUSED)
     work.commit()
 
 
-def _hold_exposing_policy(work: UnitOfWork, policy: PairRow, records: list[PairRow]) -> bool:
+def _hold(work: UnitOfWork, records: list[PairRow]) -> None:
+    for row in records:
+        row.pair.hold = Hold.IDENTITY
+        replan(work, row)
+        work.add_journal_note("incident", NUMBER_REUSED)
+
+
+def _hold_exposing_policy(work: UnitOfWork, policy: PairRow, number: bytes, records: list[PairRow]) -> bool:
     """Hold the new holder's policy if a system that receives it would show `records` as the new holder's.
 
     Return whether the policy was put on hold.
     """
-    pair = policy.pair
-    if pair.hold or pair.closed or not any(_would_expose(work, policy, records, side) for side in BOTH):
+    lacking = [side for side in BOTH if not has_number(work, policy.pair.side(side).current, number)]
+    states = [record.pair.side(side) for record in records for side in lacking]
+    exposes = any(state.presence == Presence.HERE or state.sent is not None for state in states)
+    return exposes and _hold_policy(work, policy)
+
+
+def _hold_policy(work: UnitOfWork, policy: PairRow) -> bool:
+    """Hold a policy for review, and return True unless it is closed or is already held."""
+    if policy.pair.hold or policy.pair.closed:
         return False
-    pair.hold = Hold.IDENTITY
+    policy.pair.hold = Hold.IDENTITY
     replan(work, policy)
     return True
-
-
-def outdated_policy(work: WorkingSet, number: bytes, previous: int, current: int, side: Side) -> int | None:
-    """Return the pair ID of an earlier holder's policy that may still have a reused number in one system.
-
-    `previous` and `current` are the policies between which the number has passed.
-    """
-    ids = sorted({previous, *patients.predecessors(work.tx, previous)} - {current})
-    work.load(ids)
-    return next((id_ for id_ in ids if id_ in work.rows and _may_have(work, id_, number, side)), None)
-
-
-def _may_have(work: WorkingSet, policy_id: int, number: bytes, side: Side) -> bool:
-    """Return whether a system has the policy under this number, or an unconfirmed write may put it there."""
-    pair = work.rows[policy_id].pair
-    state, kind = pair.side(side), work.context.kind(POLICY)
-    if pair.closed:
-        return False
-    if state.is_unread:
-        return True
-    versions = [state.current] if state.presence == Presence.HERE else []
-    versions += [state.sent.fields] if state.sent is not None else []
-    return any(fields and work.context.patient_index(kind, fields) == number for fields in versions)
 
 
 def _may_precede(record: Pair, policies: list[Pair]) -> bool:
@@ -166,26 +162,6 @@ def _may_precede(record: Pair, policies: list[Pair]) -> bool:
 def _is_before(time: float | None, changes: Sequence[float]) -> bool:
     """Return whether `time` is before the last change, or simultaneous with the first."""
     return time is not None and bool(changes) and (time < max(changes) or time <= min(changes))
-
-
-def _has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> bool:
-    if current.pair.id in patients.of_same_patient(work.tx, previous.pair.id):
-        return True
-    before, now = person_on(work.context, previous), person_on(work.context, current)
-    if before is None and previous.pair.emias.ref is previous.pair.gosuslugi.ref is None:
-        return True  # an empty pair, whose record was merged into the other one
-    return before is not None and now is not None and compare_with_consenter(before, now).answer == "same"
-
-
-def _would_expose(work: WorkingSet, policy: PairRow, records: list[PairRow], side: Side) -> bool:
-    there = policy.pair.side(side).current
-    if (
-        there is not None
-        and work.context.patient_index(work.context.kind(POLICY), there) == policy.patient_index
-    ):
-        return False
-    states = [record.pair.side(side) for record in records]
-    return any(state.presence == Presence.HERE or state.sent is not None for state in states)
 
 
 def hold_records(work: UnitOfWork, numbers: Iterable[bytes]) -> list[PairRow]:

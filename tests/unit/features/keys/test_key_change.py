@@ -52,6 +52,7 @@ INDEXES = (
     ("former_key", "key_index"),
     ("former_patient", "patient_index"),
     ("known_snils", "snils_index"),
+    ("number_history", "patient_index"),
     ("link", "policy_index"),
     ("link", "account_index"),
     ("comparison", "patient_index"),

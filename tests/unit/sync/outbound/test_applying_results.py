@@ -162,6 +162,16 @@ def test_created_record_bound_to_another_pair_holds_both(bench: Bench) -> None:
     assert [row.pair.hold for row in bench.rows()] == [Hold.DUPLICATE, Hold.DUPLICATE]
 
 
+def test_create_that_returned_another_pairs_record_does_not_reuse_its_key(bench: Bench) -> None:
+    request = created(bench)
+    bench.enter(E, "7756410834100003")
+    bench.poll_policies(E)
+    (taken,) = bench.systems[E].refs("policy")
+    apply_result(bench, request, SendResult.OK, observation=response(bench, request, taken))
+    state = bench.rows()[0].pair.emias
+    assert (state.sent, state.incarnation) == (None, 1), "the idempotency key depends on the incarnation"
+
+
 def test_read_back_of_other_pairs_record_waits(bench: Bench) -> None:
     """rule: one-pair-per-record"""
     request = created(bench)

@@ -1,0 +1,186 @@
+"""Detects policy numbers that pass from one policy to another, in either system.
+
+A pair is indexed by its number in EMIAS. A number that has been changed only at Gosuslugi is checked as soon
+as it is read, because delivering it could put another patient's records on this patient's card.
+`reused_numbers` acts on the results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from medmost.domain.identity import compare_with_consenter
+from medmost.domain.record import BOTH, Fields, Side
+from medmost.domain.states import Presence
+from medmost.store.records import links, number_history, patients
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, is_deleted, person_on, snapshot
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+class Reuse(NamedTuple):
+    """A number that belonged to the policy `previous` and now belongs to the policy `current`."""
+
+    number: bytes
+    previous: int
+    current: int
+
+
+class Claim(NamedTuple):
+    """A number that the policy `claimant` has received in one system while the policy `other` has it too."""
+
+    number: bytes
+    claimant: int
+    other: int
+
+
+@dataclass
+class NumberChanges:
+    """The numbers that two policies may share. Both policies can still be the same patient's."""
+
+    reuses: set[Reuse] = field(default_factory=set)
+    claims: set[Claim] = field(default_factory=set)
+
+
+def track(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> NumberChanges:
+    """Add these changes of policies to the number history, and return the numbers that they share."""
+    history: set[tuple[bytes, int]] = set()
+    arrivals: dict[tuple[bytes, int], bool] = {}  # whether the number is new to the policy
+    departures: list[tuple[bytes, int]] = []
+    for id_, before in changes.items():
+        row = work.rows[id_]
+        old, new = before.number if before else None, None if row.pair.closed else row.patient_index
+        had = _numbers(work, before) if before else set()
+        has = set() if row.pair.closed else _numbers(work, snapshot(work.context, row))
+        history |= {(number, id_) for number in had | has if number != row.patient_index}
+        if new is not None and before is not None and before.emias is None:
+            arrivals[new, id_] = False  # the policy may describe another person now
+        arrivals |= {(number, id_): True for number in has if number not in had or number == new != old}
+        if old is not None and old != new and _was_synchronized_as(work, row, old):
+            departures.append((old, id_))
+    number_history.add(work.tx, history)
+
+    numbers = {number for number, _ in (*arrivals, *departures)}
+    holders, earlier = (
+        patients.current_holders(work.tx, numbers),
+        number_history.policies_by_number(work.tx, numbers),
+    )
+    found = NumberChanges()
+    for number, id_ in departures:
+        at_gosuslugi = [
+            other for other in earlier.get(number, ()) if _may_have(work, other, number, Side.GOSUSLUGI)
+        ]
+        found.reuses |= {
+            Reuse(number, id_, other) for other in {*holders.get(number, ()), *at_gosuslugi} - {id_}
+        }
+    for number, previous in patients.previous_holders(work.tx, {number for number, _ in arrivals}):
+        earlier.setdefault(number, []).append(previous)
+    for (number, id_), is_new in arrivals.items():
+        others, previous_ids = set(holders.get(number, ())) - {id_}, set(earlier.get(number, ())) - {id_}
+        if not is_new:
+            previous_ids = {
+                other for other in previous_ids if not patients.was_reassigned(work.tx, other, id_)
+            }
+        if others or previous_ids:
+            _check_arrival(work, found, number, id_, others, previous_ids - others)
+    return found
+
+
+def _check_arrival(
+    work: WorkingSet, found: NumberChanges, number: bytes, id_: int, holders: set[int], earlier: set[int]
+) -> None:
+    """Compare a policy that has received a number with the policies that have it and those that had it."""
+    work.load(holders)
+    is_indexed = work.rows[id_].patient_index == number
+    found.claims |= {
+        Claim(number, id_, holder) for holder in holders if not (is_indexed and is_deleted(work.rows[holder]))
+    }
+    if is_indexed or not holders:  # otherwise, the number stays with its holder until it changes in EMIAS
+        found.reuses |= {Reuse(number, other, id_) for other in earlier}
+        found.claims |= {
+            Claim(number, other, id_) for other in earlier if _is_undelivered(work, other, number)
+        }
+
+
+def _numbers(work: WorkingSet, policy: PolicySnapshot) -> set[bytes]:
+    indexes = {links.patient_index(work.context.cipher, number) for number in policy.numbers()}
+    return indexes if policy.number is None else indexes | {policy.number}
+
+
+def has_number(work: WorkingSet, policy: Fields | None, number: bytes) -> bool:
+    return policy is not None and work.context.patient_index(work.context.kind(POLICY), policy) == number
+
+
+def _was_synchronized_as(work: WorkingSet, row: PairRow, number: bytes) -> bool:
+    """Return False if the policy had this number only as a typo that was never propagated."""
+    baselines = [baseline for side in BOTH if (baseline := row.pair.side(side).baseline)]
+    return not baselines or any(has_number(work, fields, number) for fields in baselines)
+
+
+def _is_undelivered(work: WorkingSet, policy_id: int, number: bytes) -> bool:
+    """Return whether a policy has received this number at Gosuslugi, and does not have it in EMIAS yet."""
+    work.load([policy_id])
+    row = work.rows.get(policy_id)
+    if row is None or row.patient_index == number:
+        return False
+    state = row.pair.gosuslugi
+    return has_number(work, state.current, number) and not has_number(work, state.baseline, number)
+
+
+def other_patients_policy(
+    work: WorkingSet, number: bytes, history: Collection[int], side: Side
+) -> int | None:
+    """Return the pair ID of another patient's policy that may have this number in one system, or None.
+
+    `history` contains the policies that have the number in their history.
+    """
+    others = other_patients(work, number, history)
+    return next((row.pair.id for row in others if _may_have(work, row.pair.id, number, side)), None)
+
+
+def other_patients(work: WorkingSet, number: bytes, history: Collection[int]) -> list[PairRow]:
+    """Return the policies in a number's history that do not belong to the patient who has the number."""
+    work.load(history)
+    rows = [work.rows[id_] for id_ in history if id_ in work.rows]
+    return [
+        row
+        for row in rows
+        if (
+            _is_shared(work, row)
+            if row.patient_index == number
+            else not work.same_patient(number, row.patient_index)
+        )
+    ]
+
+
+def _is_shared(work: WorkingSet, policy: PairRow) -> bool:
+    """Return whether another patient's policy is indexed by the same number."""
+    assert policy.patient_index is not None
+    ids = patients.current_holders(work.tx, [policy.patient_index]).get(policy.patient_index, [])
+    work.load(ids)
+    return any(not has_same_holder(work, policy, work.rows[id_]) for id_ in ids)
+
+
+def _may_have(work: WorkingSet, policy_id: int, number: bytes, side: Side) -> bool:
+    """Return whether a system has the policy under this number, or an unconfirmed write may put it there."""
+    work.load([policy_id])
+    row = work.rows.get(policy_id)
+    if row is None or row.pair.closed:
+        return False
+    state = row.pair.side(side)
+    if state.is_unread:
+        return True
+    versions = [state.current] if state.presence == Presence.HERE else []
+    versions += [state.sent.fields] if state.sent is not None else []
+    return any(has_number(work, fields, number) for fields in versions)
+
+
+def has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> bool:
+    if current.pair.id in patients.of_same_patient(work.tx, previous.pair.id):
+        return True
+    before, now = person_on(work.context, previous), person_on(work.context, current)
+    if before is None and previous.pair.emias.ref is previous.pair.gosuslugi.ref is None:
+        return True  # an empty pair, whose record was merged into the other one
+    return before is not None and now is not None and compare_with_consenter(before, now).answer == "same"

@@ -51,9 +51,13 @@ def end_quarantine(pair: Pair, side: Side, *, known: bool) -> None:
 
     `known` specifies whether the deleted record was ever confirmed to be this patient's. If it was not, the
     two records were matched only by their key, so the delete is not propagated.
+
+    The quarantine continues if the record on the other side also describes another patient.
     """
-    pair.hold = None
     other = pair.side(side.other)
+    if other.mismatched:
+        return
+    pair.hold = None
     never_read = other.ref is not None and other.version < 0
     if never_read:
         other.presence = Presence.HERE  # the record exists but has not been loaded yet

@@ -183,6 +183,8 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     # True if a create may have reached this side's system, even if `sent` has since been discarded.
     create_sent: bool = False
     sent_at: int = 0  # `Sent.at` of the last write that this side confirmed
+    # True if this side caused the quarantine of a policy. The version that it returned is not stored.
+    mismatched: bool = False
 
     @property
     def modified_ms(self) -> int | None:

@@ -347,7 +347,8 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
     """Three policies rotate their numbers, and each record stays with its person on both sides.
 
     Two pairs that collided during the rotation stay held for review, even after the rotation is
-    complete (rule: one-pair-per-record).
+    complete (rule: one-pair-per-record). At Gosuslugi, all three have received a number that EMIAS has for
+    another patient.
     """
     numbers = [f"775641083410000{last}" for last in range(3)]
     refs = [bench.enter(G, number) for number in numbers]
@@ -360,7 +361,8 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
     bench.synchronize(12)
     assert {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()} == refs_by_pair
     assert {e: bench.remote_doc(E, e)["lastName"] for e in emias_refs.values()} == last_names
-    assert sorted(row.state for row in bench.rows()) == ["ambiguous", "ambiguous", "level"]
+    third = "ambiguous" if side is G else "level"
+    assert sorted(row.state for row in bench.rows()) == ["ambiguous", "ambiguous", third]
 
 
 def _deleted_policy(bench: Bench) -> tuple[str, str]:

@@ -22,6 +22,7 @@ from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
+from medmost.sync.pairs import number_changes
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -122,13 +123,17 @@ def run_deferred_identity_check(
 
 
 def release_identity_hold(row: PairRow) -> None:
-    """Release an identity hold automatically if the records match after a correction."""
+    """Release an identity hold automatically if the records match after a correction.
+
+    Different numbers do not match, because the hold may be preventing the delivery of a reused number.
+    """
     gosuslugi_fields, emias_fields = row.pair.gosuslugi.current, row.pair.emias.current
     if (
         row.pair.hold == Hold.IDENTITY
         and row.pair.kind == "policy"
         and gosuslugi_fields is not None
         and emias_fields is not None
+        and gosuslugi_fields.get("policy_number") == emias_fields.get("policy_number")
         and not may_be_different_patients(True, gosuslugi_fields, emias_fields)
     ):
         row.pair.hold = None
@@ -176,11 +181,26 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
 
     Unconfirmed writes remain unconfirmed.
     """
+    row.pair.side(side).mismatched = work.context.is_person(work.context.kind(row.pair.kind))
     if row.pair.hold != Hold.QUARANTINED:
         row.pair.hold = Hold.QUARANTINED
+        row.pair.side(side.other).mismatched = False  # it may remain from an earlier quarantine
         work.emit_event("quarantined", side.value, row.pair.kind, OTHER_PERSON)
         work.add_journal_note("incident", f"{OTHER_PERSON} {side.value}")
     replan(work, row)
+
+
+def quarantine_observed(work: UnitOfWork, row: PairRow, mapped: MappedObservation) -> bool:
+    """Quarantine the pair because of this version of its record. Return False if that changes nothing."""
+    side = mapped.observation.side
+    is_policy = work.context.is_person(work.context.kind(row.pair.kind))
+    if is_policy and mapped.reading is not None:
+        number_changes.track_unstored(work, row, mapped.reading.fields)
+    # Every poll returns the record until it has been reviewed.
+    if row.pair.hold == Hold.QUARANTINED and (not is_policy or row.pair.side(side).mismatched):
+        return False
+    quarantine(work, row, side)
+    return True
 
 
 def quarantine_ref(tx: Transaction, context: Context, kind: str, side: Side, ref: str) -> bool:

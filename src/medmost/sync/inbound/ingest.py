@@ -310,10 +310,7 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     # Any other change of patient is an incident, and none of the data is stored (rule: patient-stays).
     if other_patient:
         work.count(observation.side, observation.kind, "quarantined")
-        if row.pair.hold == Hold.QUARANTINED:  # every poll returns it until it has been reviewed
-            return False
-        patient.quarantine(work, row, observation.side)
-        return True
+        return patient.quarantine_observed(work, row, record)
     # The record belongs to this pair, has the correct patient and contains new data.
     return _store_version(work, row, record, readable=readable, is_newer=is_newer)
 
@@ -341,6 +338,7 @@ def _store_version(
         record.reading if readable else None,
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
+    row.pair.side(observation.side).mismatched = False
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)

@@ -349,6 +349,7 @@ class LinkReview:
             verdicts |= {self._compare(link, row) for row in remaining}
             died = self.death_reported or any(map(reports_death, live))
             held = any(row.pair.hold in (Hold.QUARANTINED, Hold.IDENTITY) for row in (*live, *sharing))
+            held = held or any(row.pair.hold == Hold.QUARANTINED for row in (*covered, *remaining))
             causes = (
                 ("different" in verdicts, Suspension.OTHER_PERSON),
                 (died and not link.death_dismissed, Suspension.DECEASED),

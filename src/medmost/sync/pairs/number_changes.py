@@ -11,12 +11,19 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from medmost.domain.identity import compare_with_consenter
+from medmost.domain.identity import compare_with_consenter, person_of
 from medmost.domain.record import BOTH, Fields, Side
-from medmost.domain.states import Presence
+from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, number_history, patients
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, is_deleted, person_on, snapshot
+from medmost.sync.pairs.policy_identity import (
+    POLICY,
+    PolicySnapshot,
+    is_deleted,
+    person_at,
+    person_on,
+    snapshot,
+)
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -86,6 +93,21 @@ def track(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> Num
         if others or previous_ids:
             _check_arrival(work, found, number, id_, others, previous_ids - others)
     return found
+
+
+def track_unstored(work: WorkingSet, policy: PairRow, fields: Fields) -> None:
+    """Add the number of a quarantined version to the policy's history if it is another patient's number."""
+    number = work.context.patient_index(work.context.kind(POLICY), fields)
+    if number is None or number == policy.patient_index:
+        return
+    ids = patients.current_holders(work.tx, [number]).get(number, [])
+    ids += [id_ for _, id_ in patients.previous_holders(work.tx, [number])]
+    work.load(ids)
+    holders = [person_on(work.context, work.rows[id_]) for id_ in ids if id_ in work.rows]
+    if any(
+        holder and compare_with_consenter(holder, person_of(fields)).answer != "same" for holder in holders
+    ):
+        number_history.add(work.tx, [(number, policy.pair.id)])
 
 
 def _check_arrival(
@@ -170,7 +192,7 @@ def _may_have(work: WorkingSet, policy_id: int, number: bytes, side: Side) -> bo
     if row is None or row.pair.closed:
         return False
     state = row.pair.side(side)
-    if state.is_unread:
+    if state.is_unread or (state.mismatched and row.pair.hold == Hold.QUARANTINED):
         return True
     versions = [state.current] if state.presence == Presence.HERE else []
     versions += [state.sent.fields] if state.sent is not None else []
@@ -183,4 +205,7 @@ def has_same_holder(work: WorkingSet, previous: PairRow, current: PairRow) -> bo
     before, now = person_on(work.context, previous), person_on(work.context, current)
     if before is None and previous.pair.emias.ref is previous.pair.gosuslugi.ref is None:
         return True  # an empty pair, whose record was merged into the other one
-    return before is not None and now is not None and compare_with_consenter(before, now).answer == "same"
+    if before is None or now is None or compare_with_consenter(before, now).answer != "same":
+        return False
+    copies = [person_at(work.context, row, Side.GOSUSLUGI) for row in (previous, current)]
+    return all(copy is None or compare_with_consenter(now, copy).answer != "different" for copy in copies)

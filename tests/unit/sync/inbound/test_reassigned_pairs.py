@@ -107,6 +107,14 @@ def test_deleting_record_ends_quarantine() -> None:
     assert writes(stored_pair, kind(E)) == {G: "delete"}
 
 
+def test_deleting_the_correct_record_does_not_end_quarantine() -> None:
+    stored_pair = pair(hold="quarantined")
+    stored_pair.gosuslugi.mismatched = True
+    stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
+    end_quarantine(stored_pair, E, known=True)
+    assert stored_pair.hold == "quarantined"
+
+
 def test_deleting_unrelated_record_does_not_delete_the_other() -> None:
     """The records were matched only by key, so deleting one implies nothing about the other."""
     stored_pair = pair(hold="quarantined")

@@ -15,10 +15,11 @@ from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.features.pairs.schemas import ListPairs, ReleasePair
 from medmost.features.pairs.service import list_pairs, release_pair
+from medmost.store.leader import SoleProcess
 from medmost.store.records import links
 from medmost.sync.pairs.link_review import report_death
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
-from support.memory.patients import document
+from support.memory.patients import document, result
 
 CHILD = ANNA | {"birth_date": "2009-06-01"}
 EIGHTEENTH_BIRTHDAY = datetime(2027, 6, 1, tzinfo=MOSCOW).timestamp()
@@ -54,6 +55,35 @@ async def test_nothing_leaves_under_a_quarantined_policy(clinic: Clinic, card: s
     await clinic.release("policy", "quarantined")
     assert clinic.has_sent("new")
     assert len(clinic.env.gosuslugi.written("result")) == 2, "the suspension caused no other write"
+
+
+@pytest.mark.parametrize("overwritten", list(Side))
+async def test_quarantine_continues_when_the_policy_is_deleted_in_the_other_system(
+    clinic: Clinic, card: str, overwritten: Side
+) -> None:
+    system, other = clinic.env.systems[overwritten], clinic.env.systems[overwritten.other]
+    (ref,), (other_ref,) = system.refs("policy"), other.refs("policy")
+    system.put("policy", document("policy", overwritten, policy_number=FIRST, **ZOYA), ref)
+    await clinic.sync()
+    other.remove("policy", other_ref)
+    clinic.env.emias.put("result", result(FIRST, "new", title="new"))
+    await clinic.env.engine.pollers[overwritten.other].poll_once("policy", leadership=SoleProcess())
+    assert await clinic.env.states("policy") == {"quarantined": 1}
+
+    system.remove("policy", ref)
+    await clinic.sync()
+    assert (await clinic.env.states("policy"), clinic.has_sent("new")) == ({}, False)
+
+
+async def test_card_that_is_entered_again_does_not_bypass_a_quarantine_at_gosuslugi(
+    clinic: Clinic, card: str
+) -> None:
+    (ref,) = clinic.env.gosuslugi.refs("policy")
+    clinic.env.gosuslugi.put("policy", document("policy", Side.GOSUSLUGI, policy_number=FIRST, **ZOYA), ref)
+    await clinic.sync()
+    await clinic.delete(card)
+    await clinic.register(FIRST, ANNA)
+    assert not await clinic.sends(FIRST, "new")
 
 
 async def test_a_card_overwritten_in_separate_edits_is_quarantined(clinic: Clinic, card: str) -> None:

@@ -312,3 +312,22 @@ async def test_second_number_that_passes_between_the_same_patients_is_detected(c
     await clinic.edit(zoya, policy_number=SECOND)
     assert clinic.last_names_at_gosuslugi(SECOND) == []
     assert await clinic.exported_results(await clinic.choice(ZOYA, FIRST, "2")) == []
+
+
+async def test_unrelated_edit_does_not_release_a_policy_with_a_reused_number(
+    clinic: Clinic, card: str
+) -> None:
+    zoya = await clinic.register(SECOND, ZOYA)
+    await clinic.edit(card, policy_number=THIRD)
+    await clinic.edit(zoya, policy_number=FIRST)
+    await clinic.edit(zoya, phone="79100000001")
+    await clinic.wait_minutes(2)
+    assert clinic.last_names_at_gosuslugi(FIRST) == []
+
+
+@pytest.mark.parametrize("shown", ["a stranger", "the number's holder"])
+async def test_number_on_a_quarantined_card_is_not_trusted(clinic: Clinic, card: str, shown: str) -> None:
+    other = await clinic.register(SECOND, ZOYA)
+    await clinic.edit(other, policy_number=FIRST, **VERA if shown == "a stranger" else ANNA)
+    assert await clinic.env.states("policy") == {"level": 1, "quarantined": 1}
+    assert await clinic.sends(FIRST, "new") is (shown != "a stranger")

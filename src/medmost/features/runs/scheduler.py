@@ -74,8 +74,8 @@ async def execute_slices(app: App, stop: asyncio.Event) -> None:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-    for task in done:
-        task.result()  # propagate unexpected exceptions
+    for finished in done:
+        finished.result()  # propagate unexpected exceptions
 
 
 def _run_periodic_checks(tx: Transaction, app: App) -> None:

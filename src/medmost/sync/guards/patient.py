@@ -123,17 +123,13 @@ def run_deferred_identity_check(
 
 
 def release_identity_hold(row: PairRow) -> None:
-    """Release an identity hold automatically if the records match after a correction.
-
-    Different numbers do not match, because the hold may be preventing the delivery of a reused number.
-    """
+    """Release an identity hold automatically if the records match after a correction."""
     gosuslugi_fields, emias_fields = row.pair.gosuslugi.current, row.pair.emias.current
     if (
         row.pair.hold == Hold.IDENTITY
         and row.pair.kind == "policy"
         and gosuslugi_fields is not None
         and emias_fields is not None
-        and gosuslugi_fields.get("policy_number") == emias_fields.get("policy_number")
         and not may_be_different_patients(True, gosuslugi_fields, emias_fields)
     ):
         row.pair.hold = None

@@ -14,6 +14,7 @@ from medmost.features.links.schemas import ConfirmLink
 from medmost.features.links.service import confirm_link
 from medmost.features.pairs.schemas import ReleasePair
 from medmost.features.pairs.service import release_pair
+from medmost.store import erasure
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, Policy
@@ -148,6 +149,11 @@ class Clinic:
         for id_ in await self.env.database.read(lambda tx: pairs.ids_in_states(tx, [kind], [state], 10)):
             await release_pair(self.app, ReleasePair(pair=id_))
         await self.sync()
+
+    async def erase(self, number: str) -> None:
+        cipher, now = self.env.context.cipher, self.clock.now()
+        patient = links.patient_index(cipher, number)
+        await self.env.database.write(lambda tx: erasure.erase(tx, cipher, [patient], "1", now, "officer"))
 
     async def confirm(self) -> None:
         await confirm_link(self.app, ConfirmLink(1))

@@ -72,7 +72,7 @@ def after_policy_changes(source: UnitOfWork, changes: Mapping[int, PolicySnapsho
             if (before.hold == Hold.QUARANTINED) != (source.rows[id_].pair.hold == Hold.QUARANTINED):
                 quarantine_changed |= source.group(before.number)  # affects visits booked without a link
     shared = number_changes.track(source, changes)
-    if not (link_ids or shared.reuses or shared.claims or quarantine_changed):
+    if not (link_ids or shared or quarantine_changed):
         return set()
     review = LinkReview(UnitOfWork(source.tx, source.context, "link.review", source.correlation), changes)
     review.affected |= quarantine_changed
@@ -163,7 +163,7 @@ class LinkReview:
             if (old.suspension, old.policy_number) != (new.suspension, new.policy_number):
                 self.affected |= groups[old.id] | work.group(self._index(new))
                 self._report(old, new)
-        if shared is not None:
+        if shared:
             reused_numbers.hold_claimants(work, shared)
             reused_numbers.separate_patients(work, shared)
         for row in reused_numbers.personal_records(work, self.affected):

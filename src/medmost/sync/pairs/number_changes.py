@@ -16,6 +16,7 @@ from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, number_history, patients
 from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.erased_numbers import is_of_other_erased_patient
 from medmost.sync.pairs.policy_identity import (
     POLICY,
     PolicySnapshot,
@@ -49,64 +50,79 @@ class NumberChanges:
 
     reuses: set[Reuse] = field(default_factory=set)
     claims: set[Claim] = field(default_factory=set)
+    after_erasure: set[int] = field(default_factory=set)
+    """The policies that have received the number of another patient who was erased."""
+
+    def __bool__(self) -> bool:
+        return bool(self.reuses or self.claims or self.after_erasure)
+
+
+@dataclass
+class _Movements:
+    """The numbers that policies have received and given up, each with the policy's pair ID."""
+
+    arrivals: set[tuple[bytes, int]] = field(default_factory=set)
+    rechecks: set[tuple[bytes, int]] = field(default_factory=set)
+    """Unchanged numbers of policies that were not in EMIAS, and that may describe another person now."""
+    departures: set[tuple[bytes, int]] = field(default_factory=set)
+    history: set[tuple[bytes, int]] = field(default_factory=set)
+
+    def add(self, work: WorkingSet, row: PairRow, before: PolicySnapshot | None) -> None:
+        id_ = row.pair.id
+        old, new = before.number if before else None, None if row.pair.closed else row.patient_index
+        had = _numbers(work, before) if before else set()
+        has = set() if row.pair.closed else _numbers(work, snapshot(work.context, row))
+        self.history |= {(number, id_) for number in had | has if number != row.patient_index}
+        self.arrivals |= {(number, id_) for number in has if number not in had or number == new != old}
+        if new is not None and new == old and before is not None and before.emias is None:
+            self.rechecks.add((new, id_))
+        if old is not None and old != new and _was_synchronized_as(work, row, old):
+            self.departures.add((old, id_))
 
 
 def track(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> NumberChanges:
     """Add these changes of policies to the number history, and return the numbers that they share."""
-    history: set[tuple[bytes, int]] = set()
-    arrivals: dict[tuple[bytes, int], bool] = {}  # whether the number is new to the policy
-    departures: list[tuple[bytes, int]] = []
+    tx, cipher, moves, found = work.tx, work.context.cipher, _Movements(), NumberChanges()
     for id_, before in changes.items():
-        row = work.rows[id_]
-        old, new = before.number if before else None, None if row.pair.closed else row.patient_index
-        had = _numbers(work, before) if before else set()
-        has = set() if row.pair.closed else _numbers(work, snapshot(work.context, row))
-        history |= {(number, id_) for number in had | has if number != row.patient_index}
-        if new is not None and before is not None and before.emias is None:
-            arrivals[new, id_] = False  # the policy may describe another person now
-        arrivals |= {(number, id_): True for number in has if number not in had or number == new != old}
-        if old is not None and old != new and _was_synchronized_as(work, row, old):
-            departures.append((old, id_))
-    number_history.add(work.tx, history)
-
-    numbers = {number for number, _ in (*arrivals, *departures)}
-    holders, earlier = (
-        patients.current_holders(work.tx, numbers),
-        number_history.policies_by_number(work.tx, numbers),
-    )
-    found = NumberChanges()
-    for number, id_ in departures:
-        at_gosuslugi = [
+        moves.add(work, work.rows[id_], before)
+    number_history.add(tx, moves.history)
+    received = moves.arrivals | moves.rechecks
+    numbers = {number for number, _ in received | moves.departures}
+    holders = patients.current_holders(tx, numbers)
+    earlier = number_history.policies_by_number(tx, numbers)
+    for number, id_ in moves.departures:
+        others = {
             other for other in earlier.get(number, ()) if _may_have(work, other, number, Side.GOSUSLUGI)
-        ]
-        found.reuses |= {
-            Reuse(number, id_, other) for other in {*holders.get(number, ()), *at_gosuslugi} - {id_}
         }
-    for number, previous in patients.previous_holders(work.tx, {number for number, _ in arrivals}):
-        earlier.setdefault(number, []).append(previous)
-    for (number, id_), is_new in arrivals.items():
-        others, previous_ids = set(holders.get(number, ())) - {id_}, set(earlier.get(number, ())) - {id_}
-        if not is_new:
-            previous_ids = {
-                other for other in previous_ids if not patients.was_reassigned(work.tx, other, id_)
-            }
-        if others or previous_ids:
-            _check_arrival(work, found, number, id_, others, previous_ids - others)
+        found.reuses |= {Reuse(number, id_, other) for other in others.union(holders.get(number, ())) - {id_}}
+    for number, previous_id in patients.previous_holders(tx, {number for number, _ in received}):
+        earlier.setdefault(number, []).append(previous_id)
+    for number, id_ in received:
+        others = set(holders.get(number, ())) - {id_}
+        previous = set(earlier.get(number, ())) - others - {id_}
+        if (number, id_) in moves.rechecks:
+            previous = {other for other in previous if not patients.was_reassigned(tx, other, id_)}
+        if others or previous:
+            _check_arrival(work, found, number, id_, others, previous)
+    for number, id_ in moves.arrivals if cipher.has_erasures else ():
+        if is_of_other_erased_patient(cipher, number, person_on(work.context, work.rows[id_])):
+            found.after_erasure.add(id_)
     return found
 
 
 def track_unstored(work: WorkingSet, policy: PairRow, fields: Fields) -> None:
-    """Add the number of a quarantined version to the policy's history if it is another patient's number."""
+    """Add the number of a quarantined version to the policy's history.
+
+    The number is ignored if the version describes the patient who has it. A faulty cache then returned that
+    patient's policy, or a clerk entered it on the wrong card. In both cases, its records are correct.
+    """
     number = work.context.patient_index(work.context.kind(POLICY), fields)
     if number is None or number == policy.patient_index:
         return
     ids = patients.current_holders(work.tx, [number]).get(number, [])
-    ids += [id_ for _, id_ in patients.previous_holders(work.tx, [number])]
     work.load(ids)
-    holders = [person_on(work.context, work.rows[id_]) for id_ in ids if id_ in work.rows]
-    if any(
-        holder and compare_with_consenter(holder, person_of(fields)).answer != "same" for holder in holders
-    ):
+    holders = filter(None, (person_at(work.context, work.rows[id_], side) for id_ in ids for side in BOTH))
+    if all(compare_with_consenter(holder, person_of(fields)).answer != "same" for holder in holders):
         number_history.add(work.tx, [(number, policy.pair.id)])
 
 

@@ -13,6 +13,7 @@ from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import number_history, pairs, patients
 from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.erased_numbers import linked_by_others
 from medmost.sync.pairs.number_changes import (
     NumberChanges,
     has_number,
@@ -46,6 +47,10 @@ def hold_claimants(work: UnitOfWork, changes: NumberChanges) -> None:
 
     The other patient's records wait while the target system shows both (`sync.outbound.previous_holders`).
     """
+    work.load(changes.after_erasure)
+    for id_ in sorted(changes.after_erasure):
+        if _hold_policy(work, work.rows[id_]):
+            _report(work)
     for number, claimant, _ in _of_different_patients(work, changes.claims):
         number_history.add(work.tx, [(number, claimant.pair.id)])
         sides = [side for side in BOTH if has_number(work, claimant.pair.side(side).current, number)]
@@ -56,8 +61,12 @@ def hold_claimants(work: UnitOfWork, changes: NumberChanges) -> None:
         ]
         _hold(work, records)
         if _hold_policy(work, claimant) or records:
-            work.add_journal_note("incident", NUMBER_REUSED)
-            work.emit_event("link", "", POLICY, NUMBER_REUSED)
+            _report(work)
+
+
+def _report(work: UnitOfWork) -> None:
+    work.add_journal_note("incident", NUMBER_REUSED)
+    work.emit_event("link", "", POLICY, NUMBER_REUSED)
 
 
 def _is_later(record: Pair, policy: Pair, side: Side) -> bool:
@@ -113,6 +122,25 @@ def hold_late_arrivals(source: UnitOfWork, records: list[PairRow]) -> None:
             if _hold_exposing_policy(work, work.rows[current], number, held):
                 work.emit_event("link", "", POLICY, NUMBER_REUSED)
     work.commit()
+
+
+def hold_under_erased_numbers(source: UnitOfWork, records: list[PairRow]) -> None:
+    """Hold new records that were entered under an erased number before another patient linked it."""
+    link_times = linked_by_others(source, {row.patient_index for row in records if row.patient_index})
+    earlier = [
+        row.pair.id
+        for row in records
+        if (linked_at := link_times.get(row.patient_index or b"")) is not None
+        and not (row.pair.hold or row.pair.closed)
+        and min((stamp.timestamp() for side in BOTH if (stamp := row.pair.side(side).stamp)), default=0)
+        <= linked_at
+    ]
+    if earlier:
+        work = UnitOfWork(source.tx, source.context, "link.review", source.correlation)
+        work.load(earlier)
+        _hold(work, [work.rows[id_] for id_ in earlier])
+        work.emit_event("link", "", POLICY, NUMBER_REUSED)
+        work.commit()
 
 
 def _hold(work: UnitOfWork, records: list[PairRow]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -331,3 +332,49 @@ async def test_number_on_a_quarantined_card_is_not_trusted(clinic: Clinic, card:
     await clinic.edit(other, policy_number=FIRST, **VERA if shown == "a stranger" else ANNA)
     assert await clinic.env.states("policy") == {"level": 1, "quarantined": 1}
     assert await clinic.sends(FIRST, "new") is (shown != "a stranger")
+
+
+async def test_nothing_is_sent_under_a_number_that_only_a_quarantined_card_has(
+    clinic: Clinic, card: str
+) -> None:
+    await clinic.edit(card, policy_number=SECOND, **ZOYA)
+    await clinic.link(SECOND, "2", proven=True, holder=Person(policy_number=SECOND, **ZOYA))
+    assert not await clinic.sends(SECOND, "entered on the overwritten card")
+
+
+# ---------------------------------------------------------------- numbers of erased patients
+@pytest.mark.parametrize("corrected", [[Side.EMIAS], list(Side)], ids=["in EMIAS", "in both systems"])
+async def test_erased_patients_records_do_not_reach_the_next_holder_of_the_number(
+    clinic: Clinic, card: str, corrected: list[Side]
+) -> None:
+    await clinic.erase(FIRST)
+    assert not await clinic.sends(FIRST, "Anna's")
+    for side in corrected:
+        clinic.renumber(side, ANNA, SECOND)
+    await clinic.register(FIRST, ZOYA)
+    clinic.clock.at = time.time()
+    await clinic.link(FIRST, "2", proven=True, holder=Person(policy_number=FIRST, **ZOYA))
+    assert ZOYA["last_name"] not in clinic.holders(Side.GOSUSLUGI)
+    assert "MM-LINK-NUMBER-REUSED" in await clinic.events()
+
+    if corrected == list(Side):
+        await clinic.release("policy", "ambiguous")
+        assert await clinic.sends(FIRST, "Zoya's")
+        assert await clinic.exported_results(await clinic.choice(ZOYA, FIRST, "2")) == ["Zoya's"]
+    assert not clinic.has_sent("Anna's")
+
+
+async def test_policy_that_is_renumbered_to_an_erased_number_is_held(clinic: Clinic, card: str) -> None:
+    zoya = await clinic.register(SECOND, ZOYA)
+    await clinic.erase(FIRST)
+    await clinic.edit(zoya, policy_number=FIRST)
+    assert clinic.holders(Side.GOSUSLUGI)[ZOYA["last_name"]] == SECOND
+
+
+@pytest.mark.parametrize("snils", [ANNA["snils"], None])
+async def test_erased_patient_who_links_again_receives_the_records(clinic: Clinic, snils: str | None) -> None:
+    await clinic.register(FIRST, ANNA | {"snils": snils})
+    await clinic.erase(FIRST)
+    assert not await clinic.sends(FIRST, "Anna's")
+    await clinic.link(FIRST, proven=True, holder=Person(policy_number=FIRST, **ANNA))
+    assert clinic.has_sent("Anna's")

@@ -144,7 +144,14 @@ DEDICATED_TESTS = {
 }
 """Sync modules whose own tests must cover every branch, except those of `FEATURE_TESTS`."""
 FEATURE_TESTS = {
-    "ingest": ("restored_systems", "isolation", "horizon", "unchanged_records", "rollback"),
+    "ingest": (
+        "restored_systems",
+        "isolation",
+        "horizon",
+        "unchanged_records",
+        "rollback",
+        "overwritten_policies",
+    ),
     "find_pair": ("restored_systems", "swaps", "rollback"),
     "claim": ("create_search", "isolation", "swaps", "link_review", "reused_numbers", "rollback"),
     "deliver": ("isolation",),
@@ -152,7 +159,7 @@ FEATURE_TESTS = {
     "results": ("restored_systems", "isolation", "swaps"),
     "slot_waits": ("swaps",),
     "policy_changes": ("link_review", "reused_numbers"),
-    "patient_guard": ("link_review", "reused_numbers"),
+    "patient_guard": ("link_review", "reused_numbers", "overwritten_policies"),
 }
 """Additional tests for features that have branches in several modules."""
 TESTS_BY_MODULE |= {

@@ -143,6 +143,8 @@ _STORED_NAMES = {
     "dropped_fields": "unkept",
     "baseline_is_current": "settled_as_now",
     "must_recreate": "makes_way",
+    "overwritten_at_ms": "from",
+    "restored_at_ms": "to",
 }
 """The keys under which the fields of `SideState` are stored. Changing one requires a migration."""
 
@@ -185,6 +187,9 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     sent_at: int = 0  # `Sent.at` of the last write that this side confirmed
     # True if this side caused the quarantine of a policy. The version that it returned is not stored.
     mismatched: bool = False
+    # The last period in which this side's policy described another patient, in the system's own time.
+    overwritten_at_ms: int | None = None
+    restored_at_ms: int | None = None
 
     @property
     def modified_ms(self) -> int | None:

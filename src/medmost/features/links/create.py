@@ -19,8 +19,8 @@ from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_links
+from medmost.sync.pairs.numbers.holds import NUMBER_REUSED, hold_records
 from medmost.sync.pairs.policy_identity import POLICY, is_deleted, person_on
-from medmost.sync.pairs.reused_numbers import NUMBER_REUSED, hold_records
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message
 from medmost.translation import gettext as _

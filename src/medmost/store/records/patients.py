@@ -150,7 +150,12 @@ def reassign_number(tx: Transaction, number: bytes, previous: int, current: int)
     """Record that a number has passed from the policy `previous` to another patient's policy `current`."""
     relate(tx, current, previous, "reused")
     number_history.add(tx, [(number, previous)])
-    tx.execute("DELETE FROM former_patient WHERE patient_index = ? AND pair = ?", (number, previous))
+    remove_previous_number(tx, number, previous)
+
+
+def remove_previous_number(tx: Transaction, number: bytes, pair: int) -> None:
+    """Record that a previous number of a policy no longer identifies its patient."""
+    tx.execute("DELETE FROM former_patient WHERE patient_index = ? AND pair = ?", (number, pair))
 
 
 def was_reassigned(tx: Transaction, previous: int, current: int) -> bool:

@@ -22,8 +22,9 @@ from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
-from medmost.sync.pairs import number_changes
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.numbers import overwritten
+from medmost.sync.pairs.numbers.changes import track_unstored
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -190,8 +191,10 @@ def quarantine_observed(work: UnitOfWork, row: PairRow, mapped: MappedObservatio
     """Quarantine the pair because of this version of its record. Return False if that changes nothing."""
     side = mapped.observation.side
     is_policy = work.context.is_person(work.context.kind(row.pair.kind))
-    if is_policy and mapped.reading is not None:
-        number_changes.track_unstored(work, row, mapped.reading.fields)
+    if is_policy:
+        assert mapped.reading is not None  # a tombstone describes no patient
+        track_unstored(work, row, mapped.reading.fields)
+        overwritten.start_period(row, mapped.observation)
     # Every poll returns the record until it has been reviewed.
     if row.pair.hold == Hold.QUARANTINED and (not is_policy or row.pair.side(side).mismatched):
         return False

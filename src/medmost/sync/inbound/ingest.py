@@ -36,6 +36,7 @@ from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.numbers import overwritten
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 from medmost.sync.pairs.waits import release_children
@@ -339,6 +340,8 @@ def _store_version(
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
     row.pair.side(observation.side).mismatched = False
+    if overwritten.is_overwritten(state):
+        overwritten.end_period(work, row, observation.side)
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)

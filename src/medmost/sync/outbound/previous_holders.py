@@ -16,7 +16,7 @@ from medmost.domain.states import Presence
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import number_history
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.number_changes import other_patients_policy
+from medmost.sync.pairs.numbers.changes import other_patients_policy
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 

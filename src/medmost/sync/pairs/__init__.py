@@ -6,8 +6,7 @@ A pair holds the state of one record in both systems.
 - `working_set`, `unit_of_work`: load pairs and commit changes with their deliveries and journal entry.
 - `replan`: recompute the deliveries, conflicts and state of a pair after any event.
 - `authorization`, `link_review`: decide whether a record may be sent, and keep links with their holders.
-- `number_changes`, `erased_numbers`: detect policy numbers that two patients have or had.
-- `reused_numbers`: hold the policies and records under those numbers.
+- `numbers`: hold policies and records whose policy number has identified more than one patient.
 - `waits`, `slot_waits`: postpone deliveries and resume them.
 - `remap`: apply a new mapping version to stored records.
 - `schema_profiles`: in-memory state for schema drift detection.

@@ -29,9 +29,10 @@ from medmost.store.records import links, pairs, patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs import number_changes, reused_numbers
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.numbers import holds, reused
+from medmost.sync.pairs.numbers.changes import NumberChanges, track
 from medmost.sync.pairs.policy_identity import (
     POLICY,
     PolicySnapshot,
@@ -71,7 +72,7 @@ def after_policy_changes(source: UnitOfWork, changes: Mapping[int, PolicySnapsho
                 link_ids.add(status.id)
             if (before.hold == Hold.QUARANTINED) != (source.rows[id_].pair.hold == Hold.QUARANTINED):
                 quarantine_changed |= source.group(before.number)  # affects visits booked without a link
-    shared = number_changes.track(source, changes)
+    shared = track(source, changes)
     if not (link_ids or shared or quarantine_changed):
         return set()
     review = LinkReview(UnitOfWork(source.tx, source.context, "link.review", source.correlation), changes)
@@ -147,9 +148,11 @@ class LinkReview:
     dropped: list[PairRow] = field(default_factory=list)
     _ended: set[int] = field(default_factory=set)
 
-    def run(self, stored: list[StoredLink], shared: number_changes.NumberChanges | None = None) -> None:
+    def run(self, stored: list[StoredLink], shared: NumberChanges | None = None) -> None:
         work, reviewed = self.work, deepcopy(stored)
         groups = {link.id: work.group(self._index(link)) for link in stored}
+        if shared:
+            reused.protect_erased_patients(work, shared)
         covered = {link.id: self._covered_policies(link) for link in reviewed}
         self._move(reviewed, covered)
         for link in reviewed:
@@ -164,9 +167,9 @@ class LinkReview:
                 self.affected |= groups[old.id] | work.group(self._index(new))
                 self._report(old, new)
         if shared:
-            reused_numbers.hold_claimants(work, shared)
-            reused_numbers.separate_patients(work, shared)
-        for row in reused_numbers.personal_records(work, self.affected):
+            reused.hold_claimants(work, shared)
+            reused.separate_patients(work, shared)
+        for row in holds.personal_records(work, self.affected):
             replan(work, row)
         if self.affected:
             work.context.schema_watch.to_read.update(Side)
@@ -241,7 +244,7 @@ class LinkReview:
                 patients.reassign_number(work.tx, self._index(link), row.pair.id, current.pair.id)
                 work.patients_merged()
                 self.affected |= work.group(row.patient_index or self._index(link))
-                reused_numbers.hold_records(work, [self._index(link)])
+                holds.hold_records(work, [self._index(link)])
         return current
 
     def _store_holder(self, link: StoredLink, primary: PairRow, *, accept: bool) -> None:

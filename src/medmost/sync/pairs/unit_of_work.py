@@ -303,10 +303,9 @@ class UnitOfWork(WorkingSet):
         self.context.pending_pairs.store(changed)
         self._review_links(changed)
         if new_records:
-            from medmost.sync.pairs import reused_numbers  # it imports this module
+            from medmost.sync.pairs.numbers import late_records  # it imports this module
 
-            reused_numbers.hold_late_arrivals(self, new_records)
-            reused_numbers.hold_under_erased_numbers(self, new_records)
+            late_records.hold_late_arrivals(self, new_records)
 
     def _reopen_lost_reports(self, changed: Iterable[PairRow]) -> None:
         for row in changed:

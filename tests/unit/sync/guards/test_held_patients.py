@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from medmost.domain.record import Side
 from medmost.domain.states import Hold, PairState, Presence
@@ -13,7 +14,7 @@ from medmost.store import settings
 from medmost.store.history import events
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.patient import quarantine, quarantine_ref
+from medmost.sync.guards.patient import quarantine, quarantine_observed, quarantine_ref
 from medmost.sync.inbound import quarantine as quarantined
 from medmost.sync.inbound.quarantine import (
     _release_deleted,
@@ -63,6 +64,31 @@ def test_incident_is_reported_once(bench: Bench) -> None:
     hold(bench, visit(bench).pair.id)
     event_names = [row[2] for row in bench.database.read_sync(lambda tx: events.events_after(tx, 0))]
     assert event_names.count("quarantined") == 1
+
+
+def observe_mismatch(bench: Bench, record: MappedObservation) -> bool:
+    def write(tx: Transaction) -> bool:
+        work = UnitOfWork(tx, bench.context, "test")
+        work.load([pair])
+        changed = quarantine_observed(work, work.rows[pair], record)
+        work.commit()
+        return changed
+
+    pair = bench.row.pair.id
+    return bench.database.write_sync(write)
+
+
+def test_repeated_mismatch_of_a_visit_changes_nothing(bench: Bench) -> None:
+    record = read_record(bench, visit(bench))
+    newer = replace(record, observation=replace(record.observation, version=9))
+    assert [observe_mismatch(bench, newer) for _ in range(2)] == [True, False]
+    assert bench.row.pair.gosuslugi.overwritten_at_ms is None
+
+
+def test_mismatch_of_a_policy_is_recorded_once_for_each_system(bench: Bench) -> None:
+    bench.synced_policy()
+    records = [read_record(bench, bench.row, side) for side in (G, G, E, E)]
+    assert [observe_mismatch(bench, record) for record in records] == [True, False, True, False]
 
 
 def test_webhook_for_unknown_or_closed_record_quarantines_nothing(bench: Bench) -> None:

@@ -19,7 +19,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.mapping import load_mappings
 from medmost.store import settings
 from medmost.store.controls import stages
-from medmost.store.records import cursors
+from medmost.store.records import cursors, refs
 from medmost.store.records.deliveries import Delivery, of_pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_mapped
@@ -349,6 +349,15 @@ def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
         observation=Observation(side=E, kind="policy", ref=e, version=2, doc=None),
     )
     assert bench.due() == [("emias", "due")]
+
+
+def test_tombstone_of_a_pairs_current_record_is_not_stored_separately(bench: Bench) -> None:
+    g, e = bench.synced_policy()
+    bench.systems[G].remove("policy", g)
+    bench.poll_policies(G)
+    tombstone = Observation(side=E, kind="policy", ref=e, version=2, doc=None, stamp=AFTER_RESTORE)
+    apply_result(bench, claimed(bench), SendResult.OK, observation=tombstone)
+    assert bench.database.read_sync(lambda tx: refs.tombstone_time(tx, "policy", E.value, e)) is None
 
 
 def test_update_of_concurrently_deleted_record_ends(bench: Bench) -> None:

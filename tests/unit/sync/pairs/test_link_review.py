@@ -52,9 +52,12 @@ async def test_nothing_leaves_under_a_quarantined_policy(clinic: Clinic, card: s
     with pytest.raises(Fatal, match="cannot be resumed"):
         await clinic.confirm()
     await clinic.edit(card, **ANNA)
+    assert not await clinic.sends(FIRST, "after the correction")
     await clinic.release("policy", "quarantined")
+    assert (clinic.has_sent("new"), clinic.has_sent("after the correction")) == (False, True)
+    await clinic.release("result", "ambiguous")
     assert clinic.has_sent("new")
-    assert len(clinic.env.gosuslugi.written("result")) == 2, "the suspension caused no other write"
+    assert len(clinic.env.gosuslugi.written("result")) == 3, "the suspension caused no other write"
 
 
 @pytest.mark.parametrize("overwritten", list(Side))

@@ -15,6 +15,7 @@ from medmost.domain.identity import Person
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
+from medmost.sync.pairs.numbers.late_records import CATCH_UP_SECONDS
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, results, visit, visits
 
@@ -69,6 +70,66 @@ async def test_the_previous_holders_result_is_held_even_if_it_is_read_late(
     clinic.env.emias.put("result", result(FIRST, "Anna's"), at=entered)
     assert await clinic.sends(FIRST, "Zoya's")
     assert not clinic.has_sent("Anna's")
+
+
+@pytest.mark.parametrize("unknown_age", ["edited", "no modification time"])
+async def test_unread_record_of_unknown_age_is_held_until_polling_has_caught_up(
+    clinic: Clinic, unknown_age: str
+) -> None:
+    env, ref = clinic.env, await clinic.register(FIRST, ANNA)
+    await clinic.edit(ref, policy_number=SECOND)
+    await clinic.register(FIRST, ZOYA)
+    await clinic.link(FIRST, "2")
+
+    async def arrives(name: str) -> bool:
+        doc = result(FIRST, name, title=name)
+        ref = env.emias.put("result", doc)
+        if unknown_age == "edited":
+            env.emias.put("result", doc, ref)
+        else:
+            await ingest_without_time(clinic, "result", ref)
+        await clinic.sync()
+        return clinic.has_sent(name)
+
+    assert not await arrives("either patient's")
+    assert await clinic.sends(FIRST, "unedited")
+    clinic.clock.at += CATCH_UP_SECONDS + 60
+    assert not await arrives("first read after an outage")
+    assert await arrives("later")
+
+
+async def ingest_without_time(clinic: Clinic, kind: str, ref: str) -> None:
+    env = clinic.env
+    page = [env.context.map_observation(replace(env.emias.observation(kind, ref), stamp=None))]
+    await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=WEBHOOK))
+
+
+async def test_unsent_result_is_held_if_the_time_of_a_typo_is_unknown(clinic: Clinic, card: str) -> None:
+    env, zoya = clinic.env, await clinic.register(SECOND, ZOYA)
+    clinic.renumber(Side.EMIAS, ZOYA, FIRST)
+    env.emias.put("result", result(FIRST, "Zoya's", title="Zoya's"))
+    await env.engine.poll_once(["result"])
+    await ingest_without_time(clinic, "policy", zoya)
+    clinic.renumber(Side.EMIAS, ZOYA, SECOND)
+    await clinic.sync()
+    await clinic.release("policy", "ambiguous")
+    await clinic.confirm()
+    assert await clinic.sends(FIRST, "Anna's")
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "Anna's"]
+
+
+async def test_number_of_a_policy_that_was_deleted_while_held_is_treated_as_reused(
+    clinic: Clinic, card: str
+) -> None:
+    env, zoya = clinic.env, await clinic.register(SECOND, ZOYA)
+    clinic.renumber(Side.GOSUSLUGI, ZOYA, FIRST)
+    assert not await clinic.sends(SECOND, "Zoya's")
+    env.gosuslugi.remove("policy", max(env.gosuslugi.refs("policy")))
+    await clinic.delete(zoya)
+    await clinic.register(SECOND, VERA)
+    await clinic.link(SECOND, "3")
+    assert await clinic.sends(SECOND, "Vera's")
+    assert not clinic.has_sent("Zoya's")
 
 
 async def test_the_new_holders_policy_waits_until_the_old_records_are_moved(
@@ -369,6 +430,23 @@ async def test_policy_that_is_renumbered_to_an_erased_number_is_held(clinic: Cli
     await clinic.erase(FIRST)
     await clinic.edit(zoya, policy_number=FIRST)
     assert clinic.holders(Side.GOSUSLUGI)[ZOYA["last_name"]] == SECOND
+
+
+async def test_erased_number_does_not_stay_with_a_patient_after_a_typo(clinic: Clinic, card: str) -> None:
+    await clinic.register(SECOND, ZOYA)
+    await clinic.erase(SECOND)
+    await clinic.edit(card, policy_number=SECOND)
+    assert (await clinic.stored()).policy_number == FIRST
+    assert not await clinic.sends(SECOND, "either patient's")
+    await clinic.edit(card, policy_number=FIRST)
+    assert not await clinic.sends(SECOND, "Zoya's")
+    assert await clinic.sends(FIRST, "Anna's")
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "Anna's"]
+
+    await clinic.link(SECOND, "2", proven=True, holder=Person(policy_number=SECOND, **ZOYA))
+    await clinic.release("policy", "ambiguous")
+    assert await clinic.sends(SECOND, "after the new link")
+    assert not clinic.has_sent("either patient's")
 
 
 @pytest.mark.parametrize("snils", [ANNA["snils"], None])

@@ -2,7 +2,7 @@
 
 A pair is indexed by its number in EMIAS. A number that has been changed only at Gosuslugi is checked as soon
 as it is read, because delivering it could put another patient's records on this patient's card.
-`reused_numbers` acts on the results.
+`reused` acts on the results.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, number_history, patients
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.erased_numbers import is_of_other_erased_patient
+from medmost.sync.pairs.numbers.erased import is_of_other_erased_patient
 from medmost.sync.pairs.policy_identity import (
     POLICY,
     PolicySnapshot,
@@ -52,9 +52,11 @@ class NumberChanges:
     claims: set[Claim] = field(default_factory=set)
     after_erasure: set[int] = field(default_factory=set)
     """The policies that have received the number of another patient who was erased."""
+    erased_typos: set[tuple[bytes, int]] = field(default_factory=set)
+    """Such numbers that were corrected before they were synchronized, each with the policy's pair ID."""
 
     def __bool__(self) -> bool:
-        return bool(self.reuses or self.claims or self.after_erasure)
+        return bool(self.reuses or self.claims or self.after_erasure or self.erased_typos)
 
 
 @dataclass
@@ -65,6 +67,8 @@ class _Movements:
     rechecks: set[tuple[bytes, int]] = field(default_factory=set)
     """Unchanged numbers of policies that were not in EMIAS, and that may describe another person now."""
     departures: set[tuple[bytes, int]] = field(default_factory=set)
+    typos: set[tuple[bytes, int]] = field(default_factory=set)
+    """Numbers that a policy has given up without ever being synchronized under them."""
     history: set[tuple[bytes, int]] = field(default_factory=set)
 
     def add(self, work: WorkingSet, row: PairRow, before: PolicySnapshot | None) -> None:
@@ -76,13 +80,13 @@ class _Movements:
         self.arrivals |= {(number, id_) for number in has if number not in had or number == new != old}
         if new is not None and new == old and before is not None and before.emias is None:
             self.rechecks.add((new, id_))
-        if old is not None and old != new and _was_synchronized_as(work, row, old):
-            self.departures.add((old, id_))
+        if old is not None and old != new:
+            (self.departures if _was_synchronized_as(work, row, old) else self.typos).add((old, id_))
 
 
 def track(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> NumberChanges:
     """Add these changes of policies to the number history, and return the numbers that they share."""
-    tx, cipher, moves, found = work.tx, work.context.cipher, _Movements(), NumberChanges()
+    tx, moves, found = work.tx, _Movements(), NumberChanges()
     for id_, before in changes.items():
         moves.add(work, work.rows[id_], before)
     number_history.add(tx, moves.history)
@@ -104,10 +108,19 @@ def track(work: WorkingSet, changes: Mapping[int, PolicySnapshot | None]) -> Num
             previous = {other for other in previous if not patients.was_reassigned(tx, other, id_)}
         if others or previous:
             _check_arrival(work, found, number, id_, others, previous)
-    for number, id_ in moves.arrivals if cipher.has_erasures else ():
-        if is_of_other_erased_patient(cipher, number, person_on(work.context, work.rows[id_])):
-            found.after_erasure.add(id_)
+    if work.context.cipher.has_erasures:
+        found.after_erasure = {id_ for _, id_ in _of_erased_patients(work, moves.arrivals)}
+        found.erased_typos = _of_erased_patients(work, moves.typos)
     return found
+
+
+def _of_erased_patients(work: WorkingSet, numbers: set[tuple[bytes, int]]) -> set[tuple[bytes, int]]:
+    """Return the (number, policy pair ID) items whose number was erased for another patient."""
+    return {
+        (number, id_)
+        for number, id_ in numbers
+        if is_of_other_erased_patient(work.context.cipher, number, person_on(work.context, work.rows[id_]))
+    }
 
 
 def track_unstored(work: WorkingSet, policy: PairRow, fields: Fields) -> None:
@@ -132,9 +145,10 @@ def _check_arrival(
     """Compare a policy that has received a number with the policies that have it and those that had it."""
     work.load(holders)
     is_indexed = work.rows[id_].patient_index == number
-    found.claims |= {
-        Claim(number, id_, holder) for holder in holders if not (is_indexed and is_deleted(work.rows[holder]))
-    }
+    deleted = {holder for holder in holders if is_indexed and is_deleted(work.rows[holder])}
+    found.claims |= {Claim(number, id_, holder) for holder in holders - deleted}
+    # Any other deleted policy gives up its number when its pair is closed. A held pair is never closed.
+    found.reuses |= {Reuse(number, holder, id_) for holder in deleted if work.rows[holder].pair.hold}
     if is_indexed or not holders:  # otherwise, the number stays with its holder until it changes in EMIAS
         found.reuses |= {Reuse(number, other, id_) for other in earlier}
         found.claims |= {

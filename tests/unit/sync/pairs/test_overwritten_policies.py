@@ -1,0 +1,102 @@
+"""Records that were entered while a policy described another patient stay held after it is restored."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from functools import partial
+
+import pytest
+
+from medmost.domain.record import Side
+from medmost.domain.values.moscow_time import MOSCOW
+from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
+from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic
+from support.memory.patients import document, result, visit, visits
+
+
+def overwrite_at_gosuslugi(clinic: Clinic, person: dict[str, object], number: str = FIRST) -> str:
+    ref = min(clinic.env.gosuslugi.refs("policy"))
+    return clinic.env.gosuslugi.put(
+        "policy", document("policy", Side.GOSUSLUGI, policy_number=number, **person), ref
+    )
+
+
+@pytest.mark.parametrize("read", ["before the policy", "during the quarantine", "after the release"])
+async def test_result_from_an_overwritten_card_is_not_sent_to_the_original_patient(
+    clinic: Clinic, card: str, read: str
+) -> None:
+    env = clinic.env
+    env.emias.put(
+        "result", result(FIRST, "before", title="before"), at=datetime.now(MOSCOW) - timedelta(seconds=1)
+    )
+    env.emias.put("policy", document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA), card)
+    entered, misfiled = datetime.now(MOSCOW), result(FIRST, "Zoya's", title="Zoya's")
+    if read != "after the release":
+        env.emias.put("result", misfiled)
+    if read == "before the policy":
+        await env.engine.poll_once(["result"])
+    await clinic.sync()
+    await clinic.edit(card, **ANNA)
+    await clinic.release("policy", "quarantined")
+    if read == "after the release":
+        env.emias.put("result", misfiled, at=entered)
+    assert await clinic.sends(FIRST, "after")
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "before", "after"]
+    assert not clinic.has_sent("Zoya's")
+
+
+async def test_invalid_version_does_not_end_the_doubtful_period(clinic: Clinic, card: str) -> None:
+    await clinic.edit(card, **ZOYA)
+    invalid = document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA) | {"status": "?"}
+    clinic.env.emias.put("policy", invalid, card)
+    await clinic.sync()
+    assert not await clinic.sends(FIRST, "Zoya's")
+    await clinic.edit(card, **ANNA)
+    await clinic.release("policy", "quarantined")
+    await clinic.confirm()
+    assert await clinic.sends(FIRST, "Anna's")
+    assert not clinic.has_sent("Zoya's")
+
+
+@pytest.mark.parametrize("end", ["restored", "deleted"])
+async def test_booking_from_an_overwritten_portal_policy_is_held_but_results_resume(
+    clinic: Clinic, card: str, end: str
+) -> None:
+    env, ref = clinic.env, overwrite_at_gosuslugi(clinic, ZOYA)
+    env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    assert not await clinic.sends(FIRST, "Anna's")
+    if end == "restored":
+        overwrite_at_gosuslugi(clinic, ANNA)
+    else:
+        await clinic.set_policy_stage("observe")
+        env.gosuslugi.remove("policy", ref)
+    await clinic.sync()
+    await clinic.release("policy", "quarantined")
+    assert (visits(env, Side.EMIAS), await env.states("visit")) == ([], {"ambiguous": 1})
+    assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "Anna's"]
+
+
+async def test_faulty_cache_does_not_make_records_doubtful(clinic: Clinic, card: str) -> None:
+    env = clinic.env
+    env.emias.return_wrong_record("policy", card, await clinic.register(SECOND, ZOYA))
+    page = [env.context.map_observation(env.emias.observation("policy", card))]
+    await env.database.write(partial(ingest_mapped, context=env.context, records=page, action=REPAIR))
+    assert await env.states("policy") == {"level": 1, "quarantined": 1}
+    assert not await clinic.sends(FIRST, "Anna's")
+    env.emias.return_correct_records()
+    await clinic.edit(card, phone="79100000001")
+    await clinic.release("policy", "quarantined")
+    assert clinic.has_sent("Anna's")
+
+
+async def test_second_card_does_not_receive_the_number_of_an_overwritten_policy(
+    clinic: Clinic, card: str
+) -> None:
+    await clinic.register(SECOND, ANNA)
+    overwrite_at_gosuslugi(clinic, ZOYA)
+    clinic.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 9))
+    await clinic.sync()
+    overwrite_at_gosuslugi(clinic, ZOYA, THIRD)
+    clinic.renumber(Side.EMIAS, ANNA, FIRST)
+    await clinic.sync()
+    assert clinic.last_names_at_gosuslugi(FIRST) == []

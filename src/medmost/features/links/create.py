@@ -11,7 +11,7 @@ from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.values.normalize import policy_number
 from medmost.features.links.consent_wording import is_consent
-from medmost.store.records import links, pairs, patients
+from medmost.store.records import links, number_history, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.inbound.policy_changes import compare_linked, extend_account_link
@@ -176,26 +176,38 @@ def is_superseded(
 
 
 def _hold_previous_holders_records(tx: Transaction, context: Context, link_id: int) -> None:
-    """Hold the existing records of a policy that described another person under its previous link."""
+    """Hold the existing records under a newly linked number if they may be another person's."""
     link = links.by_id(tx, context.cipher, link_id)
-    if link is None or link.holder is None or not link.policy_pair:
+    if link is None:
         return
     numbers = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
+    if _had_another_holder(tx, context, link, numbers):
+        work = UnitOfWork(tx, context, "link.review")
+        if hold_records(work, numbers):
+            work.emit_event("link", "", POLICY, NUMBER_REUSED)
+            work.commit(incident=NUMBER_REUSED)
+
+
+def _had_another_holder(
+    tx: Transaction, context: Context, link: links.StoredLink, numbers: frozenset[bytes]
+) -> bool:
+    """Return whether the link's policy described another person under its previous link.
+
+    If the link has no policy yet, return whether any policy has had its number.
+    """
+    if not link.policy_pair:
+        return bool(number_history.policies_by_number(tx, numbers))
     earlier = [
         old
         for old in links.all_for_patients(tx, context.cipher, numbers)
         if old.policy_pair == link.policy_pair
     ]
     previous = earlier[-2] if len(earlier) > 1 else None
-    if previous is None or previous.holder is None:
-        return
+    if link.holder is None or previous is None or previous.holder is None:
+        return False
     verdict = compare_with_consenter(previous.holder, link.holder).answer
-    if (
+    return (
         previous.suspension in (Suspension.OTHER_PERSON, Suspension.UNVERIFIED)
         or verdict == "different"
         or (verdict == "ambiguous" and previous.account != link.account)
-    ):
-        work = UnitOfWork(tx, context, "link.review")
-        if hold_records(work, numbers):
-            work.emit_event("link", "", POLICY, NUMBER_REUSED)
-            work.commit(incident=NUMBER_REUSED)
+    )

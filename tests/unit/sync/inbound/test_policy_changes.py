@@ -130,6 +130,7 @@ def test_changed_policies_are_compared(work: UnitOfWork, kind: str, follows: boo
     own.dirty.add(new)
     match_changed_policies(own)
     assert linked(work, NEW) is follows
+    assert bool(journal.newest(work.tx, act="link.follow")) is follows
 
 
 def test_operator_is_notified_once(work: UnitOfWork) -> None:

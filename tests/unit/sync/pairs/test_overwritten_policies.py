@@ -9,8 +9,9 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.store.records import links, number_history
 from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
-from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, ZOYA, Clinic
+from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, visit, visits
 
 
@@ -76,6 +77,12 @@ async def test_booking_from_an_overwritten_portal_policy_is_held_but_results_res
     assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "Anna's"]
 
 
+async def test_ordinary_edit_starts_no_doubtful_period(clinic: Clinic, card: str) -> None:
+    await clinic.edit(card, phone="79100000001")
+    number = links.patient_index(clinic.env.context.cipher, FIRST)
+    assert await clinic.env.database.read(lambda tx: number_history.policies_by_number(tx, [number])) == {}
+
+
 async def test_faulty_cache_does_not_make_records_doubtful(clinic: Clinic, card: str) -> None:
     env = clinic.env
     env.emias.return_wrong_record("policy", card, await clinic.register(SECOND, ZOYA))
@@ -100,3 +107,19 @@ async def test_second_card_does_not_receive_the_number_of_an_overwritten_policy(
     clinic.renumber(Side.EMIAS, ANNA, FIRST)
     await clinic.sync()
     assert clinic.last_names_at_gosuslugi(FIRST) == []
+
+
+@pytest.mark.parametrize("side", list(Side))
+async def test_release_from_quarantine_does_not_accept_another_patients_number(
+    clinic: Clinic, card: str, side: Side
+) -> None:
+    other = await clinic.register(SECOND, ZOYA)
+    await clinic.edit(other, **VERA)
+    if side is Side.EMIAS:
+        await clinic.edit(card, policy_number=THIRD)
+        await clinic.edit(other, policy_number=FIRST, **ZOYA)
+    else:
+        clinic.renumber(side, ZOYA, FIRST)
+        await clinic.edit(other, **ZOYA)
+    await clinic.release("policy", "quarantined")
+    assert clinic.holders(side.other)[ZOYA["last_name"]] == SECOND

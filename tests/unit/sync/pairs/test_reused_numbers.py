@@ -118,6 +118,15 @@ async def test_unsent_result_is_held_if_the_time_of_a_typo_is_unknown(clinic: Cl
     assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "Anna's"]
 
 
+async def test_link_without_a_policy_does_not_receive_the_records_of_a_held_policy(clinic: Clinic) -> None:
+    clinic.env.emias.remove("policy", await clinic.register(FIRST, ANNA))
+    vera = await clinic.register(FIRST, VERA)
+    assert not await clinic.sends(FIRST, "Vera's")
+    await clinic.edit(vera, policy_number=SECOND)
+    await clinic.link(FIRST, "2", proven=True, holder=Person(policy_number=FIRST, **ZOYA))
+    assert await clinic.exported_results(await clinic.choice(ZOYA, FIRST, "2")) == []
+
+
 async def test_number_of_a_policy_that_was_deleted_while_held_is_treated_as_reused(
     clinic: Clinic, card: str
 ) -> None:

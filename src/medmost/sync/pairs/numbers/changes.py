@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from medmost.domain.identity import compare_with_consenter, person_of
 from medmost.domain.record import BOTH, Fields, Side
@@ -26,6 +26,8 @@ from medmost.sync.pairs.policy_identity import (
     snapshot,
 )
 from medmost.sync.pairs.working_set import WorkingSet
+
+_NUMBER_HOLDS: Final = (Hold.IDENTITY, Hold.DUPLICATE)
 
 
 class Reuse(NamedTuple):
@@ -78,6 +80,9 @@ class _Movements:
         has = set() if row.pair.closed else _numbers(work, snapshot(work.context, row))
         self.history |= {(number, id_) for number in had | has if number != row.patient_index}
         self.arrivals |= {(number, id_) for number in has if number not in had or number == new != old}
+        if before is not None and before.hold not in (*_NUMBER_HOLDS, None) and not row.pair.hold:
+            # The policy could not be held for its number meanwhile, so nobody has reviewed that number.
+            self.arrivals |= {(number, id_) for number in has if not _was_synchronized_as(work, row, number)}
         if new is not None and new == old and before is not None and before.emias is None:
             self.rechecks.add((new, id_))
         if old is not None and old != new:

@@ -209,18 +209,18 @@ class _Checker:
     def _new_policy_is_unrecognizable(self, number: str) -> bool:
         """Return whether `number` is a new policy whose holder cannot be identified from the linked one.
 
-        That is the case if the linked policy has another last name and an operator removed its SNILS.
+        That is the case if the two have different last names and an operator removed the SNILS from either.
         """
         emias = self.systems["emias"]
         policies = {ref: emias.doc("policies", ref) for ref in emias.live_refs("policies")}
-        old = [
-            doc
-            for ref, doc in policies.items()
-            if self.log.renamed.get(doc["policyNumber"]) == number and self.log.exempt[ref, "snils"]
-        ]
-        new = [doc for doc in policies.values() if doc["policyNumber"] == number]
+        old = [ref for ref, doc in policies.items() if self.log.renamed.get(doc["policyNumber"]) == number]
+        new = [ref for ref, doc in policies.items() if doc["policyNumber"] == number]
         return any(
-            not previous.get("snils") and previous["lastName"].casefold() != current["lastName"].casefold()
+            policies[previous]["lastName"].casefold() != policies[current]["lastName"].casefold()
+            and any(
+                self.log.exempt[ref, "snils"] and not policies[ref].get("snils")
+                for ref in (previous, current)
+            )
             for previous in old
             for current in new
         )

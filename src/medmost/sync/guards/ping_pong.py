@@ -10,7 +10,7 @@ import orjson
 from medmost.domain import brakes
 from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import PlannedWrite, changed
-from medmost.domain.record import Pair, Side, SideState
+from medmost.domain.record import BOTH, Pair, Side, SideState
 
 
 def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, now: float) -> bool:
@@ -32,6 +32,8 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
         history, current_digest = tuple(pair.recent_flips.get(name) or ()), _digest(target_fields.get(name))
         if history and history[-1].to == side.value and history[-1].value == current_digest:
             history = ()  # only one side is changing this value, so there is no loop
+        if all(name not in (pair.side(either).baseline or {}) for either in BOTH):
+            history = ()  # no write has been applied yet, although the winner may have changed
         # Skip this flip if the write is only a retry of a value that never arrived.
         if not history or _changed_since_baseline(pair.side(side), name):
             history = brakes.add_flip(history, current_digest, now)

@@ -49,6 +49,14 @@ def test_unapplied_write_is_not_a_flip() -> None:
     assert not any(policy.tried(Side.EMIAS, "new@example.ru") for _ in range(20))
 
 
+def test_unapplied_first_writes_in_alternating_directions_are_not_flips() -> None:
+    """Edits of other fields change which record is the latest, so the winner of a new pair can alternate."""
+    policy, values = Field(POLICY, "email"), {Side.GOSUSLUGI: "g@example.ru", Side.EMIAS: "e@example.ru"}
+    for side, value in values.items():
+        policy.set_value(side, value)
+    assert not any(policy.tried(side, values[side.other]) for side in list(Side) * 3)
+
+
 def test_first_write_can_be_retried_indefinitely() -> None:
     """The process is repeatedly killed between claim and response, so the field has no baseline yet."""
     policy = Field(POLICY, "email")

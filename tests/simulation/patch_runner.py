@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -56,6 +57,8 @@ EARLY_KILL = "killed early"
 """A pseudo-fault that kills medmost once during its initial read."""
 SEPARATOR = "|"
 """The separator of fault names on the command line."""
+MAX_SEED_CPU_SECONDS = 180.0
+"""A mistake can make one run extremely slow. Such a seed is skipped, and does not count as a detection."""
 RUN_LOCK = Lock()
 """Serializes runs in this process, because the webhook clock and the logging configuration are global."""
 TESTS = Path(__file__).parents[1]
@@ -68,6 +71,7 @@ class Detection(msgspec.Struct):
     seed: int | None
     seconds: float
     problem: str = ""
+    skipped: bool = False  # the seed exceeded `MAX_SEED_CPU_SECONDS`
 
 
 def detect(mistake: Mistake, first_seed: int, max_seeds: int, timeout: float = 1800.0) -> Detection:
@@ -88,7 +92,7 @@ def detect(mistake: Mistake, first_seed: int, max_seeds: int, timeout: float = 1
             if detection.seed is None:
                 return detection
             skip = detection.seed - first_seed + 1
-            if _passes_unpatched(
+            if not detection.skipped and _passes_unpatched(
                 plans(mistake.kinds or "-", first_seed, mistake.forced_faults)[skip - 1],
                 mistake.forced_faults,
             ):
@@ -183,6 +187,19 @@ def plans(collection: str, first_seed: int, extra_faults: tuple[str, ...] = ()) 
     return result
 
 
+def _limit_cpu_time(seed: int, directory: Path) -> None:
+    """Report the seed as skipped and end the process if the next run takes too long."""
+
+    def skip_seed(*_: object) -> None:
+        result = Detection(seed, round(time.process_time(), 1), skipped=True)
+        print("\n" + msgspec.json.encode(result).decode(), flush=True)  # noqa: T201  # read by `_search`
+        shutil.rmtree(directory, ignore_errors=True)
+        os._exit(0)  # medmost would contain an exception
+
+    signal.signal(signal.SIGPROF, skip_seed)
+    signal.setitimer(signal.ITIMER_PROF, MAX_SEED_CPU_SECONDS)
+
+
 def main() -> None:
     from simulation.stepped_scenarios import memory_directory
 
@@ -193,9 +210,11 @@ def main() -> None:
     result = Detection(None, 0.0)
     with memory_directory() as directory:
         for plan in plans(collection, first_seed, extra_faults)[skip:max_seeds]:
+            _limit_cpu_time(plan.seed, Path(directory))
             if problems := _problems(plan, extra_faults, Path(directory)):
                 result = Detection(plan.seed, 0.0, problems[0][:200])
                 break
+    signal.setitimer(signal.ITIMER_PROF, 0)
     result.seconds = round(time.process_time() - started, 1)
     sys.stdout.write("\n" + msgspec.json.encode(result).decode() + "\n")
 

@@ -172,6 +172,7 @@ OWN_TESTS = {
     "claim": "claiming",
     "results": "applying_results",
     "slot_waits": "slot_availability",
+    "policy_changes": "policy_changes",
     "patient_guard": "held_patients",
     "quarantine": "held_patients",
 }

@@ -614,3 +614,10 @@ def test_record_is_sent_once_its_parent_exists(bench: Bench) -> None:
     doc = mapping.write(E, mapping.read(G, observation.doc or {}).fields, None)
     bench.receive(Observation(side=E, kind="policy", ref="e", version=1, doc=doc))
     assert bench.database.read_sync(lambda tx: tx.execute(query).fetchone())[0] == DeliveryState.DUE
+
+
+def test_ordinary_edit_of_a_policy_ends_no_overwritten_period(bench: Bench) -> None:
+    _, e = bench.synced_policy()
+    bench.systems[E].edit("policy", e, phone="+79100000001")
+    bench.poll_policies(E)
+    assert (bench.row.pair.emias.version, bench.row.pair.emias.restored_at_ms) == (2, None)

@@ -9,7 +9,6 @@ import pytest
 
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
-from medmost.store.records import links, number_history
 from medmost.sync.inbound.ingest import REPAIR, ingest_mapped
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.patients import document, result, visit, visits
@@ -75,12 +74,6 @@ async def test_booking_from_an_overwritten_portal_policy_is_held_but_results_res
     await clinic.release("policy", "quarantined")
     assert (visits(env, Side.EMIAS), await env.states("visit")) == ([], {"ambiguous": 1})
     assert await clinic.exported_results(await clinic.choice(ANNA, FIRST)) == ["old", "Anna's"]
-
-
-async def test_ordinary_edit_starts_no_doubtful_period(clinic: Clinic, card: str) -> None:
-    await clinic.edit(card, phone="79100000001")
-    number = links.patient_index(clinic.env.context.cipher, FIRST)
-    assert await clinic.env.database.read(lambda tx: number_history.policies_by_number(tx, [number])) == {}
 
 
 async def test_faulty_cache_does_not_make_records_doubtful(clinic: Clinic, card: str) -> None:

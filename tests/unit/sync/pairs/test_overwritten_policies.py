@@ -45,6 +45,19 @@ async def test_result_from_an_overwritten_card_is_not_sent_to_the_original_patie
     assert not clinic.has_sent("Zoya's")
 
 
+@pytest.mark.parametrize(("edited_after_minutes", "sent"), [(1, False), (61, True)])
+async def test_result_that_was_edited_soon_after_the_restore_is_held(
+    clinic: Clinic, card: str, edited_after_minutes: int, sent: bool
+) -> None:
+    await clinic.edit(card, **ZOYA)
+    await clinic.edit(card, **ANNA)
+    await clinic.release("policy", "quarantined")
+    doc, edited = result(FIRST, "new"), datetime.now(MOSCOW) + timedelta(minutes=edited_after_minutes)
+    clinic.env.emias.put("result", doc, clinic.env.emias.put("result", doc), at=edited)
+    await clinic.sync()
+    assert await clinic.env.states("result") == ({"level": 2} if sent else {"level": 1, "ambiguous": 1})
+
+
 async def test_invalid_version_does_not_end_the_doubtful_period(clinic: Clinic, card: str) -> None:
     await clinic.edit(card, **ZOYA)
     invalid = document("policy", Side.EMIAS, policy_number=FIRST, **ZOYA) | {"status": "?"}

@@ -6,12 +6,17 @@ link resumes, but the records that this system received in the meantime may be t
 
 from __future__ import annotations
 
+from typing import Final
+
 from medmost.domain.record import Observation, Pair, Side, SideState
 from medmost.domain.states import Presence
 from medmost.store.records import number_history
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.numbers import holds
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+EDIT_MARGIN_MS: Final = 3_600_000
+"""A record that was edited this soon after the period may have been created during it."""
 
 
 def start_period(policy: PairRow, observation: Observation) -> None:
@@ -29,10 +34,7 @@ def is_overwritten(state: SideState) -> bool:
 
 
 def end_period(work: UnitOfWork, policy: PairRow, side: Side) -> None:
-    """Hold the records from the period that the newly stored version of the policy has ended.
-
-    If an operator has accepted the overwritten version itself, the period is empty.
-    """
+    """Hold the records from the period that the newly stored version of the policy has ended."""
     state, number = policy.pair.side(side), policy.patient_index
     if state.is_unread or number is None:
         return  # an invalid version may still describe the other patient
@@ -60,4 +62,5 @@ def was_entered_while_overwritten(record: Pair, policy: Pair, side: Side) -> boo
         return False
     if (modified_ms := state.modified_ms) is None:
         return True
-    return period.overwritten_at_ms <= modified_ms <= period.restored_at_ms
+    margin_ms = EDIT_MARGIN_MS if state.version > 1 else 0
+    return period.overwritten_at_ms <= modified_ms <= period.restored_at_ms + margin_ms

@@ -7,7 +7,7 @@ import errno
 import fcntl
 import socket
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
@@ -44,7 +44,10 @@ _CREDENTIALS = "credentials"
 
 @dataclass(frozen=True, slots=True)
 class SimulatorSettings:
-    """Startup options of the simulator. Tests can set `world` to replace the generated data."""
+    """Startup options of the simulator.
+
+    Tests can set `world` to replace the generated data, and `secrets` to reuse a key pair.
+    """
 
     ports: dict[SystemName, int]
     only: SystemName | None = None
@@ -61,6 +64,7 @@ class SimulatorSettings:
     ambiguous: bool = False
     empty: bool = False  # start with no registered clients, as for a new integration
     world: Callable[[], World] | None = None
+    secrets: Mapping[str, str] | None = None  # fields of `Credentials`; ignored if `config` is set
     legacy_rsa: bool = False
     hub: bool = False  # the portal books by calling medmost, as the real one does
     document_rules: OfficialRules | None = None  # rules that РЭМД validates documents against
@@ -175,7 +179,7 @@ class Simulator:
             ),
             None,
         )
-        configured = {} if config is None else known_secrets(config)
+        configured = dict(self._settings.secrets or {}) if config is None else known_secrets(config)
         return with_secrets(
             stored or generate_credentials(ready_pair="gosuslugi_key" in configured), configured
         )

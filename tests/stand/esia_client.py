@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import re
+import ssl
 import subprocess
 import tempfile
 import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import parse_qsl, urlsplit
@@ -29,6 +32,7 @@ SCOPE = "openid fullname"
 Values = dict[str, str]
 
 
+@cache
 def rsa_pair() -> tuple[str, str]:
     """Return a PEM RSA key and a self-signed certificate, as clients used before GOST was required."""
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
@@ -52,6 +56,14 @@ def openssl(*command: str, **files: bytes) -> bytes:
         for name, data in files.items():
             (Path(directory) / name).write_bytes(data)
         return subprocess.run(("openssl", *command), cwd=directory, check=True, capture_output=True).stdout
+
+
+@cache
+def certificate_hash(certificate: str, *, gost: bool) -> str:
+    der = ssl.PEM_cert_to_DER_cert(certificate)
+    if gost:
+        return openssl("dgst", "-engine", "gost", "-md_gost12_256", "-r", "der", der=der).split()[0].decode()
+    return hashlib.sha256(der).hexdigest()
 
 
 def cms(pair: tuple[str, str], text: str, *options: str, gost: bool) -> bytes:
@@ -120,9 +132,7 @@ class System:
         body = {"name": "Клиника", "certificate": self.pair[1], "redirect_uris": [REDIRECT_URI]} | overrides
         response = await self.client.call("PUT", f"/stand/esia/systems/{self.mnemonic}", body)
         assert response.status in (200, 201), response.raw.decode()
-        der = openssl("x509", "-in", "cert", "-outform", "DER", cert=self.pair[1].encode())
-        digest = ("-engine", "gost", "-md_gost12_256") if self.gost else ("-sha256",)
-        self.hash = openssl("dgst", *digest, "-r", "der", der=der).split()[0].decode()
+        self.hash = certificate_hash(self.pair[1], gost=self.gost)
 
     def signed(self, values: Mapping[str, str], *order: str) -> Values:
         text = "".join(values.get(name, "") for name in order)

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from typing import Any
 from urllib.parse import quote
 
 import aiohttp
 import orjson
 
+from medmost_stand.auth.credentials import generate_credentials
 from medmost_stand.simulator import Simulator, SimulatorSettings, SystemName
 from medmost_stand.world import World
 from stand.tiny import tiny_world
@@ -165,14 +167,24 @@ class RunningSimulator:
         return self.clients[name]
 
 
+@cache
+def shared_key_pair() -> dict[str, str]:
+    """Return a key pair for the registered client. Generating it takes longer than most tests."""
+    credentials = generate_credentials()
+    return {name: getattr(credentials, name) for name in ("gosuslugi_key", "gosuslugi_certificate", "signer")}
+
+
 @asynccontextmanager
 async def running_simulator(
     world: Callable[[], World] | None = tiny_world, only: SystemName | None = None, **settings: Any
 ) -> AsyncIterator[RunningSimulator]:
     """Run a simulator with the data from `world`, which defaults to the tiny data set.
 
-    If `world` is None, generate the data from the `people` and `seed` settings.
+    If `world` is None, generate the data from the `people` and `seed` settings. A simulator with a
+    saved state or a configuration directory generates its own key pair.
     """
+    if not settings.keys() & {"state", "config"}:
+        settings["secrets"] = shared_key_pair()
     ports: dict[SystemName, int] = {"gosuslugi": 0, "emias": 0}
     simulator = Simulator(SimulatorSettings(ports=ports, only=only, world=world, **settings))
     await simulator.start()

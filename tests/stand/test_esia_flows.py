@@ -4,6 +4,7 @@ import base64
 import hashlib
 import os
 from collections.abc import AsyncIterator
+from functools import cache
 from typing import Any, Literal
 
 import aiohttp
@@ -17,6 +18,7 @@ ANNA_OID = 1000300000
 Kind = Literal["gost", "ecdsa"]
 
 
+@cache
 def gost() -> tuple[str, str]:
     pair = gost_pair()
     if pair is None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from medmost_stand.auth.credentials import gost_pair
+from medmost_stand.auth.openssl import has_gost
 from medmost_stand.main import settings_of
 from stand.harness import Client, Reply, running_simulator
 from stand.http_browser import Visitor, new_session
@@ -35,7 +35,7 @@ async def emias() -> AsyncIterator[Client]:
 
 @pytest.fixture(params=["gost", "ecdsa"])
 def applicant(request: pytest.FixtureRequest, tmp_path: Path) -> Applicant:
-    if request.param == "gost" and gost_pair() is None:
+    if request.param == "gost" and not has_gost():
         if os.environ.get("MEDMOST_REQUIRE_SERVICES") == "1":
             pytest.fail("OpenSSL's GOST engine is required here and absent")
         pytest.skip("OpenSSL has no GOST engine on this machine")

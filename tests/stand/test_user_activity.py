@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import copy
 from collections import Counter
 from datetime import date, datetime, timedelta
 from random import Random
 from typing import Any
 
+import orjson
 import pytest
 import pytest_asyncio
 
@@ -21,6 +21,11 @@ Action = tuple[str, str, str | None, dict[str, Any] | None, dict[str, Any] | Non
 """The method, collection, record ID, submitted body and previous body."""
 
 
+def copied(body: Any) -> Any:
+    """Return a deep copy of a JSON value, much faster than `copy.deepcopy`."""
+    return orjson.loads(orjson.dumps(body))
+
+
 class FakeDesk:
     """A stand-in for one system's user interface that records every action without validating it."""
 
@@ -28,18 +33,18 @@ class FakeDesk:
         self.rng = Random(5)
         seeds = getattr(world, system)
         self.records = {
-            name: {seed.id: copy.deepcopy(seed.body) for seed in listed} for name, listed in seeds.items()
+            name: {seed.id: copied(seed.body) for seed in listed} for name, listed in seeds.items()
         }
         self.ids = {name: list(records) for name, records in self.records.items()}
         self.actions: list[Action] = []
 
     def sample(self, collection: str) -> tuple[str, dict[str, Any]] | None:
         ref = self.rng.choice(self.ids[collection])
-        return ref, copy.deepcopy(self.records[collection][ref])
+        return ref, copied(self.records[collection][ref])
 
     def find(self, collection: str, **equal: object) -> list[tuple[str, dict[str, Any]]]:
         return [
-            (ref, copy.deepcopy(body))
+            (ref, copied(body))
             for ref, body in self.records[collection].items()
             if all(body.get(name) == value for name, value in equal.items())
         ]
@@ -47,7 +52,7 @@ class FakeDesk:
     async def act(
         self, method: str, collection: str, ref: str | None, body: dict[str, Any] | None
     ) -> tuple[int, dict[str, Any]]:
-        before = copy.deepcopy(self.records[collection].get(ref)) if ref else None
+        before = copied(self.records[collection].get(ref)) if ref else None
         self.actions.append((method, collection, ref, body, before))
         if collection == "requests" and method == "POST":
             return 201, {}

@@ -35,19 +35,23 @@ FIELDS = {"type": "object", "additionalProperties": {"type": "string"}}
 Form = dict[str, str]
 
 
+@cache  # all simulators in a process share the compiled templates
+def _environment(template_directory: Path) -> Environment:
+    return Environment(
+        loader=ChoiceLoader([FileSystemLoader(template_directory), FileSystemLoader(_SHARED_TEMPLATES)]),
+        autoescape=select_autoescape(),
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+
+
 class PageRenderer:
     """The page renderer and form handler of one system."""
 
     def __init__(self, template_directory: Path, sessions: Sessions) -> None:
         self.sessions = sessions
-        loader = ChoiceLoader([FileSystemLoader(template_directory), FileSystemLoader(_SHARED_TEMPLATES)])
-        self._templates = Environment(
-            loader=loader,
-            autoescape=select_autoescape(),
-            undefined=StrictUndefined,
-            trim_blocks=True,
-            lstrip_blocks=True,
-        )
+        self._templates = _environment(template_directory)
 
     def render(self, call: Call, page: str, status: int = 200, **values: object) -> web.Response:
         """Render a page. If `values` contains `problem`, it is displayed as an error above the content."""

@@ -41,13 +41,7 @@ class TokenKeys:
         self._pems: dict[str, str] = dict(_generate_rsa_pair()) if raw is None else orjson.loads(raw)
         if raw is None:
             self._save()
-        # The simulator generated this key itself, and validating it would slow down every start.
-        key = serialization.load_pem_private_key(
-            self._pems["rsa_key"].encode(), None, unsafe_skip_rsa_key_validation=True
-        )
-        if not isinstance(key, rsa.RSAPrivateKey):
-            raise ValueError("the stored token signing key is not an RSA key")
-        self._rsa = key
+        self._rsa = _load_rsa_key(self._pems["rsa_key"])
 
     def algorithm(self, client: str) -> str:
         """Return the signing algorithm registered for the client, or RS256 if the client is unknown."""
@@ -111,6 +105,15 @@ class TokenKeys:
 
     def _save(self) -> None:
         self._storage.put_meta(_META, orjson.dumps(self._pems))
+
+
+@cache  # the first signature with a newly loaded key is several times slower
+def _load_rsa_key(pem: str) -> rsa.RSAPrivateKey:
+    # The simulator generated this key itself, and validating it would slow down every start.
+    key = serialization.load_pem_private_key(pem.encode(), None, unsafe_skip_rsa_key_validation=True)
+    if not isinstance(key, rsa.RSAPrivateKey):
+        raise ValueError("the stored token signing key is not an RSA key")
+    return key
 
 
 @cache  # Key generation takes up to 0.2 s, so all simulators in a process share one key.

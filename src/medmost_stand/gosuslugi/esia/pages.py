@@ -19,8 +19,7 @@ _TEMPLATES = Path(__file__).with_name("templates")
 class EsiaPages:
     """A template renderer with no business logic."""
 
-    def __init__(self) -> None:
-        self._templates = Environment(loader=FileSystemLoader(_TEMPLATES), autoescape=select_autoescape())
+    _templates = Environment(loader=FileSystemLoader(_TEMPLATES), autoescape=select_autoescape())
 
     def render(self, page: str, status: int = 200, **values: object) -> web.Response:
         """Render a page with headers that forbid caching and framing."""

@@ -116,7 +116,7 @@ def _problems(plan: Plan, extra_faults: tuple[str, ...], directory: Path) -> lis
         if EARLY_KILL in extra_faults and not plan.fault_free
         else None
     )
-    return run_plan(plan, directory, kill_at).problems
+    return run_plan(plan, directory, kill_at, stop_when=bool).problems
 
 
 def _search(

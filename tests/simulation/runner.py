@@ -15,6 +15,7 @@ import random
 import shutil
 import sys
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -170,10 +171,19 @@ class RunResult:
         return self.problems[0].partition(":")[0] if self.problems else ""
 
 
+StopCondition = Callable[[list[str]], bool]
+"""A function that receives the violations recorded so far, and returns whether they are sufficient."""
+
+
+class _Stopped(Exception):
+    """Raised to end a run whose stop condition is met."""
+
+
 class Simulation:
     """The systems, users and medmost process of one run, on a shared event loop."""
 
     process_class, log_class = Process, EffectLog
+    stop_when: StopCondition | None = None
 
     def __init__(self, plan: Plan, directory: Path, kill_at: dict[str, int] | None = None) -> None:
         self.plan, self.seed, self.directory = plan, plan.seed, directory
@@ -252,7 +262,9 @@ class Simulation:
         return rules
 
     # ------------------------------------------------------------ phases of a run
-    def run(self) -> RunResult:
+    def run(self, stop_when: StopCondition | None = None) -> RunResult:
+        """Run all phases, or only until the recorded violations satisfy `stop_when`."""
+        self.stop_when = stop_when
         problems: list[str] = []
         asyncio._set_running_loop(self.loop)  # the loop is stepped manually
         hooks = sys.get_asyncgen_hooks()
@@ -282,6 +294,8 @@ class Simulation:
             )
         except NoProgress as error:
             problems = [f"out-of-sync: {error}"]
+        except _Stopped:
+            pass  # the violations are in the log
         finally:
             asyncio._set_running_loop(None)
             sys.set_asyncgen_hooks(*hooks)
@@ -358,6 +372,12 @@ class Simulation:
             self._resume_paused_systems()
         while self._workload_running:
             self.loop._run_once()
+            if self.log.problems:
+                self._check_stop_condition()
+
+    def _check_stop_condition(self) -> None:
+        if self.stop_when is not None and self.stop_when(self.log.problems):
+            raise _Stopped
 
     _workload_running = True
 
@@ -418,6 +438,7 @@ class Simulation:
         while self.loop.now < end:
             self.loop._run_once()
         marker.cancel()
+        self._check_stop_condition()
 
     def _check_convergence(self) -> list[str]:
         """Run until all invariants hold. If the timeout expires first, return the violations of the last
@@ -955,11 +976,13 @@ def simulation_class_for(plan: Plan) -> type[Simulation]:
     return Simulation
 
 
-def run_plan(plan: Plan, directory: Path, kill_at: dict[str, int] | None = None) -> RunResult:
+def run_plan(
+    plan: Plan, directory: Path, kill_at: dict[str, int] | None = None, stop_when: StopCondition | None = None
+) -> RunResult:
     """Run a plan in a temporary subdirectory."""
     run_directory = directory / f"run-{plan.seed}-{random.random()}"
     run_directory.mkdir()
     try:
-        return simulation_class_for(plan)(plan, run_directory, kill_at).run()
+        return simulation_class_for(plan)(plan, run_directory, kill_at).run(stop_when)
     finally:
         shutil.rmtree(run_directory)

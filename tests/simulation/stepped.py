@@ -6,12 +6,10 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable
-from pathlib import Path
 
 from simulation.stepped_scenarios import (
     Scenario,
     ScenarioResult,
-    memory_directory,
     random_scenario,
     run_scenario,
     shrink,
@@ -24,21 +22,16 @@ def report(line: str) -> None:
 
 
 def main(first_seed: int, seconds: float) -> int:
-    with memory_directory() as directory:
-        return _run_scenarios(first_seed, seconds, (40, 120), Path(directory))
-
-
-def _run_scenarios(first_seed: int, seconds: float, actions: tuple[int, int], directory: Path) -> int:
     faults: Counter[str] = Counter()
     deadline, seed, steps, writes, failing = time.monotonic() + seconds, first_seed, 0, 0, 0
     while time.monotonic() < deadline:
-        scenario = random_scenario(seed, *actions)
-        result = run_scenario(scenario, directory)
+        scenario = random_scenario(seed, 40, 120)
+        result = run_scenario(scenario)
         faults += result.faults
         steps, writes, seed = steps + result.steps, writes + result.writes, seed + 1
         if result.problems:
             failing += 1
-            report(describe_failure(scenario, result, lambda candidate: run_scenario(candidate, directory)))
+            report(describe_failure(scenario, result, run_scenario))
     report(
         f"scenarios {seed - first_seed} (seeds {first_seed}…{seed - 1}), actions {steps}, writes {writes}, "
         f"faults {sum(faults.values())} ({', '.join(f'{name} {n}' for name, n in faults.most_common())}), "

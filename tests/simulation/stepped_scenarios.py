@@ -18,7 +18,7 @@ from medmost.sync.inbound.patient_links import read_pending_records
 from simulation.stepped_invariants import check_final_state
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import CREATED_AT, EDITED, PATIENTS, STATUSES
-from simulation.stepped_world import MAPPINGS, Task, World, next_wake
+from simulation.stepped_world import MAPPINGS, InMemoryWorld, Task, World, next_wake
 from support.memory.faults import rejection
 
 Action = tuple[str, tuple[int, ...]]
@@ -457,9 +457,9 @@ class ScenarioResult:
         return self.problems[0].partition(":")[0] if self.problems else ""
 
 
-def run_scenario(scenario: Scenario, directory: Path) -> ScenarioResult:
+def run_scenario(scenario: Scenario) -> ScenarioResult:
     """Run a scenario, let the systems converge and check the invariants."""
-    world = World(directory, BEHAVIORS[scenario.behavior])
+    world = InMemoryWorld(BEHAVIORS[scenario.behavior])
     runner, problems, writes = ScenarioRunner(scenario, world), [], 0
     try:
         runner.execute()

@@ -7,6 +7,7 @@ coroutines are stepped explicitly, so a worker can pause, fail or be killed befo
 from __future__ import annotations
 
 import contextvars
+import os
 import sqlite3
 import tempfile
 from collections import Counter
@@ -32,7 +33,6 @@ from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import T, Work
 from medmost.store.records import links
-from medmost.store.schema import upgrade
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.inbound.poll import Poller
@@ -53,6 +53,7 @@ from simulation.stepped_users import (
     synced_fields,
 )
 from support.console.conflicts import listed_conflicts
+from support.memory.app import empty_database
 from support.memory.records import Effect, Stored, TickingClock
 
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KINDS}
@@ -93,6 +94,35 @@ class InlineDatabase(SqliteDatabase):
         for handle in (self._reader, self._writer):
             assert handle is not None
             handle.close()
+
+
+class ReusedDatabase(InlineDatabase):
+    """An in-memory database that consecutive scenarios share, so that statements are prepared only once."""
+
+    def __init__(self) -> None:
+        super().__init__(Path(":memory:"))
+        connection = self._open_connection(self._writer)
+        connection.deserialize(database_template())
+        tables = connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall()
+        self._initial_rows = {
+            name: connection.execute(f'SELECT * FROM "{name}"').fetchall()  # noqa: S608  # a table name
+            for (name,) in tables
+        }
+
+    def reset(self) -> None:
+        """Restore the initial rows of every table."""
+
+        def restore(tx: sqlite3.Connection) -> None:
+            for name, rows in self._initial_rows.items():
+                tx.execute(f'DELETE FROM "{name}"')  # noqa: S608  # a table name
+                for row in rows:
+                    tx.execute(f'INSERT INTO "{name}" VALUES ({",".join("?" * len(row))})', row)  # noqa: S608  # as above
+
+        self._transaction(restore)
+
+    def close_sync(self) -> None:
+        """Leave the connection open. Between steps, it has no transaction that a restart could lose."""
+        assert not self._open_connection(self._writer).in_transaction
 
 
 class SpacedClock(TickingClock):
@@ -159,7 +189,7 @@ class World:
         self.tasks: list[Task] = []
         self.results: list[Outcome] = []
         self.in_transit: list[PausePoint] = []
-        self.path.write_bytes(database_template())
+        self._create_database()
         self._start()
         for patient in PATIENTS:
             if patient != UNLINKED_PATIENT:
@@ -169,9 +199,15 @@ class World:
     def path(self) -> Path:
         return self.directory / "history.sqlite"
 
+    def _create_database(self) -> None:
+        self.path.write_bytes(database_template())
+
+    def _open_database(self) -> InlineDatabase:
+        return InlineDatabase(self.path)
+
     def _start(self) -> None:
         self.wakeup = Wakeup()
-        self.database = InlineDatabase(self.path)
+        self.database = self._open_database()
         self.pollers = {
             side: SteppedPoller(self.context, self.database, self.systems[side], self.wakeup) for side in BOTH
         }
@@ -396,12 +432,30 @@ class World:
                 )
 
 
+class InMemoryWorld(World):
+    """A world that writes no files. A process can use only one instance at a time."""
+
+    def __init__(self, behavior: Behavior) -> None:
+        super().__init__(Path(os.devnull), behavior)
+
+    def _create_database(self) -> None:
+        reused_database().reset()
+
+    def _open_database(self) -> InlineDatabase:
+        return reused_database()
+
+
+@cache
+def reused_database() -> ReusedDatabase:
+    return ReusedDatabase()
+
+
 @cache
 def database_template() -> bytes:
     """Return the cached contents of an empty, migrated database with every kind enabled."""
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory) / "template.sqlite"
-        upgrade.upgrade(path)
+        path.write_bytes(empty_database())
         with closing(sqlite3.connect(path)) as tx, tx:
             for kind in KINDS:
                 stages.set_stage(tx, kind, "full")

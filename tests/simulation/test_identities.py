@@ -11,8 +11,10 @@ import pytest
 from medmost.sync.pairs import authorization
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.faults import IDENTITY_EVENTS
-from simulation.runner import RunResult, random_plan, run_plan
+from simulation.runner import random_plan, run_plan
 from simulation.stepped_scenarios import memory_directory
+
+PLAN = replace(random_plan(1), forced_faults=IDENTITY_EVENTS, idle_seconds=60.0)
 
 
 @pytest.fixture
@@ -21,12 +23,17 @@ def directory() -> Iterator[Path]:
         yield Path(name)
 
 
-def run(directory: Path) -> RunResult:
-    return run_plan(replace(random_plan(1), forced_faults=IDENTITY_EVENTS, idle_seconds=60.0), directory)
+def violates(categories: set[str], directory: Path) -> bool:
+    """Return whether the plan causes a violation in every category. The run ends as soon as it does."""
+
+    def are_violated(problems: list[str]) -> bool:
+        return categories <= {problem.partition(":")[0] for problem in problems}
+
+    return are_violated(run_plan(PLAN, directory, stop_when=are_violated).problems)
 
 
 def test_no_record_is_sent_to_wrong_patient_or_without_consent(directory: Path) -> None:
-    result = run(directory)
+    result = run_plan(PLAN, directory)
     assert not result.problems
     assert all(result.faults[event] for event in IDENTITY_EVENTS)
     assert result.synced["create"] > 40
@@ -37,9 +44,7 @@ def test_links_that_are_never_reviewed_break_both_invariants(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(UnitOfWork, "_review_links", lambda *_: None)
-    assert {"wrong-patient", "no-consent"} <= {
-        problem.partition(":")[0] for problem in run(directory).problems
-    }
+    assert violates({"wrong-patient", "no-consent"}, directory)
 
 
 def test_authorization_by_any_link_is_detected(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -49,4 +54,4 @@ def test_authorization_by_any_link_is_detected(directory: Path, monkeypatch: pyt
         "_access_by_link",
         lambda work, patient, _: access.ALLOWED if work.linked(patient) else access.NO_CONSENT,
     )
-    assert any(problem.startswith("no-consent") for problem in run(directory).problems)
+    assert violates({"no-consent"}, directory)

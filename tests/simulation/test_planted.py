@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from pathlib import Path
+from collections.abc import Callable
 
 import pytest
 
 from simulation.planted import MISTAKES, Patch, planted
-from simulation.stepped_scenarios import memory_directory, random_scenario, run_scenario
+from simulation.stepped_scenarios import random_scenario, run_scenario
 
 MAX_SEEDS = 400
 
 
-@pytest.fixture(scope="module")
-def directory() -> Iterator[Path]:
-    with memory_directory() as name:
-        yield Path(name)
-
-
 @pytest.mark.parametrize("mistake", MISTAKES, ids=[mistake.__name__ for mistake in MISTAKES])
 @pytest.mark.full
-def test_planted_mistake_is_detected(mistake: Callable[[Patch], None], directory: Path) -> None:
+def test_planted_mistake_is_detected(mistake: Callable[[Patch], None]) -> None:
     with planted(mistake):
-        results = (run_scenario(random_scenario(seed), directory) for seed in range(MAX_SEEDS))
+        results = (run_scenario(random_scenario(seed)) for seed in range(MAX_SEEDS))
         problem = next((result.problems[0] for result in results if result.problems), None)
     assert problem is not None
     assert not problem.startswith("raised: TypeError"), "the mistake no longer matches the patched signature"

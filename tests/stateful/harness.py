@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-import tempfile
 from collections import Counter
 from collections.abc import Callable, Coroutine
-from functools import cache
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeVar
@@ -23,13 +22,12 @@ from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.history import counters, journal
 from medmost.store.records import deliveries, links, pairs
-from medmost.store.schema import upgrade
 from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import InlineExecutor
+from support.memory.app import InlineExecutor, empty_database
 from support.memory.systems import MemorySystem, both_systems
 
 T = TypeVar("T")
@@ -52,13 +50,19 @@ class ManualClock(StoreClock):
         return self.at
 
 
-@cache
-def empty_database() -> bytes:
-    """Return the contents of an empty, migrated database."""
-    with tempfile.TemporaryDirectory() as directory:
-        path = Path(directory) / "state.db"
-        upgrade.upgrade(path)
-        return path.read_bytes()
+class InlineLoop(asyncio.SelectorEventLoop):
+    """An event loop that runs the jobs of an `InlineExecutor` without the cost of thread synchronization."""
+
+    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+        if not isinstance(executor, InlineExecutor):
+            return super().run_in_executor(executor, func, *args)
+        future = self.create_future()
+        try:
+            finish = partial(future.set_result, func(*args))
+        except Exception as error:
+            finish = partial(future.set_exception, error)
+        self.call_soon(lambda: future.cancelled() or finish())  # other tasks run before the caller resumes
+        return future
 
 
 class Harness:
@@ -68,7 +72,7 @@ class Harness:
     """
 
     def __init__(self, directory: Path) -> None:
-        self.loop = asyncio.new_event_loop()
+        self.loop = InlineLoop()
         self.path = directory / "state.db"
         self.path.write_bytes(empty_database())
         self.clock = ManualClock()
@@ -212,6 +216,15 @@ class Harness:
         """Return the policy numbers of the links that wait for an operator's confirmation."""
         stored = self.query(lambda tx: links.list_all(tx, CIPHER))
         return {link.policy_number for link in stored if link.suspension and link.revoked_at is None}
+
+    def progress(self) -> tuple[int, ...]:
+        """Return the numbers of journal entries and of changes in each system."""
+        entries = self.query(lambda tx: tx.execute("SELECT COUNT(*) FROM journal").fetchone())
+        return (*entries, *(len(system.effects) for system in self.systems.values()))
+
+    def is_idle(self) -> bool:
+        """Return whether no delivery exists."""
+        return self.query(lambda tx: tx.execute("SELECT 1 FROM delivery").fetchone()) is None
 
     # Invariants.
     def violations(self) -> list[str]:

@@ -271,7 +271,8 @@ class SyncStateMachine(RuleBasedStateMachine):
         self.count += 1
         self.update_record(side.other, "policy", ref, {"email": self.unique_value("email")})
         self.harness.systems[side].reject_writes("policy", times=1)
-        self.harness.poll(side.other, "policy")
+        for polled in BOTH:  # a record is created only after the target system has been read
+            self.harness.poll(polled, "policy")
         self.harness.deliver(side)
 
     @rule()
@@ -408,10 +409,13 @@ class SyncStateMachine(RuleBasedStateMachine):
                 )
             )  # type: ignore[misc]  # lambda defaults are untyped
         for _ in range(10):
+            progress = self.harness.progress()
             self.run_sync_cycle()
             self.harness.release_holds()
             self.harness.handle_dead_letters("retry")
             self.harness.resolve_conflicts(Side.EMIAS)
+            if self.harness.progress() == progress and self.harness.is_idle() and not self.differences():
+                break
         EVENT_COUNTS["conflicts"] += sum(
             self.harness.query(lambda tx: tx.execute("SELECT COUNT(*) FROM conflict").fetchone())
         )

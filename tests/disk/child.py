@@ -1,7 +1,8 @@
 """A short medmost workload on a disk with injected faults.
 
-Run this script with the shim from faulty_disk.c preloaded. It reads JSON lines with the keys `folder`,
-`template`, `mode`, `at` and `seed`, forks one process for each, and responds with a JSON line that contains:
+Run this script with the shim from faulty_disk.c preloaded, and the path of an empty database as the
+argument. It reads JSON lines with the keys `folder`, `mode`, `at` and `seed`, forks one process for each, and
+responds with a JSON line that contains:
 
     exit      the exit status of the workload
     count     the number of disk operations
@@ -14,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import gc
 import hashlib
 import json
 import os
@@ -21,10 +23,11 @@ import pickle
 import shutil
 import sqlite3
 import sys
+import tempfile
 import traceback
 from collections import Counter
 from collections.abc import Callable
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, redirect_stdout
 from pathlib import Path
 from typing import Any
 
@@ -89,20 +92,22 @@ class AcknowledgedDatabase(SqliteDatabase):
 def content_digest(tx: sqlite3.Connection) -> str:
     """Return a digest of all rows of all tables."""
     digest = hashlib.blake2b(digest_size=16)
-    names = [
-        name for (name,) in tx.execute("SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY name")
-    ]
-    for name in names:
-        if not name.startswith("sqlite_") and name not in IGNORED_TABLES:
-            for row in sorted(tx.execute(f"SELECT * FROM {name}"), key=repr):  # noqa: S608  # a table name from the schema
-                digest.update(repr((name, row)).encode())
+    # A statement for each of the many empty tables would overflow the connection's statement cache.
+    tables_with_rows = " UNION ALL ".join(
+        f"SELECT '{name}' WHERE EXISTS (SELECT 1 FROM {name})"  # noqa: S608  # a table name from the schema
+        for (name,) in tx.execute("SELECT name FROM sqlite_master WHERE type = 'table'")
+        if not name.startswith("sqlite_") and name not in IGNORED_TABLES
+    )
+    for (name,) in sorted(tx.execute(tables_with_rows)):
+        rows = sorted(map(repr, tx.execute(f"SELECT * FROM {name}")))  # noqa: S608  # as above
+        digest.update("\n".join([name, *rows, ""]).encode())
     return digest.hexdigest()
 
 
 # ---------------------------------------------------------------- the workload
 async def run_workload(folder: Path, mark: Callable[[], None]) -> None:
     """Create, edit and delete records in the two systems, and synchronize the changes."""
-    async with open_test_app(folder) as app:
+    async with open_test_app(folder, AcknowledgedDatabase) as app:
         mark()
         for number in range(3):
             app.emias.put("policy", emias_policy(number))
@@ -143,12 +148,12 @@ def gosuslugi_policy(number: int) -> dict[str, Any]:
 
 
 @asynccontextmanager
-async def open_test_app(folder: Path) -> Any:
-    """Open the application with persistent systems and a database that logs acknowledged commits."""
+async def open_test_app(folder: Path, database_class: type[SqliteDatabase] = SqliteDatabase) -> Any:
+    """Open the application with persistent systems."""
     from support.memory import app as app_module
 
     PersistentSystem.folder, AcknowledgedDatabase.log_path = folder, folder / "acknowledged"
-    app_module.MemorySystem, app_module.SqliteDatabase = PersistentSystem, AcknowledgedDatabase  # type: ignore[misc]
+    app_module.MemorySystem, app_module.SqliteDatabase = PersistentSystem, database_class  # type: ignore[misc]
     app_module.load_mappings = lambda: POLICY  # type: ignore[assignment]
     async with memory_env(folder) as app:
         for side in BOTH:
@@ -260,7 +265,18 @@ def run_with_fault(folder: Path, mode: str, at: int, seed: int, shim: ctypes.CDL
     }
 
 
+def warm_up(template: Path) -> None:
+    """Run the workload once in this process, so that forks inherit its imports and caches."""
+    with tempfile.TemporaryDirectory() as folder, redirect_stdout(sys.stderr):
+        shutil.copyfile(template, Path(folder) / "state.db")
+        asyncio.run(run_workload(Path(folder), lambda: None))
+    gc.freeze()
+    gc.disable()  # the forks are short-lived
+
+
 def main() -> None:
+    template = Path(sys.argv[1])
+    warm_up(template)
     shim = ctypes.CDLL(os.environ["LD_PRELOAD"])
     shim.disk_count.restype = shim.disk_fired.restype = ctypes.c_long
     for line in sys.stdin:
@@ -268,8 +284,7 @@ def main() -> None:
         folder = Path(request["folder"])
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
-        if request["template"]:
-            shutil.copyfile(request["template"], folder / "state.db")
+        shutil.copyfile(template, folder / "state.db")
         status, result = run_in_fork(
             lambda: run_with_fault(folder, request["mode"], request["at"], request["seed"], shim)  # noqa: B023  # called immediately
         )

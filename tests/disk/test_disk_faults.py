@@ -14,6 +14,7 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -39,7 +40,7 @@ class Disk:
         paths = [str(HERE.parents[1] / "src"), str(HERE.parent), str(HERE.parent / "simulation")]
         env = {**os.environ, "LD_PRELOAD": str(shim), "PYTHONPATH": os.pathsep.join(paths)}
         self.child = subprocess.Popen(
-            [sys.executable, str(HERE / "child.py")],
+            [sys.executable, str(HERE / "child.py"), str(self.template)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self.log,
@@ -56,7 +57,6 @@ class Disk:
         assert self.child.stdout is not None
         request = {
             "folder": str(self.folder / "life"),
-            "template": str(self.template),
             "mode": mode,
             "at": at,
             "seed": at,
@@ -65,6 +65,11 @@ class Disk:
         self.child.stdin.flush()
         response: dict[str, Any] = json.loads(self.child.stdout.readline())
         return response
+
+    @cached_property
+    def healthy_result(self) -> dict[str, Any]:
+        """The result of the workload without a fault."""
+        return self.run("none")
 
     def close(self) -> None:
         assert self.child.stdin is not None
@@ -102,7 +107,7 @@ def disk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Disk]:
 
 
 def test_workload_succeeds_on_a_healthy_disk(disk: Disk) -> None:
-    result = disk.run("none")
+    result = disk.healthy_result
     assert result["problems"] == []
     assert result["exit"] == 0
     assert result["count"] > 500
@@ -113,7 +118,7 @@ def test_workload_succeeds_on_a_healthy_disk(disk: Disk) -> None:
 def test_disk_fault_loses_no_acknowledged_commit(
     disk: Disk, mode: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    points = range(1 + len(mode) % STRIDE, disk.run("none")["count"] + 1, STRIDE)
+    points = range(1 + len(mode) % STRIDE, disk.healthy_result["count"] + 1, STRIDE)
     exit_codes: Counter[int] = Counter()
     for at in points:
         result = disk.run(mode, at)

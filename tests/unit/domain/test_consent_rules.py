@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
 
-from medmost.domain.consent import AgeLimits, Suspension, age_suspension
+from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension
 from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
 from unit.domain.test_identity import ALENA, OTHER_SNILS, variant
 
@@ -85,3 +86,8 @@ def test_link_covers_only_policies_with_the_same_snils_and_first_name(
 
 def test_only_missing_attributes_are_completed() -> None:
     assert completed(variant(snils=None, last_name="Соколова"), ALENA) == variant(last_name="Соколова")
+
+
+def test_age_increases_at_midnight_in_moscow() -> None:
+    midnight = datetime(2026, 11, 18, 21, tzinfo=UTC).timestamp()
+    assert (age("2008-11-19", midnight - 1), age("2008-11-19", midnight)) == (17, 18)

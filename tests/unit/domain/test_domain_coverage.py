@@ -15,30 +15,54 @@ from support.paths import ROOT, find_test_file
 DOMAIN_TESTS = """
 domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
-stages policy_checks waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
+stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text
 record_bounds error_messages
 """.split()
-NEEDS_APP = "planned_work or one_of_many or registry_does_not_affect or work_on_postgresql"
-"""Tests in these files that start the whole application, which the domain does not need."""
-PLUGINS = ["-p", "no:schemathesis", "-p", "no:playwright"]
-"""Plugins that take longer to import under coverage than many of these tests take to run."""
+SLOW_TESTS = """
+planned_work _lease reported_once reported_as_stale accurate_for_many_errors daily_checks user_errors_do_not
+""".split()
+"""Parts of the names of slow tests in these files that the coverage does not need."""
+PLUGINS = ["-p", "pytest_asyncio.plugin", "-p", "pytest_timeout", "-p", "_hypothesis_pytestplugin"]
+MEASURE = """
+import importlib, pkgutil, sys
+import coverage, pytest
+
+tracer = coverage.Coverage(data_file=None, config_file=False, branch=True, source=["src/medmost/domain"])
+with tracer.collect():
+    import medmost.domain
+    for module in pkgutil.walk_packages(medmost.domain.__path__, "medmost.domain."):
+        importlib.import_module(module.name)
+
+class TraceTests:
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtestloop(self):
+        with tracer.collect():
+            return (yield)
+
+exit_code = pytest.main(sys.argv[2:], plugins=[TraceTests()])
+tracer.json_report(outfile=sys.argv[1])
+sys.exit(exit_code)
+"""
+"""A script that traces the domain's imports and the tests. Tracing all other imports would be slow."""
 
 
 @pytest.mark.slow
 def test_domain_has_full_branch_coverage(tmp_path: Path) -> None:
+    """Property-based tests do not count, because their examples change with the source code."""
     tests = [f"tests/{find_test_file(name)}" for name in DOMAIN_TESTS]
+    tests.append(f"tests/{find_test_file('policy_checks')}::test_differences_produce_findings")
     report_path = tmp_path / "found.json"
-    environ = {**os.environ, "COVERAGE_FILE": str(tmp_path / "data"), "PYTHONPATH": str(ROOT / "src")}
-    python = [sys.executable, "-m"]
+    options = ["-q", "-x", "-p", "no:cacheprovider", "--disable-plugin-autoload", *PLUGINS]
+    selection = ["-m", "not hypothesis", "-k", f"not ({' or '.join(SLOW_TESTS)})", *tests]
     result = subprocess.run(
-        [*python, "coverage", "run", "--rcfile=/dev/null", "--branch", "--source=src/medmost/domain",
-         "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", *PLUGINS,
-         "-k", f"not ({NEEDS_APP})", *tests],
-        cwd=ROOT, env=environ, capture_output=True, text=True, check=False,
-    )  # fmt: skip
-    assert result.returncode == 0, result.stdout[-2000:]
-    report = [*python, "coverage", "json", "--rcfile=/dev/null", "-q", "-o", str(report_path)]
-    subprocess.run(report, cwd=ROOT, env=environ, check=True)
+        [sys.executable, "-c", MEASURE, report_path, *options, *selection],
+        cwd=ROOT,
+        env={**os.environ, "PYTHONPATH": str(ROOT / "src")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert result.returncode == 0, result.stdout[-2000:] + result.stderr[-2000:]
     files = json.loads(report_path.read_text())["files"]
     gaps = {
         name: (entry["missing_lines"], entry["missing_branches"])

@@ -88,3 +88,11 @@ def test_cases_of_same_patient_reduce_effective_sample() -> None:
     assert criteria.effective_sample(1000, 1000, 0.2) == 1000
     assert criteria.effective_sample(1000, 100, 0.05) == pytest.approx(1000 / 1.45)  # ten in each group
     assert criteria.effective_sample(0, 0, 0.05) == criteria.effective_sample(5, 0, 0.05) == 0
+
+
+def test_error_rate_is_unbounded_if_every_case_is_wrong() -> None:
+    assert criteria.error_bound(3, 3, 0.05) == 1.0
+
+
+def test_error_bound_for_many_errors_is_close_to_normal_approximation() -> None:
+    assert criteria.error_bound(4_000, 2_000, 0.05) == pytest.approx(0.5 + 1.645 * 0.5 / 4_000**0.5, abs=1e-3)

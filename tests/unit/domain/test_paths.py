@@ -35,3 +35,10 @@ def test_blank_clears_only_existing_fields() -> None:
     path_writer.blank(doc, ("phone",))
     path_writer.blank(doc, ("email",))
     assert doc == {"phone": ""}
+
+
+def test_constants_belong_to_the_row_of_a_written_field() -> None:
+    constants = [((("phones", 0), "type"), "mobile"), ((("phones", 1), "type"), "home"), (("format",), 2)]
+    of_record, of_rows = path_writer.split_constants(constants, [(("phones", 0), "number")])
+    assert of_record == constants[1:]
+    assert of_rows == {(("phones", 0),): [(("type",), "mobile")]}

@@ -173,3 +173,9 @@ def test_next_poll_respects_retry_after() -> None:
 def test_jitter_does_not_exceed_maximum_interval() -> None:
     assert next_start(880, 0.5, None, 900) == 900
     assert next_start(800, 0.5, None, 900) == pytest.approx(840)
+
+
+def test_call_stops_counting_after_a_minute() -> None:
+    window = CallWindow(1)
+    window.take(0.0)
+    assert (window.calls(60.0), window.calls(61.0)) == (1, 0)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from medmost.domain.values import normalize
+from medmost.domain.values import normalize, pair_ids
 
 ENPS = [
     ("7756410834123459", "1985-03-15", "male"),
@@ -87,18 +87,18 @@ def test_phone_formats_are_normalized(raw: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("number", "warning"),
+    ("check", "number", "warning"),
     [
-        (normalize.inn_warning("7707083893"), None),
-        (normalize.inn_warning("7707083894"), "check_digit"),
-        (normalize.inn_warning("500100732259"), None),
-        (normalize.inn_warning("500100732258"), "check_digit"),
-        (normalize.ogrn_warning("1027700132195"), None),
-        (normalize.ogrn_warning("1027700132196"), "check_digit"),
+        (normalize.inn_warning, "7707083893", None),
+        (normalize.inn_warning, "7707083894", "check_digit"),
+        (normalize.inn_warning, "500100732259", None),
+        (normalize.inn_warning, "500100732258", "check_digit"),
+        (normalize.ogrn_warning, "1027700132195", None),
+        (normalize.ogrn_warning, "1027700132196", "check_digit"),
     ],
 )
-def test_suspect_registration_number_produces_warning(number: str | None, warning: str | None) -> None:
-    assert number == warning
+def test_suspect_registration_number_produces_warning(check: Any, number: str, warning: str | None) -> None:
+    assert check(number) == warning
 
 
 @pytest.mark.parametrize("bad", ["", "770708389", "77070838930", "ИНН", "770708389٣"])
@@ -188,3 +188,8 @@ def test_normalization_is_idempotent(value: str) -> None:
 @pytest.mark.parametrize("other", [None, True, [5], {"value": 5}, "не обнаружено"])
 def test_non_numeric_amount_is_unchanged(other: Any) -> None:
     assert normalize.amount(other) is other
+
+
+def test_displayed_pair_id_can_be_parsed() -> None:
+    assert pair_ids.format_pair_id(17) == "P-17"
+    assert pair_ids.parse_pair_id("P-17") == 17

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
+from operator import attrgetter
 from typing import Any, NamedTuple
 
 from medmost.domain.kinds import Field, Kind, Owner, Style
-from medmost.domain.merge import merge
+from medmost.domain.merge import MergeResult, merge
 from medmost.domain.record import BOTH, Pair, PendingDecision, Sent, Side
 from support import merge_oracle as oracle
-from support.merge_oracle import UNSET, E, FieldResult, FieldState, G, Spec
+from support.merge_oracle import UNSET, E, FieldCase, FieldResult, FieldState, G, Spec
 
 NOON = datetime(2026, 11, 23, 12, tzinfo=UTC)
 STAMPS = {
@@ -25,6 +26,7 @@ ORDER = {
 SOURCES = (None, G, E)
 OWNERS = ("gosuslugi", "emias", "person", "latest")
 NO_MARKS = FieldState(None, None)[4:]
+DECISION_PARTS = attrgetter("field", "winner", "losing_value")
 
 
 # Field states.
@@ -95,6 +97,11 @@ class FieldCases(NamedTuple):
     states: Sequence[FieldState]
     results: dict[tuple[str | None, str | None], Sequence[FieldResult | None]]
     marks: bool = False
+
+    def each(self, later: str | None, source: str | None) -> list[FieldCase]:
+        """Return a case for each state."""
+        names, specs = itertools.repeat(self.spec.name), itertools.repeat(self.spec)
+        return list(zip(names, specs, self.states, self.results[later, source], strict=False))
 
 
 def field_cases(states: Sequence[FieldState], name: str = "f", **options: Any) -> FieldCases:
@@ -177,7 +184,7 @@ class Bench:
         self.every = every
         self.pair = Pair(id=1, kind="thing")
         self.kinds: dict[Any, Kind] = {}
-        self.cases, self.marked = 0, False
+        self.cases = 0
         for side in BOTH:
             state = self.pair.side(side)
             state.ref, state.version, state.presence, state.doc = "r", 1, "here", {}
@@ -200,78 +207,69 @@ class Bench:
     def check(
         self,
         sorts: Sequence[FieldCases],
-        states: Sequence[FieldState],
-        results: Sequence[FieldResult | None],
-        later: str | None = None,
-        source: str | None = None,
-        clinical: bool = False,
+        records: Iterable[Sequence[FieldCase]],
+        later: str | None,
+        source: str | None,
+        clinical: bool,
     ) -> None:
-        """Assert that the merge returns exactly the oracle's result for one case."""
-        specs = tuple([cases.spec for cases in sorts])
-        fields = list(zip(specs, states, strict=True))
-        self._prepare(fields, later, any(cases.marks for cases in sorts))
-        merged = merge(self.pair, self.kind(specs, source, clinical))
-        puts, conflicts, decided, in_sync, void = oracle.merge_record(
-            fields, results, later, source, clinical
-        )
-        self.cases += 1
-        if not (
-            len(merged.writes) == len(puts)
-            and all(
-                plan.op == "put" and plan.fields == puts.get(side) for side, plan in merged.writes.items()
-            )
-            and merged.conflicts == conflicts
-            and [(decision.field, decision.winner, decision.losing_value) for decision in merged.decided]
-            == decided
-            and (merged.superseded, merged.foreign, merged.finished) == (void, False, False)
-            and sorted(merged.in_sync) == sorted(in_sync)
-        ):
-            expected = (puts, conflicts, decided, in_sync, void)
-            raise AssertionError(f"{specs=} {states=} {later=} {source=} {clinical=}\n{merged}\n{expected}")
+        """Compare the merge with the oracle for each record, which has one case of each field in `sorts`."""
+        kind = self.kind(tuple(cases.spec for cases in sorts), source, clinical)
+        has_marks = any(cases.marks for cases in sorts)
+        pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
+        g.stamp, e.stamp = STAMPS[later]
+        self._mark(())
+        for record in records:
+            g.current, e.current, g.baseline, e.baseline = g_now, e_now, g_before, e_before = {}, {}, {}, {}
+            for name, _, state, _ in record:
+                g_now[name], e_now[name] = state.g, state.e
+                if state.baseline_g is not UNSET:
+                    g_before[name] = state.baseline_g
+                if state.baseline_e is not UNSET:
+                    e_before[name] = state.baseline_e
+            if has_marks:
+                self._mark(record)
+            merged = merge(pair, kind)
+            expected = oracle.merge_record(record, later, source, clinical)
+            self.cases += 1
+            if not matches(merged, expected):
+                raise AssertionError(f"{record=} {later=} {source=} {clinical=}\n{merged}\n{expected}")
 
     def check_all(self, *sorts: FieldCases, source: str | None = None, clinical: bool = False) -> None:
         """Check all combinations of the fields' states. Timestamps vary only if the latest value wins."""
         by_stamp = source is None and any(cases.spec.owner == "latest" for cases in sorts)
         for later in STAMPS if by_stamp else (None,):
-            options = [list(zip(cases.states, cases.results[later, source], strict=True)) for cases in sorts]
-            for case in itertools.islice(itertools.product(*options), 0, None, self.every):
-                states, results = zip(*case, strict=True)
-                self.check(sorts, states, results, later, source, clinical)
+            records = itertools.product(*(cases.each(later, source) for cases in sorts))
+            self.check(sorts, itertools.islice(records, 0, None, self.every), later, source, clinical)
 
-    def _prepare(self, fields: Sequence[tuple[Spec, FieldState]], later: str | None, marks: bool) -> None:
+    def _mark(self, record: Sequence[FieldCase]) -> None:
         pair, g, e = self.pair, self.pair.gosuslugi, self.pair.emias
-        g.current, e.current, g.baseline, e.baseline = {}, {}, {}, {}
-        for spec, state in fields:
-            name = spec.name
-            g.current[name], e.current[name] = state.g, state.e
-            if state.baseline_g is not UNSET:
-                g.baseline[name] = state.baseline_g
-            if state.baseline_e is not UNSET:
-                e.baseline[name] = state.baseline_e
-        g.stamp, e.stamp = STAMPS[later]
-        if marks:
-            self._mark([(spec.name, state) for spec, state in fields])
-        elif self.marked:
-            pair.review_fields, pair.pending_decisions, g.sent, e.sent, g.late_values, e.late_values = (
-                [],
-                {},
-                None,
-                None,
-                {},
-                {},
-            )
-        self.marked = marks
+        pair.review_fields, pair.pending_decisions, g.late_values, e.late_values = [], {}, {}, {}
+        sent: dict[str, dict[str, Any]] = {G: {}, E: {}}
+        for name, _, state, _ in record:
+            if state.unsure:
+                pair.review_fields.append(name)
+            if state.todo:
+                pair.pending_decisions[name] = PendingDecision(state.wanted, list(map(Side, state.todo)))
+            for side in state.sent:
+                sent[side][name] = state.g
+            if state.late_g:
+                g.late_values[name] = list(state.late_g)
+            if state.late_e:
+                e.late_values[name] = list(state.late_e)
+        g.sent = put(sent[G]) if sent[G] else None
+        e.sent = put(sent[E]) if sent[E] else None
 
-    def _mark(self, fields: Sequence[tuple[str, FieldState]]) -> None:
-        self.pair.review_fields = [name for name, field_state in fields if field_state.unsure]
-        self.pair.pending_decisions = {
-            name: PendingDecision(field_state.wanted, list(map(Side, field_state.todo)))
-            for name, field_state in fields
-            if field_state.todo
-        }
-        for side, state, late in ((G, self.pair.gosuslugi, 8), (E, self.pair.emias, 9)):
-            sent = {name: field_state.g for name, field_state in fields if side in field_state.sent}
-            state.sent = put(sent) if sent else None
-            state.late_values = {
-                name: list(field_state[late]) for name, field_state in fields if field_state[late]
-            }
+
+def matches(merged: MergeResult, expected: oracle.Outcome) -> bool:
+    """Return whether the result of a merge equals the oracle's, ignoring the order of the fields in sync."""
+    puts, conflicts, decided, in_sync, void = expected
+    for side, plan in merged.writes.items():
+        if plan.op != "put" or plan.fields != puts.get(side):
+            return False
+    return (
+        len(merged.writes) == len(puts)
+        and merged.conflicts == conflicts
+        and list(map(DECISION_PARTS, merged.decided)) == decided
+        and (merged.superseded, merged.foreign, merged.finished) == (void, False, False)
+        and (merged.in_sync == in_sync or sorted(merged.in_sync) == sorted(in_sync))
+    )

@@ -176,26 +176,21 @@ def same(spec: Spec, x: Any, y: Any) -> bool:
 Puts = dict[str, dict[str, Any]]
 Outcome = tuple[Puts, dict[str, tuple[Any, Any]], list[tuple[str, str, Any]], list[str], list[str]]
 """The writes by side, conflicts, automatic decisions, fields in sync, and invalidated decisions."""
+FieldCase = tuple[str, Spec, FieldState, FieldResult | None]
+"""The name, definition and state of a field, and the result of `merge_field`, or None for a follower."""
 
 
 def merge_record(
-    fields: Sequence[tuple[Spec, FieldState]],
-    results: Sequence[FieldResult | None],
-    later: str | None,
-    kind_source: str | None,
-    clinical: bool,
+    fields: Sequence[FieldCase], later: str | None, kind_source: str | None, clinical: bool
 ) -> Outcome:
-    """Return the result for a record that exists on both sides.
-
-    `results` contains the result of `merge_field` for each field, or None for a field that follows a leader.
-    """
+    """Return the result for a record that exists on both sides."""
     out: Outcome = ({}, {}, [], [], [])
-    for (spec, state), result in zip(fields, results, strict=True):
+    for name, _, state, result in fields:
         if result is not None and result is not NOTHING:
-            add_result(out, spec.name, state, result)
-    for (spec, state), result in zip(fields, results, strict=True):
+            add_result(out, name, state, result)
+    for name, spec, state, result in fields:
         if result is None:
-            add_result(out, spec.name, state, follower(spec, state, out[0], out[1], later, kind_source))
+            add_result(out, name, state, follower(spec, state, out[0], out[1], later, kind_source))
     if clinical and out[1]:
         return {}, out[1], [], *out[3:]
     return out

@@ -10,6 +10,7 @@ import random
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import cache
 from typing import Any, NamedTuple
 
 import msgspec
@@ -28,6 +29,14 @@ FIRST_NAMES = {
     "female": "Анна Алёна Алина Арина Марина Карина Мария Наталия Наталья Елена Полина Софья".split(),
 }
 PATRONYMICS = "Алексеев Семёнов Петров Фёдоров Иванов Сергеев Михайлов".split()
+COMPLEMENT = str.maketrans("0123456789", "9876543210")
+SPELLINGS: tuple[Callable[[str], str], ...] = (
+    str,
+    str.upper,
+    str.lower,
+    lambda text: text.replace("ё", "е"),
+    lambda text: f" {text} ",
+)
 
 
 class Truth(NamedTuple):
@@ -44,6 +53,9 @@ class Case(NamedTuple):
     clean: bool = False  # only the spelling differs; no value is wrong or missing
 
 
+normalized_name = cache(normalize.name)
+
+
 class Population:
     """A generator of people and of the records that systems store about them."""
 
@@ -55,7 +67,7 @@ class Population:
         year, month, day = int(born[:4]), int(born[5:7]), int(born[8:])
         month += 0 if year > 2000 else 40 if year > 1950 else 20
         digits = f"{month:02d}", f"{year:04d}"[::-1], f"{day + 50 * (sex == 'male'):02d}"
-        body = "77" + "".join(str(9 - int(digit)) for digit in "".join(digits)) + f"{serial:05d}"
+        body = "77" + "".join(digits).translate(COMPLEMENT) + f"{serial:05d}"
         return body + luhn.calc_check_digit(body)
 
     def snils(self, number: int) -> str:
@@ -92,14 +104,12 @@ class Population:
     def written(self, truth: Truth, previous: Any = (), **errors: Any) -> Person:
         """Return a system's record of the person, with random formatting, after normalization."""
         fields = {**truth.fields, **errors}
-        respell = self.draw.choice(
-            (str, str.upper, str.lower, lambda text: text.replace("ё", "е"), lambda text: f" {text} ")
-        )
+        respell = self.draw.choice(SPELLINGS)
         for name in ("last_name", "first_name", "patronymic"):
-            fields[name] = normalize.name(respell(fields[name])) if fields[name] else None
+            fields[name] = normalized_name(respell(fields[name])) if fields[name] else None
         number, snils = fields["policy_number"], fields["snils"]
         if number and self.draw.random() < 0.5:
-            number = " ".join(number[at : at + 4] for at in range(0, len(number), 4))
+            number = f"{number[:4]} {number[4:8]} {number[8:12]} {number[12:]}".rstrip()
         if snils and self.draw.random() < 0.5:
             snils = f"{snils[:3]}-{snils[3:6]}-{snils[6:9]} {snils[9:]}"
         fields["policy_number"] = normalize.policy_number(number) if number else None
@@ -236,13 +246,9 @@ def test_no_false_match_in_100_000_comparisons(capsys: pytest.CaptureFixture[str
         for scenario in SCENARIOS:
             for case in scenario(population):
                 verdict = same_person(case.first, case.second).answer
-                values.update(
-                    [
-                        "cases",
-                        f"{'one' if case.similar else 'two'} {verdict}",
-                        *(["clean"] if case.clean else []),
-                    ]
-                )
+                values["cases"] += 1
+                values[f"{'one' if case.similar else 'two'} {verdict}"] += 1
+                values["clean"] += case.clean
                 values["clean to a person"] += case.clean and verdict == "ambiguous"
                 assert case.similar or verdict != "same", case
                 assert not (case.clean and verdict == "different"), case

@@ -99,13 +99,8 @@ def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
             rng.choice((None, None, G, E)),
             rng.random() < 0.5,
         )
-        each = [
-            rng.choices(list(zip(variant.states, variant.results[later, source], strict=True)), k=200)
-            for variant in selected
-        ]
-        for case in zip(*each, strict=True):
-            remote_values, fates = zip(*case, strict=True)
-            bench.check(selected, remote_values, fates, later, source, clinical)
+        each = [rng.choices(variant.each(later, source), k=200) for variant in selected]
+        bench.check(selected, zip(*each, strict=True), later, source, clinical)
 
 
 # ---------------------------------------------------------------- records without a counterpart

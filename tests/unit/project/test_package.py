@@ -6,30 +6,20 @@ allowed versions of its dependencies.
 
 from __future__ import annotations
 
-import os
-import subprocess
+import ast
 import sys
 import tarfile
 from pathlib import Path
 
 import pytest
 
-from support.paths import ROOT
+from support.installs import UV, create_environment, import_statements, run
 
-UV = Path(sys.executable).with_name("uv")
-BUILD = "import sys; from hatchling import build; print(getattr(build, 'build_' + sys.argv[1])(sys.argv[2]))"
-
-IMPORTS = """
-import ast, importlib.util, pathlib, sys
-for package in ("medmost", "medmost_stand"):
-    folder = pathlib.Path(importlib.util.find_spec(package).origin).parent
-    for path in sorted(folder.rglob("*.py")):
-        tree = ast.parse(path.read_text(encoding="utf-8"))
-        # Include imports inside functions, because commands import slow modules only when they run.
-        for node in ast.walk(tree):
-            wanted = isinstance(node, ast.Import | ast.ImportFrom)
-            if wanted and getattr(node, "module", None) != "__future__":
-                exec(compile(ast.Module([node], []), str(path), "exec"), {})
+BUILD_SDIST = """
+import functools, gzip, sys
+from hatchling import build
+gzip.GzipFile.__init__ = functools.partialmethod(gzip.GzipFile.__init__, compresslevel=0)  # much faster
+print(build.build_sdist(sys.argv[1]))
 """
 HELP = """
 import re
@@ -42,30 +32,35 @@ for lang in ("ru", "en"):
 """
 
 
-def run(*args: object, cwd: Path = ROOT) -> str:
-    env = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "VIRTUAL_ENV")}
-    result = subprocess.run(
-        [str(arg) for arg in args], cwd=cwd, env=env, capture_output=True, text=True, check=False
+def imports_of(*packages: Path) -> list[str]:
+    """Return the distinct import statements in the packages.
+
+    Imports inside functions are included, because commands import slow modules only when they run.
+    """
+    statements = (
+        ast.unparse(node)
+        for package in packages
+        for path in sorted(package.rglob("*.py"))
+        for node in import_statements(path.read_bytes())
     )
-    assert result.returncode == 0, result.stderr[-3000:]
-    return result.stdout.strip().rpartition("\n")[2]
+    return [line for line in dict.fromkeys(statements) if not line.startswith("from __future__")]
 
 
 @pytest.mark.slow
 def test_package_works_with_lowest_versions(tmp_path: Path) -> None:
-    archive = tmp_path / run(sys.executable, "-c", BUILD, "sdist", tmp_path)
+    archive = tmp_path / run(sys.executable, "-c", BUILD_SDIST, tmp_path)
     with tarfile.open(archive) as packed:
         names = packed.getnames()
         assert len(names) == len(set(names)), "unpacking tools disagree on which duplicate entry wins"
         assert not any(member.issym() for member in packed), "symbolic links would point outside the package"
         packed.extractall(tmp_path)  # noqa: S202  # this test built the archive
     source = tmp_path / archive.name.removesuffix(".tar.gz")
-    wheel = tmp_path / run(sys.executable, "-c", BUILD, "wheel", tmp_path, cwd=source)
-    run(UV, "venv", "--quiet", "--python", sys.executable, tmp_path / "venv")
-    python = tmp_path / "venv/bin/python"
+    installed, python = create_environment(tmp_path / "venv"), tmp_path / "venv/bin/python"
     # `lowest-direct` applies to the dependencies of a source directory, but not to those of a wheel.
     lowest = ("--resolution", "lowest-direct")
     run(UV, "pip", "install", "--quiet", "--python", python, *lowest, f"{source}[rules]")
-    run(UV, "pip", "install", "--quiet", "--python", python, "--no-deps", "--reinstall", wheel)
-    run(python, "-W", "ignore", "-c", IMPORTS, cwd=tmp_path)
-    run(python, "-c", HELP, cwd=tmp_path)
+    imports = imports_of(installed / "medmost", installed / "medmost_stand")
+    assert len(imports) > 1000
+    script = tmp_path / "check.py"
+    script.write_text("\n".join([*imports, HELP]), encoding="utf-8")
+    run(python, "-P", "-W", "ignore", script, cwd=tmp_path)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import ast
-import os
-import subprocess
 import sys
 import zipfile
 from collections.abc import Iterator
@@ -16,20 +14,12 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from tools.libraries import locked_in
 
+from support.installs import UV, create_environment, import_statements, run
 from support.paths import ROOT
 
-UV = Path(sys.executable).with_name("uv")
 EXCLUDED_PACKAGES = ("medmost_stand", "medmost_demo")
 NEEDED_BY_OTHERS = {"multidict", "tzdata"}
 """Indirect dependencies, required by aiohttp and zoneinfo."""
-
-
-def run(*args: object, cwd: Path) -> str:
-    env = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "VIRTUAL_ENV")}
-    command = [str(arg) for arg in args]
-    result = subprocess.run(command, cwd=cwd, env=env, capture_output=True, text=True, check=False)
-    assert result.returncode == 0, result.stderr[-3000:]
-    return result.stdout.strip().rpartition("\n")[2]
 
 
 @pytest.fixture(scope="module")
@@ -49,10 +39,10 @@ def imports(wheel: Path) -> dict[str, set[str]]:
 
 
 def imported_modules(source: bytes) -> Iterator[str]:
-    for node in ast.walk(ast.parse(source)):
+    for node in import_statements(source):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
+        else:
             yield node.module or ""
 
 
@@ -92,7 +82,7 @@ def test_production_package_works_without_the_excluded_code(
     wheel: Path, imports: dict[str, set[str]], tmp_path: Path
 ) -> None:
     directory = tmp_path / "venv"
-    run(UV, "venv", "--quiet", "--python", sys.executable, directory, cwd=tmp_path)
+    create_environment(directory)
     install = (UV, "pip", "install", "--quiet", "--python", directory / "bin/python")
     run(*install, "--require-hashes", "-r", ROOT / "requirements-production.txt", cwd=tmp_path)
     run(*install, "--no-deps", wheel, cwd=tmp_path)

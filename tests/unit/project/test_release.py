@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from tools import release
 
+from support.installs import TEMPORARY_INSTALLATION
 from support.paths import ROOT
 
 CHANGELOG = """# Changelog
@@ -51,12 +52,14 @@ def test_release_requires_a_finished_changelog(changelog: str, version: str, rea
 
 
 @pytest.mark.slow
-def test_release_is_reproducible(tmp_path: Path) -> None:
+def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def git(*args: str) -> None:
         subprocess.run(
             ["git", "-c", "user.name=t", "-c", "user.email=t@example.org", *args], cwd=tree, check=True
         )
 
+    for name, value in TEMPORARY_INSTALLATION.items():
+        monkeypatch.setenv(name, value)
     tree = tmp_path / "tree"
     subprocess.run(["git", "clone", "--quiet", "--depth", "1", f"file://{ROOT}", tree], check=True)
     project, changelog = tree / "pyproject.toml", tree / "CHANGELOG.md"

@@ -5,6 +5,7 @@ It preloads only modules and caches that do not depend on a configuration. It mu
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import gc
 import importlib
@@ -18,6 +19,7 @@ import sys
 import tempfile
 import threading
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, get_args
 
 PACKAGES = ("medmost", "medmost_stand")
@@ -33,6 +35,7 @@ LAZY_IMPORTS = (
     "typer._adapters",
     "uvicorn.lifespan.on",
     "uvicorn.protocols.http.auto",
+    "uvicorn.protocols.websockets.auto",
 )
 """Libraries that the programs import on first use."""
 MAX_REQUEST_BYTES = 1 << 17
@@ -71,9 +74,40 @@ def _preload() -> None:
     share_routes()
     copy_application(())
     copy_application(("/fer/ErWebService",))
-    gc.collect()
+    copy_application(("/remd",))
+    _rehearse_startup()
     gc.freeze()
     gc.enable()
+
+
+def _rehearse_startup() -> None:
+    """Start a simulator, load its configuration, create a database and parse a command, then discard them.
+
+    This fills the caches of the libraries: regular expressions, type decoders and SQL dialects.
+    """
+    from typer.main import get_command
+
+    from medmost.cli.lazy_commands import prune_commands
+    from medmost.cli.main import app
+    from medmost.config import load_config
+    from medmost.features.documents.cda.editions import load_editions
+    from medmost.store.schema.upgrade import upgrade
+    from medmost_stand.main import settings_of
+    from medmost_stand.simulator import Simulator
+
+    async def start_and_stop(simulator: Simulator) -> None:
+        await simulator.start()
+        await simulator.stop()
+
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        options = ["--people", "10", "--gosuslugi-port", "0", "--emias-port", "0", "--write-config", name]
+        asyncio.run(start_and_stop(Simulator(settings_of(options))))
+        load_config(folder, {})
+        load_editions(folder / "documents")
+        upgrade(folder / "state.db")
+    get_command(prune_commands(app, ["status"])).make_context("medmost", ["status"])
+    assert threading.active_count() == 1
 
 
 def _cache_fields(annotation: Any) -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +24,14 @@ from support.memory.app import MemoryEnv, memory_env
 
 POLICY = {rule.name: rule.example for rule in load_mappings()["policy"].rule.fields}
 COUNT = 60
+
+
+@asynccontextmanager
+async def policy_env(folder: Path, **options: Any) -> AsyncIterator[MemoryEnv]:
+    """Create a `memory_env` that polls only policies, for tests in which the other lists stay empty."""
+    async with memory_env(folder, **options) as env:
+        env.engine.poll_once = partial(env.engine.poll_once, ["policy"])  # type: ignore[method-assign]  # only this engine
+        yield env
 
 
 def policies(env: MemoryEnv, count: int = COUNT) -> list[str]:
@@ -78,7 +88,7 @@ def partner(env: MemoryEnv, ref: str) -> Doc:
 
 
 async def test_renamed_key_holds_only_that_field(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(
             env,
@@ -106,7 +116,7 @@ async def test_renamed_key_holds_only_that_field(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("variant", ["renamed", "lost"])
 async def test_drift_clears_nothing_in_other_system(tmp_path: Path, variant: str) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         before = [partner(env, ref)["Электронная почта"] for ref in refs]
         sent = len(env.gosuslugi.written())
@@ -121,7 +131,7 @@ async def test_drift_clears_nothing_in_other_system(tmp_path: Path, variant: str
 
 async def test_one_cleared_field_is_not_drift(tmp_path: Path) -> None:
     """The first cleared value waits for another record that has the field. Later ones do not wait."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, lambda doc: doc.pop("email"), refs[:1])
         await env.synchronize()
@@ -140,7 +150,7 @@ async def test_one_cleared_field_is_not_drift(tmp_path: Path) -> None:
 @pytest.mark.parametrize("restarts", [False, True])
 async def test_losses_in_single_records_clear_nothing(tmp_path: Path, restarts: bool) -> None:
     """Drop the field from one record at a time, as with webhooks, optionally with a restart."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         before = partner(env, refs[0])["Электронная почта"]
         reshape(env, lambda doc: (doc.pop("email"), doc.update(phone="+79990000001")), refs[:1])
@@ -150,7 +160,7 @@ async def test_losses_in_single_records_clear_nothing(tmp_path: Path, restarts: 
         if not restarts:
             await _lose_two_more(env, refs, before)
     if restarts:
-        async with memory_env(tmp_path, systems=systems) as env:
+        async with policy_env(tmp_path, systems=systems) as env:
             await check_mapping_versions(env.context, env.database)
             await _lose_two_more(env, refs, before)
 
@@ -172,7 +182,7 @@ async def _lose_two_more(env: MemoryEnv, refs: list[str], before: str) -> None:
 
 async def test_field_cleared_by_medmost_is_not_suspect(tmp_path: Path) -> None:
     """A value cleared in Gosuslugi is cleared in EMIAS, and the result is not treated as drift."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         other, next_, *_ = env.gosuslugi.refs("policy")
         env.gosuslugi.edit("policy", other, **{"Электронная почта": None})
@@ -190,7 +200,7 @@ async def test_field_cleared_by_medmost_is_not_suspect(tmp_path: Path) -> None:
 
 async def test_new_records_without_optional_field_are_not_drift(tmp_path: Path) -> None:
     """A full page of new records omits an optional field, and nothing is held."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         await create_policies(env)
         mapping = env.context.mappings["policy"]
         for number in range(20):
@@ -203,7 +213,7 @@ async def test_new_records_without_optional_field_are_not_drift(tmp_path: Path) 
 
 
 async def test_new_field_is_safe_and_untouched(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, lambda doc: doc.update(eHealthScore=7))
         await env.synchronize()
@@ -215,7 +225,7 @@ async def test_new_field_is_safe_and_untouched(tmp_path: Path) -> None:
 
 
 async def test_changed_date_format_yields_proposed_patch(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         await create_policies(env)
         reshape(env, lambda doc: doc.update(birthDate="15.03.1985"))
         await env.synchronize()
@@ -234,7 +244,7 @@ async def test_changed_date_format_yields_proposed_patch(tmp_path: Path) -> None
 
 
 async def test_field_with_changed_type_is_held_immediately(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, lambda doc: doc.update(phone=["+79990000000"], email="new@example.ru"), refs[:1])
         await env.synchronize()
@@ -244,7 +254,7 @@ async def test_field_with_changed_type_is_held_immediately(tmp_path: Path) -> No
 
 
 async def test_single_malformed_record_raises_no_drift_alert(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, lambda doc: doc.update(phone=["+79990000000"]), refs[:1])
         reshape(env, lambda doc: doc.update(email="new@example.ru"), refs[1:])
@@ -255,7 +265,7 @@ async def test_single_malformed_record_raises_no_drift_alert(tmp_path: Path) -> 
 
 
 async def test_field_moved_into_nested_object_is_held(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, lambda doc: doc.update(phone={"number": doc["phone"]}, email="new@example.ru"), refs[:5])
         await env.synchronize()
@@ -268,7 +278,7 @@ async def test_field_moved_into_nested_object_is_held(tmp_path: Path) -> None:
 
 
 async def test_unknown_codes_are_listed(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, lambda doc: doc.update(policyType="9"), refs[:2])
         await env.synchronize()
@@ -283,7 +293,7 @@ async def test_unknown_codes_are_listed(tmp_path: Path) -> None:
 
 async def test_known_alias_is_held_after_several_records(tmp_path: Path) -> None:
     """`omsNumber` is readable as an alias, but records created by medmost would use the old name."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("policyNumber", "omsNumber"), refs[:2])
         await env.synchronize()
@@ -295,7 +305,7 @@ async def test_known_alias_is_held_after_several_records(tmp_path: Path) -> None
 
 
 async def test_creates_wait_for_the_patch(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("policyNumber", "polisNumber"), refs[:1])
         await env.synchronize()
@@ -322,12 +332,12 @@ async def write_patch(env: MemoryEnv, directory: Path) -> Path:
 
 async def test_patched_name_requires_no_reread(tmp_path: Path) -> None:
     """Records with the new name were remapped by the patch, so a later change does not reread them."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("policyNumber", "omsNumber"), refs[:6])
         await env.synchronize()
         overlay, systems = await write_patch(env, tmp_path), env.systems
-    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
+    async with policy_env(tmp_path, overlay=overlay, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
         await env.database.write(lambda tx: approve(tx, env.context, ["policy"], "ivanov"))
         reshape(env, lambda doc: doc.update(phone="+79990000003"), refs[:1])
@@ -339,7 +349,7 @@ async def test_patched_name_requires_no_reread(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["polisNumber", "omsNumber"])
 async def test_patch_restores_synchronization(tmp_path: Path, name: str) -> None:
     """Rename a field, restart with the proposed patch and approve it. No data may be lost."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("policyNumber", name))
         reshape(env, lambda doc: doc.update(phone="+79990000001"), refs[:3])
@@ -348,7 +358,7 @@ async def test_patch_restores_synchronization(tmp_path: Path, name: str) -> None
         env.gosuslugi.put("policy", env.context.mappings["policy"].write(Side.GOSUSLUGI, fields, None))
         await env.synchronize()
         overlay, systems = await write_patch(env, tmp_path), env.systems
-    async with memory_env(tmp_path, overlay=overlay, systems=systems) as env:
+    async with policy_env(tmp_path, overlay=overlay, systems=systems) as env:
         assert await check_mapping_versions(env.context, env.database) == ["policy"]
         assert await held_fields(env) == []
         assert ("drift-ok", "MM-DRIFT-RENAMED") in await events(env)
@@ -364,12 +374,12 @@ async def test_patch_restores_synchronization(tmp_path: Path, name: str) -> None
 
 
 async def test_hold_survives_a_restart(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("email", "contact"), refs[:1])
         await env.synchronize()
         systems = env.systems
-    async with memory_env(tmp_path, systems=systems) as env:
+    async with policy_env(tmp_path, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
         reshape(env, rename_field("email", "contact"), refs[1:5])
         await env.synchronize()
@@ -378,7 +388,7 @@ async def test_hold_survives_a_restart(tmp_path: Path) -> None:
 
 async def test_rolled_back_finding_is_recorded_again(tmp_path: Path) -> None:
     """Roll back the unit of work after it has held the field in memory."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         await create_policies(env, 2)
         finding = SchemaChange(what="missing", risk="breaking", field="phone", at="phone")
 
@@ -398,7 +408,7 @@ async def test_rolled_back_finding_is_recorded_again(tmp_path: Path) -> None:
 
 
 async def test_hold_ends_when_field_returns(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("email", "contact"), refs[:3])
         await env.synchronize()
@@ -413,7 +423,7 @@ async def test_hold_ends_when_field_returns(tmp_path: Path) -> None:
 
 async def test_operator_can_end_hold(tmp_path: Path) -> None:
     """Records ingested during the hold are read again before anything is sent."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, rename_field("email", "contact"), refs[:1])
         await env.synchronize()

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import POLICY, create_policies, held_fields, partner, reshape
+from e2e.mapping.test_drift import POLICY, create_policies, held_fields, partner, policy_env, reshape
 from medmost.domain.record import Doc, Observation, Side
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.audit.repair import repair
@@ -21,7 +21,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import Write
 from medmost.systems.error_mapping import local_limit_error
 from support.console.conflicts import listed_conflicts
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import MemoryEnv
 from support.memory.systems import MemorySystem
 
 
@@ -90,7 +90,7 @@ def gosuslugi_ref_for(env: MemoryEnv, ref: str) -> str:
 
 
 async def test_field_omitted_after_write_clears_nothing(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         one_without_email(env)
         await env.synchronize()
@@ -117,7 +117,7 @@ async def test_renamed_field_is_held_from_first_write(tmp_path: Path) -> None:
         if doc.get("phone") == "+79990000001":
             doc["mailbox"] = doc.pop("email")
 
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env, 3)
         before = partner(env, refs[0])["Электронная почта"]
         with altered_responses(env.emias, renames):
@@ -137,7 +137,7 @@ async def test_value_dropped_before_hold_is_written_after_it(tmp_path: Path) -> 
         if doc["policyNumber"] == number:
             doc.pop("phone", None)
 
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         fields = {**POLICY, "policy_number": number, "snils": None}
         with altered_responses(env.emias, drops):
@@ -157,7 +157,7 @@ async def test_value_dropped_before_hold_is_written_after_it(tmp_path: Path) -> 
 
 async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) -> None:
     """A Gosuslugi change is ingested but not yet delivered when EMIAS stops returning the field."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         env.gosuslugi.edit("policy", gosuslugi_ref_for(env, refs[0]), Телефон="+7(999)0000001")
         await env.engine.poll_once()
@@ -180,7 +180,7 @@ async def test_change_pending_before_hold_is_delivered_after_it(tmp_path: Path) 
 
 async def test_change_is_delivered_after_holds_on_both_systems_end(tmp_path: Path) -> None:
     """A user edits a field in Gosuslugi while it is held for EMIAS, and then Gosuslugi drops it too."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         reshape(env, hide_field("phone"), refs[1:4])
         await env.synchronize()
@@ -203,7 +203,7 @@ async def test_field_still_empty_after_hold_is_merged_again(
     tmp_path: Path, emias_name: str, gosuslugi_name: str, decided: bool
 ) -> None:
     """Gosuslugi owns the phone, so it is restored in EMIAS. The patronymic becomes a conflict."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         before = partner(env, refs[0])[gosuslugi_name]
         reshape(env, lambda doc: doc.update({"was": doc.pop(emias_name)}), refs[:3])
@@ -218,7 +218,7 @@ async def test_field_still_empty_after_hold_is_merged_again(
 
 async def test_repair_recovers_omitted_field(tmp_path: Path) -> None:
     """A record created while EMIAS omitted the field keeps its version, so only an audit detects it."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         await create_policies(env)
         one_without_email(env)
         await env.synchronize()
@@ -235,7 +235,7 @@ async def test_repair_recovers_omitted_field(tmp_path: Path) -> None:
 
 async def test_hold_ends_while_write_is_in_flight(tmp_path: Path) -> None:
     """The write is never sent, but the values that EMIAS omitted are still read and delivered."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         send = env.emias.write
 
@@ -266,7 +266,7 @@ async def test_hold_ends_while_write_is_in_flight(tmp_path: Path) -> None:
 
 async def test_new_record_is_reread_when_field_returns(tmp_path: Path) -> None:
     """The record was ingested without the field and keeps its version, but its copy gets the value."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies(env)
         with altered_responses(env.emias, hide_field("phone")):
             for ref in refs[:4]:

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import COUNT, events, held_fields, partner, reshape
+from e2e.mapping.test_drift import COUNT, events, held_fields, partner, policy_env, reshape
 from e2e.mapping.test_vanished_fields import create_policies_with_field
 from medmost.domain.record import Doc, Side
 from medmost.mapping.drift.cleared_fields import MIN_CLEARED
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import MemoryEnv
 
 DROP_METHODS: dict[str, Callable[[Doc], Any]] = {
     "null": lambda doc: doc.update(validTo=None),
@@ -34,7 +34,7 @@ async def save_records(env: MemoryEnv, refs: list[str], change: Callable[[Doc], 
 async def test_field_that_every_saved_record_loses_is_held(
     tmp_path: Path, method: str, with_field: int
 ) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", with_field)
         await save_records(env, refs[:11], DROP_METHODS[method])
         assert [finding[:2] for finding in await held_fields(env)] == [("lost", "valid_to")]
@@ -44,7 +44,7 @@ async def test_field_that_every_saved_record_loses_is_held(
 
 @pytest.mark.parametrize("method", DROP_METHODS)
 async def test_returned_field_is_restored_in_all_records(tmp_path: Path, method: str) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to")
         await save_records(env, refs[:9], DROP_METHODS[method])
         assert await held_fields(env)
@@ -57,7 +57,7 @@ async def test_returned_field_is_restored_in_all_records(tmp_path: Path, method:
 
 async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -> None:
     """Records that have not been saved yet still have the field."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", COUNT)
         await save_records(env, refs[:9], DROP_METHODS["left out"])
         assert await held_fields(env)
@@ -69,7 +69,7 @@ async def test_records_that_kept_the_field_do_not_end_the_hold(tmp_path: Path) -
 
 @pytest.mark.parametrize("method", DROP_METHODS)
 async def test_occasional_cleared_values_are_synchronized(tmp_path: Path, method: str) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", 30)
         for number, ref in enumerate(refs):
             await save_records(env, [ref], DROP_METHODS[method] if number % 10 == 0 else lambda doc: None)

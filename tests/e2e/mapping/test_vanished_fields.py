@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import POLICY, events, held_fields, partner, rename_field, reshape
+from e2e.mapping.test_drift import POLICY, events, held_fields, partner, policy_env, rename_field, reshape
 from e2e.mapping.test_drift_after_writes import altered_responses, create_policy, ended
 from medmost.domain.record import Doc, Side
 from medmost.store.controls import drift
 from medmost.sync.engine.mapping_versions import check_mapping_versions
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import MemoryEnv
 
 COUNT, WITH_FIELD = 60, 12
 
@@ -70,7 +70,7 @@ CASES = [
 async def test_renamed_rare_field_is_held(
     tmp_path: Path, field: str, old: str, new: str, remote_name: str, immediately: bool
 ) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, field)
         before = [value(partner(env, ref), remote_name) for ref in refs]
         assert all(before)
@@ -109,7 +109,7 @@ def value(doc: Doc, at: str) -> Any:
 @pytest.mark.parametrize("with_field", [2, WITH_FIELD])
 async def test_rare_field_that_vanishes_is_held(tmp_path: Path, with_field: int) -> None:
     """No new name appears, so medmost reads another record that had the field and finds it missing."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", with_field)
         before = [partner(env, ref)["Действует до"] for ref in refs]
         with altered_responses(env.emias, lambda doc: doc.pop("validTo", None)):
@@ -124,7 +124,7 @@ async def test_rare_field_that_vanishes_is_held(tmp_path: Path, with_field: int)
 @pytest.mark.parametrize("with_field", [1, 2, WITH_FIELD, COUNT])
 @pytest.mark.parametrize("method", ["null", "empty", "left out"])
 async def test_one_cleared_field_is_synchronized(tmp_path: Path, method: str, with_field: int) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", with_field)
         reshape(
             env,
@@ -147,7 +147,7 @@ async def test_one_cleared_field_is_synchronized(tmp_path: Path, method: str, wi
 
 async def test_rename_first_seen_in_new_record_is_held(tmp_path: Path) -> None:
     """When a known record gets the new name, that name has already been classified as safe."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to")
         mapping = env.context.mappings["policy"]
         doc = mapping.write(Side.EMIAS, {**POLICY, "policy_number": "7756410834199999", "snils": None}, None)
@@ -162,7 +162,7 @@ async def test_rename_first_seen_in_new_record_is_held(tmp_path: Path) -> None:
 
 async def test_initial_match_does_not_clear_renamed_field(tmp_path: Path) -> None:
     """Both systems have the policy, and the field's owner returns it under a new name for the first time."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         await create_policies_with_field(env, "valid_to")
         fields = {**POLICY, "policy_number": "7756410834199999", "snils": None}
         mapping = env.context.mappings["policy"]
@@ -176,7 +176,7 @@ async def test_initial_match_does_not_clear_renamed_field(tmp_path: Path) -> Non
 
 
 async def test_rename_is_detected_with_few_known_records(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", 2, 10)
         reshape(env, rename_field("validTo", "validUntil"), refs[:1])
         await env.synchronize()
@@ -185,7 +185,7 @@ async def test_rename_is_detected_with_few_known_records(tmp_path: Path) -> None
 
 
 async def test_field_renamed_in_gosuslugi_is_held(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "email")
         before = [env.emias.doc("policy", ref)["email"] for ref in refs]
         with altered_responses(env.gosuslugi, rename_key("Электронная почта", "Почта")):
@@ -198,7 +198,7 @@ async def test_field_renamed_in_gosuslugi_is_held(tmp_path: Path) -> None:
 
 async def test_hold_ends_when_rename_is_reverted(tmp_path: Path) -> None:
     """Other records may not be renamed yet, so one that lost the field is read before the hold ends."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "insurer_name")
         before = [partner(env, ref)["Страховая организация"] for ref in refs]
         with altered_responses(env.emias, rename_key("insurer.name", "title")):
@@ -219,7 +219,7 @@ async def test_hold_ends_when_rename_is_reverted(tmp_path: Path) -> None:
 @pytest.mark.parametrize("new", ["validUntil", ""], ids=["renamed", "shown no more"])
 async def test_records_ingested_before_finding_get_field(tmp_path: Path, new: str, count: int) -> None:
     """New records arrive without the field before a known record reveals that it has vanished."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to", count // 5, count)
         with altered_responses(
             env.emias, rename_key("validTo", new) if new else lambda doc: doc.pop("validTo", None)

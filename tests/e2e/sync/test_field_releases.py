@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from e2e.mapping.test_drift import COUNT, create_policies, held_fields, partner, policies
+from e2e.mapping.test_drift import COUNT, create_policies, held_fields, partner, policies, policy_env
 from e2e.mapping.test_drift_after_writes import altered_responses, end_holds, gosuslugi_ref_for
 from medmost.domain.record import Side
 from medmost.mapping.drift.classify import SchemaChange
@@ -22,7 +22,7 @@ from medmost.sync.engine.mapping_versions import check_mapping_versions
 from medmost.sync.guards import held_releases
 from medmost.sync.guards.held_fields import record_finding
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.app import ManualClock, MemoryEnv
 
 PART = 10
 PHONE = SchemaChange(what="lost", risk="breaking", field="phone", at="phone")
@@ -69,7 +69,7 @@ async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch:
         put_back(work, **entry)
 
     monkeypatch.setattr(UnitOfWork, "commit", counting_commit)
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await held_while_all_change(env)
         await end_holds(env)
         assert await pending_tasks(env) == 1
@@ -85,7 +85,7 @@ async def test_each_batch_is_a_separate_transaction(tmp_path: Path, monkeypatch:
 @pytest.mark.parametrize("changed_first", [True, False])
 async def test_release_includes_every_change_if_the_clock_is_set_back(tmp_path: Path, changed_first) -> None:
     clock = ManualClock()
-    async with memory_env(tmp_path, clock=clock) as env:
+    async with policy_env(tmp_path, clock=clock) as env:
         monitor = ClockMonitor(
             env.context, env.database, env.engine.leaders.leader_for("clock"), lambda _: None
         )
@@ -111,7 +111,7 @@ async def test_release_includes_every_change_if_the_clock_is_set_back(tmp_path: 
 
 async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
     """Also check that the remaining work resumes after a restart."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await held_while_all_change(env)
         await end_holds(env)
         env.gosuslugi.edit(
@@ -123,7 +123,7 @@ async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
         assert env.emias.written() == before
         assert (await env.database.read(deliveries.pending))["waiting"] == 1
         systems = env.systems
-    async with memory_env(tmp_path, systems=systems) as env:
+    async with policy_env(tmp_path, systems=systems) as env:
         await check_mapping_versions(env.context, env.database)
         assert await pending_tasks(env) == 1
         await env.synchronize()
@@ -136,7 +136,7 @@ async def test_nothing_is_sent_before_record_is_reread(tmp_path: Path) -> None:
 
 async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
     """Include entries that have the same timestamp."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
 
         def written(tx: Any) -> list[set[int]]:
             for number in range(1, 9):
@@ -155,7 +155,7 @@ async def test_each_journal_entry_is_visited_once(tmp_path: Path) -> None:
 async def test_manual_sync_delivers_every_batch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Cover the path that `medmost sync` and `medmost stage set` use if no server is running."""
     monkeypatch.setattr(wakeups, "BATCH_SIZE", 3)
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         await check_mapping_versions(env.context, env.database)
         policies(env, 8)
         for poller in env.engine.pollers.values():

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from e2e.mapping.test_drift import held_fields, partner
+from e2e.mapping.test_drift import held_fields, partner, policy_env
 from e2e.mapping.test_drift_after_writes import ended, gosuslugi_ref_for
 from e2e.mapping.test_vanished_fields import COUNT, create_policies_with_field, value
 from medmost.domain.record import Doc, Observation, Side
@@ -78,7 +78,7 @@ async def test_writes_after_schema_change_clear_nothing(
     tmp_path: Path, field: str, old: str, new: str, remote_name: str
 ) -> None:
     """The stored documents predate the release, but their versions are still current."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, field)
         before = [value(env.emias.doc("policy", ref), old) for ref in refs]
         assert all(before)
@@ -101,7 +101,7 @@ async def test_value_lost_by_write_is_restored(
     tmp_path: Path, field: str, old: str, new: str, remote_name: str
 ) -> None:
     """Change the schema between the last read and the writes, so that it cannot be detected in advance."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, field)
         before = [value(env.emias.doc("policy", ref), old) for ref in refs]
         await change_and_sync(env, refs[-1:])
@@ -117,7 +117,7 @@ async def test_value_lost_by_write_is_restored(
 
 async def test_value_lost_by_write_is_restored_under_new_name(tmp_path: Path) -> None:
     """Keep the new schema and update the mapping to match it."""
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "insurer_name")
         before = [partner(env, ref)["Страховая организация"] for ref in refs]
         await change_and_sync(env, refs[-1:])
@@ -134,7 +134,7 @@ async def test_value_lost_by_write_is_restored_under_new_name(tmp_path: Path) ->
                 "[insurer.name]}\n"
             )
             (overlay / "policy.yaml").write_text(patch)
-            async with memory_env(tmp_path, overlay=overlay, systems=systems) as later:
+            async with policy_env(tmp_path, overlay=overlay, systems=systems) as later:
                 assert await check_mapping_versions(later.context, later.database) == ["policy"]
                 await later.database.write(lambda tx: approve(tx, later.context, ["policy"], "ivanov"))
                 await later.database.write(lambda tx: tx.execute("UPDATE delivery SET not_before = 0"))
@@ -146,7 +146,7 @@ async def test_value_lost_by_write_is_restored_under_new_name(tmp_path: Path) ->
 
 
 async def test_concurrent_writes_share_one_schema_check(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "valid_to")
         before = env.emias.calls["read"]
         await change_and_sync(env, refs)
@@ -155,7 +155,7 @@ async def test_concurrent_writes_share_one_schema_check(tmp_path: Path) -> None:
 
 
 async def test_gosuslugi_schema_change_clears_nothing(tmp_path: Path) -> None:
-    async with memory_env(tmp_path) as env:
+    async with policy_env(tmp_path) as env:
         refs = await create_policies_with_field(env, "email")
         before = [partner(env, ref)["Электронная почта"] for ref in refs]
         with renamed_field(env.gosuslugi, "Электронная почта", "Почта"):

@@ -21,6 +21,7 @@ from support.e2e.processes import (
     simulator_process,
     until,
 )
+from support.e2e.register_kills import RESULT_KINDS
 from support.fakes.remd import Register
 from support.signing_keys import ecdsa_files
 
@@ -55,7 +56,10 @@ async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> No
 
     remd_app = web.Application()
     remd_app.router.add_post("/emdr", emdr)
-    async with TestServer(remd_app) as server, simulator_process(tmp_path, people=10) as systems:
+    async with (
+        TestServer(remd_app) as server,
+        simulator_process(tmp_path, people=10, kinds=RESULT_KINDS) as systems,
+    ):
         await link_all_citizens(systems)
         settings = {
             f"{SETTINGS}CHANNELS__RESULT": "remd",
@@ -74,7 +78,9 @@ async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> No
             await register.work()
             (registered,) = await until(lambda: list_documents(systems, "registered"), "its number", 60)
             assert registered["emdr_id"] == "186.77.26.12.000000000"
-            audit = (await command(systems, "audit", "--json", within=120)).json()["kinds"]["result"]
+            audit = (await command(systems, "audit", "--kind", "result", "--json", within=120)).json()[
+                "kinds"
+            ]["result"]
             assert (audit["gosuslugi"], audit["findings"]) == (1, 0)
             assert audit["known"]["document"] == len(await list_documents(systems, "unsigned"))
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from support.e2e.processes import link_all_citizens, medmost, simulator_process, until
-from support.e2e.register_kills import DOCUMENTS, analyses
-from support.e2e.user_actions import cabinet_page
+from support.e2e.processes import medmost, simulator_process, until
+from support.e2e.register_kills import DOCUMENTS, RESULT_KINDS, link_patient_with_lab_result
+from support.e2e.user_actions import cabinet
 
 FAULTS = [
     [{"effect": "document-early"}, {"effect": "document-twice"}],
@@ -21,20 +21,15 @@ FAULTS = [
 
 async def test_lab_result_is_registered_despite_remd_faults(tmp_path: Path) -> None:
     """Inject different faults for each version of one lab result."""
-    async with simulator_process(tmp_path, people=10, arguments=["--documents"]) as systems:
-        logins = {
-            citizen["policy_number"]: citizen["login"]
-            for citizen in await systems.citizens()
-            if citizen["trusted"]
-        }
-        results = (await analyses(systems)).items()
-        ref, patient = next((ref, patient) for ref, patient in results if patient in logins)
-        await link_all_citizens(systems, logins.keys() - {patient})
+    async with simulator_process(
+        tmp_path, people=10, arguments=["--documents"], kinds=RESULT_KINDS
+    ) as systems:
+        ref, login = await link_patient_with_lab_result(systems)
 
         async def is_visible() -> bool:
-            return conclusion in (await cabinet_page(systems, logins[patient])).partition(DOCUMENTS)[2]
+            return conclusion in (await read_page()).partition(DOCUMENTS)[2]
 
-        async with medmost(systems, poll=(1, 1)):
+        async with cabinet(systems, login) as read_page, medmost(systems, poll=(1, 1)):
             for number, faults in enumerate(FAULTS):
                 await systems.faults("gosuslugi", *faults)
                 conclusion = f"Заключение {number}"

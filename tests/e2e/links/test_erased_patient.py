@@ -13,6 +13,7 @@ import sqlite3
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from secrets import choice, token_hex
 
@@ -50,6 +51,7 @@ class DataLocations:
         """Set the locations. `brokers` maps each broker to its data directory."""
         self.settings, self.temporary = folder / "medmost", folder / "temporary"
         self.copies, self.log, self.brokers = folder / "copies", folder / "medmost.log", brokers
+        self._search = cache(traces)  # most files do not change between searches
 
     def traces(self, person: Canary, key_file: Path | None = None) -> dict[str, list[str]]:
         """Return the traces of the person found in each location.
@@ -58,7 +60,7 @@ class DataLocations:
         """
         leaks: dict[str, list[str]] = {}
         for name, text in self._texts(key_file or self.settings / "medmost.people"):
-            if file_leaks := traces(person, text):
+            if file_leaks := self._search(person, text):
                 leaks.setdefault(name, []).extend(file_leaks)
         return leaks
 

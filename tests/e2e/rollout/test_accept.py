@@ -19,6 +19,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.acceptance.catalog import registry
 from medmost.features.acceptance.runner import accept
 from medmost.mapping import load_mappings
+from medmost.store.backends.sqlite import SqliteDatabase
 from support.e2e.processes import (
     COLLECTIONS,
     SYSTEMS,
@@ -29,6 +30,7 @@ from support.e2e.processes import (
     run_operation,
     simulator_process,
 )
+from support.memory.app import InlineExecutor, empty_database
 
 pytestmark = pytest.mark.slow
 DELETION_FIELDS = ("deletedAt", "удалено")
@@ -50,9 +52,10 @@ FAULTS: list[tuple[str, Body, str]] = [
 ]
 """The system, the injected fault, and a requirement that must fail as a result."""
 PATHS = {"gosuslugi": "/api/exchange/v1/*", "emias": "/api/v1/*"}
+Records = dict[tuple[str, str], dict[str, Body]]
 
 
-async def live_records(systems: Systems) -> dict[tuple[str, str], dict[str, Body]]:
+async def live_records(systems: Systems) -> Records:
     """Return the records of both systems that are not deleted."""
     return {
         (system, collection): {
@@ -65,11 +68,11 @@ async def live_records(systems: Systems) -> dict[tuple[str, str], dict[str, Body
     }
 
 
-async def leftover_records(systems: Systems, before: dict[tuple[str, str], dict[str, Body]]) -> list[str]:
-    """Return the live records that are not in `before`."""
+def leftover_records(before: Records, after: Records) -> list[str]:
+    """Return the records in `after` that are not in `before`."""
     return [
         f"{system} {collection} {ref}"
-        for (system, collection), records in (await live_records(systems)).items()
+        for (system, collection), records in after.items()
         for ref in records.keys() - before[system, collection].keys()
     ]
 
@@ -122,8 +125,15 @@ async def check_rejected_while_server_runs(systems: Systems) -> None:
             await run_operation(systems, "accept")
 
 
-async def test_each_fault_fails_its_requirement(tmp_path: Path) -> None:
+def migrated_database(path: Path) -> SqliteDatabase:
+    """Return a new database that needs no migrations and no threads, which makes each run cheaper."""
+    path.write_bytes(empty_database())
+    return SqliteDatabase(path, InlineExecutor())
+
+
+async def test_each_fault_fails_its_requirement(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Inject one fault at a time, for the duration of an acceptance run."""
+    monkeypatch.setattr("medmost.features.acceptance.sandbox.SqliteDatabase", migrated_database)
     async with simulator_process(tmp_path, people=10, seed=5) as systems:
         config = load_config(systems.folder, {**os.environ, **systems.environ})
         before = await live_records(systems)
@@ -137,10 +147,11 @@ async def test_each_fault_fails_its_requirement(tmp_path: Path) -> None:
             failed = [result.id for result in protocol.tried if not result.passed]
             if requirement not in failed or not fired:
                 undetected.append((system, fault, failed, fired))
-            leftovers = await leftover_records(systems, before)
+            after = await live_records(systems)
+            leftovers = leftover_records(before, after)
             # Records that cannot be deleted remain, and requirement 10.1 reports them.
             if leftovers and fault.get("method") != "DELETE":
                 undetected.append((system, fault, leftovers))
             assert bool(leftovers) == ("10.1" in failed), (fault, leftovers, failed)
-            before = await live_records(systems)
+            before = after
         assert undetected == []

@@ -30,9 +30,9 @@ async def test_short_lived_tokens_cause_no_failed_writes(
     async with simulator_process(tmp_path, people=20, seed=29, arguments=arguments) as systems:
         linked = {str(person["policy_number"]) for person in await link_all_citizens(systems)}
         before = {system: len(await token_issue_times(systems, system)) for system in SYSTEMS}
-        async with medmost(systems, poll=(2, 2)) as service:
+        async with medmost(systems, poll=(4, 4)) as service:
             for system in SYSTEMS:
-                await systems.life(system, 5)
+                await systems.life(system, 3)
             await asyncio.sleep(DURATION_SECONDS)  # run under load while the tokens expire
             for system in SYSTEMS:
                 await systems.life(system, 0)

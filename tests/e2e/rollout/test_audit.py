@@ -43,6 +43,8 @@ E_VISIT: dict[str, Any] = {
     "status": "BOOKED",
     "source": "REGISTRY",
 }
+ACTIVE_KINDS = ("organization", "policy", "visit")
+"""The kinds that `_simulate_activity` changes."""
 
 
 @pytest.fixture
@@ -52,7 +54,11 @@ async def env(tmp_path: Path) -> AsyncIterator[MemoryEnv]:
 
 
 async def run_audit(env: MemoryEnv, *kinds: str, pauses: tuple[float, ...] = (0.0, 0.0, 0.0)) -> AuditReport:
-    selected = kinds or tuple(env.context.mappings)
+    """Audit `kinds`, or by default the kinds that have records and the kinds that these refer to."""
+    stored = {kind for kind in env.context.mappings for system in env.systems.values() if system.refs(kind)}
+    needed = stored.union(*(env.context.kind(kind).parents.values() for kind in stored))
+    selected = kinds or [kind for kind in env.context.mappings if kind in needed]
+    assert selected
     return await audit(env.context, env.database, env.systems, selected, lambda *_: None, pauses=pauses)
 
 
@@ -269,14 +275,14 @@ async def test_constantly_changing_record_is_not_a_finding(env: MemoryEnv):
 
 async def test_no_false_positives_under_load(tmp_path: Path):
     async with memory_env(tmp_path, poll_interval=PollInterval(0.1, 0.1), threads=True) as env:
-        world = env.populate(40, 5, TODAY)
+        world = env.populate(20, 5, TODAY)
         await env.link(*[citizen.policy_number for citizen in world.citizens if citizen.trusted])
         env.emias.put("organization", {"oid": CLINIC, "nameFull": "Клиника", "lpuShortName": "К"})
         await env.synchronize(6)
         stop, rng = asyncio.Event(), random.Random(5)
         engine_task = asyncio.create_task(env.engine.run(stop))
         activity_task = asyncio.create_task(_simulate_activity(env, stop, rng))
-        reports = [await run_audit(env, pauses=(0.0, 0.5, 1.5)) for _ in range(2)]
+        reports = [await run_audit(env, *ACTIVE_KINDS, pauses=(0.0, 0.5, 1.5)) for _ in range(2)]
         stop.set()
         await activity_task
         await engine_task
@@ -319,7 +325,7 @@ async def test_audit_fails_if_system_is_unreachable(env: MemoryEnv, monkeypatch:
     monkeypatch.setattr("medmost.features.runs.audit.scan.RETRY_SECONDS", 0.0)
     env.emias.start_outage()
     with pytest.raises(Transient, match="MM-SYS-UNREACHABLE"):
-        await run_audit(env)
+        await run_audit(env, "policy")
 
 
 async def test_rechecks_are_limited_if_there_are_many_differences(

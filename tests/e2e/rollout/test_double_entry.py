@@ -7,6 +7,7 @@ is sent.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -17,6 +18,7 @@ import pytest
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.features.double_entry import review
+from medmost.features.runs.audit import sliced
 from medmost.features.runs.migration.cli import print_audit
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out
@@ -25,6 +27,12 @@ from support.memory.app import memory_env
 from support.memory.double_entry import Clerks, E, G, clerks
 
 NUMBER = "7756410834123459"
+
+
+@pytest.fixture(autouse=True)
+def immediate_rechecks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make audits recheck a difference without a delay, because no record changes in the meantime."""
+    monkeypatch.setattr(sliced, "audit", partial(sliced.audit, pauses=(0.0, 0.0, 0.0)))
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ import pytest
 
 from support.e2e.clerks import FAULTY_MAPPING, Clerks, wait_for_output
 from support.e2e.empty_simulator import answers_file, empty_simulator
-from support.e2e.migration_kills import migrate
+from support.e2e.migration_kills import SHORT_LEASE, migrate
 from support.e2e.processes import KINDS, SYSTEMS, Body, Systems, command, medmost
 from support.e2e.user_actions import ok
 
@@ -40,32 +40,32 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
         print(f"\ngoing live, seed {seed}")  # noqa: T201  # needed to reproduce a failure
     mapping = tmp_path / "medmost" / "kinds" / "policy.yaml"
     async with empty_simulator(tmp_path, people=12, seed=seed) as systems:
-        systems.environ |= TRIAL_ENVIRON
+        systems.environ |= TRIAL_ENVIRON | SHORT_LEASE
         clerks = Clerks(systems, seed)
         await register(systems)
         await run_migration(systems, seed)
         mapping.write_text(FAULTY_MAPPING)
-        async with medmost(systems, poll=(1, 1), name="mistaken"):
+        async with medmost(systems, poll=(3, 3), name="mistaken"):
             await ok(systems, "stage", "set", "policy", "double-entry", USER="anna")
             await clerks.enter(5, wrong_field="sex")
             await clerks.review()
             rejected = await command(systems, "stage", "set", "policy", "roll-out:1")
             assert (rejected.code, "MM-GATE-SHUT" in rejected.err) == (1, True), rejected
         mapping.unlink()
-        async with medmost(systems, poll=(1, 1), name="trial"):
+        async with medmost(systems, poll=(3, 3), name="trial"):
             await clerks.enter(REQUIRED_MATCHES + 5, typos=5)
             await clerks.review()
             await wait_for_open_gate(systems, REQUIRED_MATCHES + 5)
             await promote(systems, ["roll-out:1"])
         mapping.write_text(FAULTY_MAPPING)
-        async with medmost(systems, poll=(1, 1), name="mistaken-again"):
+        async with medmost(systems, poll=(3, 3), name="mistaken-again"):
             await clerks.enter(6, wrong_field="sex", skip_synced=True)
             await wait_for_output(
                 systems, "stage", "show", condition=lambda result: result["policy"]["stage"] == "double-entry"
             )
             await clerks.review()
         mapping.unlink()
-        async with medmost(systems, poll=(1, 1), name="mended"):
+        async with medmost(systems, poll=(3, 3), name="mended"):
             await clerks.enter(REQUIRED_MATCHES)
             await wait_for_open_gate(systems, REQUIRED_MATCHES)
             await promote(systems, ROLLOUT_STAGES)

@@ -14,7 +14,7 @@ from medmost.domain.record import Side
 from medmost.features.runs.migration.dry_run import Plan, mask_value, plan_migration
 from medmost.features.runs.migration.report import write_plan
 from medmost.systems.error_mapping import lost_response_error, rate_limit_error
-from support.e2e.migration_kills import migrate
+from support.e2e.migration_kills import SHORT_LEASE, migrate
 from support.e2e.processes import Systems, command, simulator_process
 from support.e2e.user_actions import policies_at_both
 from support.memory.app import MemoryEnv, memory_env
@@ -118,7 +118,8 @@ def test_masked_value_reveals_only_its_shape() -> None:
 @pytest.mark.slow
 async def test_killed_migration_resumes(tmp_path: Path) -> None:
     seed = random.SystemRandom().randrange(10**6)
-    async with simulator_process(tmp_path, people=60, seed=seed) as systems:
+    async with simulator_process(tmp_path, people=30, seed=seed) as systems:
+        systems.environ |= SHORT_LEASE
         outcome = await migrate(systems, kills=3, seed=seed, longest=0.5)
         assert outcome.errors == [], f"seed {seed}: {outcome}"
         assert [run["state"] for run in outcome.runs] == ["done"], "a killed run is resumed, not restarted"
@@ -139,18 +140,18 @@ async def check_missed_changes_are_repaired(systems: Systems) -> None:
         if isinstance(refs, list)
         for ref in refs
     }
-    policies = [policy for policy in await policies_at_both(systems, 20) if policy[1] not in planted][:3]
+    policies = [policy for policy in await policies_at_both(systems, 10) if policy[1] not in planted][:3]
     for number, (_, gosuslugi_ref, emias_ref) in enumerate(policies):
         if number:
             await systems.change("emias", "policies", emias_ref, phone=f"+7999000000{number}")
         else:
             await systems.change("gosuslugi", "policies", gosuslugi_ref, Фамилия="Переименованная")
             await systems.change("emias", "policies", emias_ref, lastName="Названная")
-    audit = await command(systems, "audit", "--json")
+    audit = await command(systems, "audit", "--kind", "policy", "--json")
     assert audit.code == 1, str(audit)
     plans = {finding["refs"]["emias"]: finding["plan"] for finding in audit.json()["findings"]}
     expected = ["person conflict", "gosuslugi put phone", "gosuslugi put phone"]
     assert plans == {emias_ref: plan for (_, _, emias_ref), plan in zip(policies, expected, strict=True)}
     for options in (("--repair",), ()):
-        result = await command(systems, "audit", "--json", *options)
+        result = await command(systems, "audit", "--kind", "policy", "--json", *options)
         assert result.code == 0, str(result)

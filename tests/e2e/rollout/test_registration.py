@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import codecs
 import os
 import pty
 import stat
-import sys
 import termios
 from collections.abc import AsyncIterator
 from contextlib import suppress
@@ -25,6 +23,7 @@ from medmost.features.access.registration import register
 from medmost.features.access.service import RegistrationStatus, apply_answers, registration_status
 from stand.harness import RunningSimulator as InProcess
 from stand.harness import running_simulator
+from support.e2e import prefork
 from support.e2e.empty_simulator import OPERATOR, ORGANIZATION, answers_file, empty_simulator
 from support.e2e.processes import KINDS, Systems, command, until
 
@@ -210,14 +209,8 @@ async def run_in_terminal(directory: Path, replies: dict[str, str]) -> tuple[str
     attributes = termios.tcgetattr(follower)
     attributes[3] &= ~termios.ECHO  # disable echo to capture only the program's output
     termios.tcsetattr(follower, termios.TCSANOW, attributes)
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "medmost.cli.main", "access"),
-        stdin=follower,
-        stdout=follower,
-        stderr=follower,
-        start_new_session=True,
-        env={**os.environ, "MEDMOST_CONFIG": str(directory)},
-    )
+    environ = {**os.environ, "MEDMOST_CONFIG": str(directory)}
+    process = await prefork.start("medmost.cli.main", ["access"], environ, follower, follower, follower)
     os.close(follower)
     os.set_blocking(leader, False)
     decoder = codecs.getincrementaldecoder("utf-8")()

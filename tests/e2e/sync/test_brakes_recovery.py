@@ -24,7 +24,7 @@ BASE_URL = "MEDMOST_SYSTEMS__EMIAS__BASE_URL"
 async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Systems]:
     async with simulator_process(tmp_path_factory.mktemp("brakes"), people=12, seed=5) as instance:
         await link_all_citizens(instance)
-        await run_command(instance, "migrate")
+        await run_command(instance, "sync")
         yield instance
 
 
@@ -59,7 +59,7 @@ async def test_changed_base_url_stops_writes_until_brake_is_released(systems: Sy
     await run_command(systems, "check", **settings)
     await run_command(systems, "brakes", "release", *brake_ids, **settings)
     assert await has_phone(systems, emias_ref, "+79160000003")
-    await run_command(systems, "audit", **settings)
+    await run_command(systems, "audit", "--kind", "policy", **settings)
     await run_command(systems, "sync")  # in sync, but restoring the URL is another change
     await run_command(systems, "brakes", "release", *await assert_active_brakes(systems, "MM-BRAKE-RULES"))
 

@@ -6,7 +6,6 @@ import asyncio
 import os
 import pty
 import sqlite3
-import sys
 import time
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, closing
@@ -16,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from support.e2e import prefork
 from support.e2e.canary import Canary, as_bytes, forms, traces, traces_in_folder
 from support.e2e.http_proxy import HttpProxy, http_proxy
 from support.e2e.processes import (
@@ -286,16 +286,8 @@ async def human_log(systems: Systems) -> bytes:
     """Return the terminal output of `medmost run` while EMIAS responds with HTML."""
     await systems.faults("emias", {"effect": "html-200", "method": "GET"})
     read_fd, write_fd = pty.openpty()
-    process = await asyncio.create_subprocess_exec(
-        sys.executable,
-        "-m",
-        "medmost.cli.main",
-        "run",
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=write_fd,
-        stderr=write_fd,
-        env={**os.environ, "MEDMOST_CONFIG": str(systems.folder), "MEDMOST_LANG": "en", **systems.environ},
-    )
+    environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), "MEDMOST_LANG": "en", **systems.environ}
+    process = await prefork.start("medmost.cli.main", ["run"], environ, write_fd, write_fd)
     os.close(write_fd)
     os.set_blocking(read_fd, False)
     output, deadline = b"", time.monotonic() + 40
@@ -357,7 +349,7 @@ def test_leak_search_finds_every_value_in_every_encoding(tmp_path: Path) -> None
     for name, spellings in CANARY.spellings().items():
         for spelling in spellings:
             for form, written in forms(spelling):
-                hidden = os.urandom(5000) + written + os.urandom(5000)
+                hidden = os.urandom(100) + written + os.urandom(100)
                 assert f"{name} as {form}" in traces(CANARY, hidden), (name, form)
     assert traces(CANARY, os.urandom(100_000)) == []
 

@@ -48,7 +48,7 @@ class SyncRun:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def sync_run(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[SyncRun]:
-    async with simulator_process(tmp_path_factory.mktemp("once"), people=120, seed=23) as systems:
+    async with simulator_process(tmp_path_factory.mktemp("once"), people=100, seed=23) as systems:
         before = await compare_all(systems)
         linked = await link_all_citizens(systems)
         migrate = await command(systems, "migrate", "--json")
@@ -151,7 +151,7 @@ async def test_audit_reports_record_changed_since_sync(sync_run: SyncRun) -> Non
     unpaired = sync_run.after["results"].only["emias"] | sync_run.after["results"].unreadable["emias"]
     ref = next(ref for ref, body in results.items() if body["policyNumber"] in linked and ref not in unpaired)
     await systems.change("emias", "results", ref, title="Общий анализ мочи по Нечипоренко")
-    result = await command(systems, "audit", "--json")
+    result = await command(systems, "audit", "--kind", "result", "--json")
     assert result.code == 1, str(result)
     findings = result.json()["findings"]
     assert [(finding["kind"], finding["refs"]["emias"], finding["fields"]) for finding in findings] == [

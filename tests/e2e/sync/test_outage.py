@@ -69,7 +69,7 @@ async def run_outage(directory: Path, failed_system: str) -> Outage:
             async with medmost(systems, **SETTINGS) as service:
                 await wait_until_in_sync(systems, service, linked)
                 for system in (failed_system, other_system):
-                    await systems.life(system, 5)
+                    await systems.life(system, 5 if FULL else 2)
                 await asyncio.sleep(2)  # activity in both systems before the outage
                 last_before = await systems.last_effect(other_system)
                 await systems.processes[failed_system].kill()

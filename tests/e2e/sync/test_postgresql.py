@@ -53,7 +53,11 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
         assert migrated.code == 0, str(migrated)
         await only_planted_stays_apart(systems)
         await one_write_per_difference(systems)
-        for arguments in (("audit", "--json"), ("status", "--json"), ("journal", "verify")):
+        for arguments in (
+            ("audit", "--kind", "result", "--json"),
+            ("status", "--json"),
+            ("journal", "verify"),
+        ):
             result = await command(systems, *arguments, within=TIMEOUT_SECONDS)
             assert result.code == 0, str(result)
         planned = await command(systems, "migrate", "--dry-run", "--json", within=TIMEOUT_SECONDS)
@@ -75,7 +79,11 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
         moved = await command(systems, "state", "move", url, within=TIMEOUT_SECONDS)
         assert moved.code == 0, str(moved)
         systems.environ["MEDMOST_STATE__URL"] = url
-        for arguments in (("migrate", "--json"), ("audit", "--json"), ("journal", "verify")):
+        for arguments in (
+            ("migrate", "--json"),
+            ("audit", "--kind", "result", "--json"),
+            ("journal", "verify"),
+        ):
             result = await command(systems, *arguments, within=TIMEOUT_SECONDS)
             assert result.code == 0, str(result)
         assert {system: await systems.effects(system, before[system]) for system in SYSTEMS} == {

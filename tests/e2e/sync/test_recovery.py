@@ -15,6 +15,7 @@ import pytest_asyncio
 import structlog
 from typer.testing import CliRunner
 
+from medmost.cli.lazy_commands import prune_commands
 from medmost.cli.main import app
 from support.e2e.processes import (
     Body,
@@ -39,7 +40,7 @@ async def systems(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Sys
         tmp_path_factory.mktemp("recovery"), people=30, seed=11, apart=True
     ) as instance:
         await link_all_citizens(instance)
-        await run_command(instance, "migrate")
+        await run_command(instance, "sync")
         yield instance
 
 
@@ -48,12 +49,15 @@ async def run_command(
 ) -> CommandResult:
     """Run a command and assert that it exits with `code`.
 
-    The command runs in this process because starting a new one takes seconds.
+    The command runs in this process, which is cheaper than starting a new one.
     """
     directory = target.folder if isinstance(target, Systems) else target
     handlers = logging.getLogger().handlers[:]
     result = await asyncio.to_thread(
-        CliRunner().invoke, app, list(arguments), env={"MEDMOST_CONFIG": str(directory), **environ}
+        CliRunner().invoke,
+        prune_commands(app, arguments),
+        list(arguments),
+        env={"MEDMOST_CONFIG": str(directory), **environ},
     )
     logging.getLogger().handlers[:] = handlers
     structlog.reset_defaults()

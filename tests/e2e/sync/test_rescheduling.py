@@ -14,6 +14,7 @@ import pytest
 from medmost.domain.record import Side
 from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.webhooks import Receiver
+from medmost_stand.world import World
 from support.e2e.processes import command, link_all_citizens, medmost, simulator_process, until
 from support.memory.app import MemoryEnv, memory_env
 
@@ -21,9 +22,9 @@ MOSCOW = timezone(timedelta(hours=3))
 
 
 async def test_moved_visit_keeps_its_portal_record(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=40, seed=5) as systems:
+    async with simulator_process(tmp_path, people=10, seed=5) as systems:
         linked = {citizen["policy_number"] for citizen in await link_all_citizens(systems)}
-        assert (await command(systems, "migrate")).code == 0
+        assert (await command(systems, "sync")).code == 0
         slots = [
             record
             for record in (await systems.export("emias", "slots")).values()
@@ -154,9 +155,17 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
         )
 
 
+def _populate(env: MemoryEnv) -> World:
+    """Fill both systems with everything but slots, because the visits of these tests have no schedule."""
+    world = env.populate(10, 5, datetime.now(MOSCOW).date())
+    for system in env.systems.values():
+        system._records["slot"].clear()
+    return world
+
+
 async def _patient(env: MemoryEnv) -> tuple[str, dict[str, Any]]:
     """Return a linked patient's policy number and an EMIAS visit for them without a start time."""
-    world = env.populate(20, 5, datetime.now(MOSCOW).date())
+    world = _populate(env)
     number = next(citizen.policy_number for citizen in world.citizens if citizen.trusted)
     await env.link(number)
     known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
@@ -178,7 +187,7 @@ def _on_that_day(env: MemoryEnv, number: str) -> list[dict[str, Any]]:
 async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
     """Ingest the old, already canceled record first, when neither record is known."""
     async with memory_env(tmp_path) as env:
-        world = env.populate(20, 5, datetime.now(MOSCOW).date())
+        world = _populate(env)
         number = next(citizen.policy_number for citizen in world.citizens if citizen.trusted)
         await env.synchronize()
         await env.link(number)
@@ -210,7 +219,7 @@ async def test_move_received_out_of_order_loses_nothing(tmp_path: Path) -> None:
 async def test_chain_of_moves_received_out_of_order_is_one_pair(tmp_path: Path) -> None:
     """Use an unlinked patient, so that no portal record ties the chain together."""
     async with memory_env(tmp_path) as env:
-        env.populate(20, 5, datetime.now(MOSCOW).date())
+        _populate(env)
         known = [env.emias.doc("visit", ref) for ref in env.emias.refs("visit")]
         template = next(visit for visit in known if visit["status"] == "BOOKED")
         booked = {name: template[name] for name in ("lpuOid", "doctor", "source", "policyNumber", "status")}

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 async def test_ambiguous_policies_are_reported_and_not_merged(tmp_path: Path) -> None:
     async with simulator_process(tmp_path, people=100, seed=5, arguments=["--ambiguous"]) as systems:
         await link_all_citizens(systems)
-        await command(systems, "migrate", "--json")
+        await command(systems, "sync")
         status = (await command(systems, "status", "--json")).json()
         planted = {system: (await systems.planted(system))["policies"] for system in SYSTEMS}
         listed = status["kinds"]["policy"]["named"]
@@ -40,7 +40,7 @@ async def test_ambiguous_policies_are_reported_and_not_merged(tmp_path: Path) ->
             assert {pair[index] for pair in diff.differing} == held_refs
             written = {effect["id"] for effect in await systems.effects(system, client="medmost")}
             assert not written & {*planted[system]["ambiguous"], *planted[system]["respelt"]}
-        audited = (await command(systems, "audit", "--json")).json()
+        audited = (await command(systems, "audit", "--kind", "policy", "--json")).json()
         assert audited["findings"] == [], "letter case in a name is not a difference"
         async with medmost(systems, poll=(3600, 3600)):
             await one_person_with_two_accounts_has_one_link(systems)

@@ -100,6 +100,7 @@ async def wait_until_in_sync(
         differences = [] if pending else await sync_differences(systems, linked)
         if not pending and not differences:
             return time.monotonic() - started_at
+        await asyncio.sleep(min((time.monotonic() - started_at) / 16, 1.0))  # poll less often in a long wait
         if deadline.expired((pending, len(differences))):
             differences = await sync_differences(systems, linked)
             raise AssertionError(

@@ -35,6 +35,9 @@ SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",  # so that even a small data set has several pages
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
+    # With the default of two minutes, 60 polling cycles would list each change again.
+    "MEDMOST_SYSTEMS__GOSUSLUGI__OVERLAP": "10",
+    "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "10",
 }
 SYNC_TIMEOUT_SECONDS = 90.0
 MAX_PERIODS = 10

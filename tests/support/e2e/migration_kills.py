@@ -36,6 +36,8 @@ STARTUP_SECONDS = {True: 1.0, False: 0.05}
 TICKS = os.sysconf("SC_CLK_TCK")
 ENDED = "ended"
 """The step of a migration that had completed but not yet exited when it was killed."""
+SHORT_LEASE = {"MEDMOST_DELIVER__DEADLINE": "4"}
+"""A setting for small migrations. After a kill, an unconfirmed write waits for 3.25 deadlines."""
 IMPORT_TIMEOUT_SECONDS = 900.0
 """The timeout in seconds for a command that processes all records."""
 

@@ -20,7 +20,7 @@ import re
 import signal
 import sys
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -270,6 +270,7 @@ async def simulator_process(
     apart: bool = False,
     arguments: Iterable[str] = (),
     variables: Mapping[str, str] | None = None,
+    kinds: Collection[str] = KINDS,
 ) -> AsyncIterator[Systems]:
     """Start the simulator, and write a matching medmost configuration to `folder`/medmost.
 
@@ -280,6 +281,7 @@ async def simulator_process(
         apart: Run each system in its own process with persistent data, so that it can be restarted.
         arguments: Additional options for medmost-stand, such as `--token-life 5`.
         variables: Environment variables that Python reads at startup, such as `PYTHONPATH`.
+        kinds: The kinds that `medmost run` polls. The others start at the `stopped` stage.
     """
     config = folder / "medmost"
     ports = {system: free_port() for system in SYSTEMS}
@@ -311,6 +313,7 @@ async def simulator_process(
                 await wait_until_ready(
                     f"{urls[system]}/health", processes[system], START_SECONDS + people / 50
                 )
+            _stop_kinds(config / "medmost.toml", set(KINDS).difference(kinds))
             people = await systems.citizens()
             known = PersonalData(people)
             yield systems
@@ -323,6 +326,13 @@ async def simulator_process(
             for process in unique:
                 if process.running:
                     await process.stop()
+
+
+def _stop_kinds(settings: Path, kinds: Iterable[str]) -> None:
+    for kind in kinds:
+        text, line = settings.read_text(encoding="utf-8"), f'\n{kind} = "full"\n'
+        assert line in text, kind
+        settings.write_text(text.replace(line, line.replace("full", "stopped")), encoding="utf-8")
 
 
 # medmost

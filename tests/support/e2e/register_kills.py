@@ -11,15 +11,18 @@ import random
 import sys
 import tempfile
 import time
+from contextlib import AsyncExitStack
 from pathlib import Path
 
 from support.e2e.processes import Systems, link_all_citizens, medmost, simulator_process, until
-from support.e2e.user_actions import cabinet_page
+from support.e2e.user_actions import cabinet, cabinet_page
 
 WRONG = "silent twice early forgotten file-twice elsewhere late refused".split()
 DOCUMENTS = "Медицинские документы"
+RESULT_KINDS = ("organization", "schedule", "policy", "result")
+"""Lab results, and the kinds that provide the other contents of their documents."""
 SETTINGS = {
-    "MEDMOST_SYSTEMS__GOSUSLUGI__CHANNELS__VACCINATION": "exchange",
+    "MEDMOST_DELIVER__DEADLINE": "3",  # after a kill, a write stays unconfirmed for 3.25 deadlines
     "MEDMOST_SYSTEMS__GOSUSLUGI__REMD__PATIENCE": "3",
 }
 
@@ -31,6 +34,20 @@ async def analyses(systems: Systems) -> dict[str, str]:
         for ref, result in (await systems.export("emias", "results")).items()
         if (result.get("status"), result.get("type")) == ("FINAL", "LAB")
     }
+
+
+async def trusted_logins(systems: Systems) -> dict[str, str]:
+    """Return the login of each verified citizen, by policy number."""
+    citizens = await systems.citizens()
+    return {citizen["policy_number"]: citizen["login"] for citizen in citizens if citizen["trusted"]}
+
+
+async def link_patient_with_lab_result(systems: Systems) -> tuple[str, str]:
+    """Link one patient who has a final lab result. Return the result's ID and the patient's login."""
+    logins = await trusted_logins(systems)
+    ref, patient = next((ref, owner) for ref, owner in (await analyses(systems)).items() if owner in logins)
+    await link_all_citizens(systems, logins.keys() - {patient})
+    return ref, logins[patient]
 
 
 def faults(share: float, seed: int) -> list[dict]:
@@ -50,14 +67,10 @@ async def run_scenario(folder: Path, *, patients: int, kills: int, share: float,
     """
     rng = random.Random(seed)
     async with simulator_process(
-        folder, people=4 * patients + 4, seed=seed, arguments=["--documents"]
+        folder, people=4 * patients + 4, seed=seed, arguments=["--documents"], kinds=RESULT_KINDS
     ) as systems:
         results = await analyses(systems)
-        logins = {
-            citizen["policy_number"]: citizen["login"]
-            for citizen in await systems.citizens()
-            if citizen["trusted"]
-        }
+        logins = await trusted_logins(systems)
         known = sorted(set(results.values()) & logins.keys())
         linked, unlinked = set(known[:patients]), known[patients]
         results = {ref: patient for ref, patient in results.items() if patient in linked | {unlinked}}
@@ -74,20 +87,24 @@ async def run_scenario(folder: Path, *, patients: int, kills: int, share: float,
                 if ref == always or ref not in conclusions or rng.random() < 0.5:
                     conclusions[ref] = f"Заключение {number} по анализу {ref[:8]}"
                     await systems.change("emias", "results", ref, conclusion=conclusions[ref])
-            async with medmost(systems, poll=(1, 1), **SETTINGS) as service:
+            async with medmost(systems, poll=(2, 2), **SETTINGS) as service:
                 await until(strikes, "the register to do something wrong", 60)
                 await asyncio.sleep(rng.uniform(0, 2))
                 await service.process.kill()
                 kill_count = await systems.fired("gosuslugi")
 
         async def is_visible() -> bool:
-            for patient in linked:
-                page = await cabinet_page(systems, logins[patient])
+            for patient, read_page in cabinets.items():
+                page = await read_page()
                 if any(conclusions[ref] not in page for ref, owner in results.items() if owner == patient):
                     return False
             return True
 
-        async with medmost(systems, poll=(1, 1), **SETTINGS):
+        async with medmost(systems, poll=(2, 2), **SETTINGS), AsyncExitStack() as stack:
+            cabinets = {
+                patient: await stack.enter_async_context(cabinet(systems, logins[patient]))
+                for patient in linked
+            }
             await systems.faults("gosuslugi")
             errors = []
             try:

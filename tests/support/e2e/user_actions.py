@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
@@ -135,12 +137,28 @@ def vaccination(policy_number: str, organization_oid: str, vaccine: str = "Ул�
     }
 
 
+@asynccontextmanager
+async def cabinet(
+    systems: Systems, login: str, page: str = "/cabinet/health"
+) -> AsyncIterator[Callable[[], Awaitable[str]]]:
+    """Yield a function that returns the current text of a page of the citizen's personal account.
+
+    Only the first call signs in through ESIA, so the function is cheap enough to poll.
+    """
+
+    async def read_page() -> str:
+        response = await Visitor(systems.urls["gosuslugi"], session).enter(login, page)
+        assert (response.status, response.path) == (200, page), response.text[:3000]
+        return response.text
+
+    async with new_session() as session:
+        yield read_page
+
+
 async def cabinet_page(systems: Systems, login: str, page: str = "/cabinet/health") -> str:
     """Sign in through ESIA and return the text of a page of the citizen's personal account."""
-    async with new_session() as session:
-        response = await Visitor(systems.urls["gosuslugi"], session).enter(login, page)
-    assert (response.status, response.path) == (200, page), response.text[:3000]
-    return response.text
+    async with cabinet(systems, login, page) as read_page:
+        return await read_page()
 
 
 async def find_record(systems: Systems, system: str, collection: str, **equal: Any) -> Body | None:

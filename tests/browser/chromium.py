@@ -2,21 +2,32 @@
 
 from __future__ import annotations
 
+import json
 import os
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Literal
 from urllib.parse import urljoin, urlsplit
 
 import pytest
-from playwright.async_api import Browser, Page, Request, async_playwright
+from playwright.async_api import Browser, Page, Request, ViewportSize
 
 HEADLESS_SHELL = Path("/usr/lib/chromium/chromium-headless-shell")
 """Chromium without its user interface, which needs about a third of the CPU time."""
 CHROMIUM = HEADLESS_SHELL if HEADLESS_SHELL.exists() else Path("/usr/bin/chromium")
 AXE = Path(__file__).parent / "axe" / "axe.min.js"
+TIMEOUT_MS = 60_000  # allows for a busy machine
+DISABLED_FEATURES = (
+    # This list replaces Playwright's, so it repeats the entries that affect navigation.
+    "AvoidUnnecessaryBeforeUnloadCheckSync",
+    "HttpsUpgrades",
+    "PaintHolding",
+    "ThirdPartyStoragePartitioning",
+    # Reuse frames, and do not start a process in advance.
+    "RenderDocument",
+    "SpareRendererForSitePerProcess",
+)
 FLAGS = [
     "--no-sandbox",
     "--disable-gpu",
@@ -24,6 +35,14 @@ FLAGS = [
     "--disable-component-update",
     "--disable-sync",
     "--no-first-run",
+    # The remaining flags save CPU time. They start fewer processes, and they disable the slowest optimizing
+    # compiler, because no page runs long enough to benefit from it.
+    "--in-process-gpu",
+    "--renderer-process-limit=1",
+    "--disable-site-isolation-trials",
+    "--enable-features=NetworkServiceInProcess2,CDPScreenshotNewSurface",
+    "--js-flags=--max-opt=2 --single-threaded-gc --min-semi-space-size=32 --no-flush-bytecode",
+    f"--disable-features={','.join(DISABLED_FEATURES)}",
 ]
 RELOAD_SCRIPT = """async () => {
   const text = await (await fetch(location.href, {headers: {accept: "text/html"}})).text();
@@ -64,17 +83,48 @@ MISPLACED_CONTROLS_SCRIPT = """() => {
 }"""
 """Finds controls that extend beyond a card, cell, form, scrolling area or the window."""
 AXE_SCRIPT = """async (options) => {
-  const {violations} = await axe.run(document, {resultTypes: ["violations"], ...options});
+  const {violations} = await axe.run(document, {reporter: "no-passes", selectors: false, ...options});
   return violations.map(({id, nodes}) => [id, nodes.slice(0, 3).map((node) => node.html.slice(0, 160))]);
 }"""
-TEXT_STYLES_SCRIPT = """() => {
-  const path = (node) => node ? `${path(node.parentElement)} ${node.tagName}.${node.classList}` : "";
-  const hasText = (node) => node.nodeType === Node.TEXT_NODE && node.data.trim();
-  const elements = [...document.querySelectorAll("body *")].filter((el) => [...el.childNodes].some(hasText));
-  return [...new Set(elements.map(path))].join("\\n");
+CONTRAST_SCRIPT = r"""async (verifiedJson) => {
+  const verified = new Set(JSON.parse(verifiedJson)), layers = [], texts = [];
+  (function collect(element, parentPath) {
+    const css = getComputedStyle(element), box = element.getBoundingClientRect();
+    const isClipped = css.overflow === "hidden" && box.width <= 1 && box.height <= 1;  // for screen readers
+    if (css.display === "none" || isClipped) return;
+    const path = `${parentPath} ${element.tagName}.${element.classList}`;
+    const paint = [css.backgroundColor, css.backgroundImage, css.opacity, css.mixBlendMode].join();
+    if (paint !== "rgba(0, 0, 0, 0),none,1,normal") layers.push({element, box, paint});
+    const isField = element.matches("input:not([type=checkbox], [type=radio]), select, textarea");
+    const textNodes = [...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE);
+    const text = isField ? element.value : textNodes.map((node) => node.data).join("").trim();
+    if ((text || isField) && element.checkVisibility()) texts.push({element, box, css, path, text});
+    for (const child of element.children) collect(child, path);
+  })(document.documentElement, "");
+  const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+  const unverified = texts.map(({element, box, css, path, text}) => {
+    const backdrop = layers
+      .map((layer) => [layer.element.contains(element), overlap(layer.box, box), layer.paint])
+      .filter(([isAncestor, overlaps]) => isAncestor || overlaps);
+    const size = parseFloat(css.fontSize) < 18 ? "small" : [css.fontSize, css.fontWeight];  // as in WCAG
+    const style = [size, css.color, css.webkitTextFillColor, css.webkitTextStroke, css.textShadow, backdrop];
+    const traits = [element.matches(":disabled"), element.type, /[\p{L}\d].*[\p{L}\d]/su.test(text)];
+    return {element, style: style.join(), instance: [style, innerWidth, path, traits].join()};
+  }).filter(({style, instance}) => !verified.has(style) && !verified.has(instance));
+  if (!unverified.length) return [[], []];
+  const options = {runOnly: ["color-contrast"], elementRef: true, selectors: false};
+  const {passes, violations} = await axe.run(unverified.map(({element}) => element), options);
+  if (violations.length) return [violations[0].nodes.slice(0, 3).map((node) => node.html.slice(0, 160)), []];
+  // Text that axe-core skips, such as a disabled button, does not prove that its style is readable elsewhere.
+  const passed = new Set(passes[0]?.nodes.map((node) => node.element));
+  return [[], unverified.map(({element, style, instance}) => passed.has(element) ? style : instance)];
 }"""
-"""Lists the tags and classes on the path to each text, which determine its colors and font."""
+"""Checks the contrast of all text whose size, color and background axe-core has not yet passed.
+
+It returns the elements with low contrast and the styles that are now verified.
+"""
 MARKS = [
+    pytest.mark.asyncio(loop_scope="session"),  # the shared browser belongs to this loop
     pytest.mark.browser,
     pytest.mark.slow,
     pytest.mark.skipif(
@@ -82,19 +132,41 @@ MARKS = [
         reason="requires Chromium: run `make system`",
     ),
 ]
+_verified_styles: set[str] = set()
+"""The text styles whose contrast is sufficient. See `CONTRAST_SCRIPT`."""
 
 
 @dataclass
 class MonitoredBrowser:
-    """A browser and the errors recorded in it."""
+    """A browser and the errors recorded in it.
+
+    Windows are reused, because a new one has to start a process and fill its caches. A test that modifies a
+    window registers a callback in `cleanup` that reverts the modification or closes the window.
+    """
 
     browser: Browser
     errors: list[str] = field(default_factory=list)
+    cleanup: AsyncExitStack = field(default_factory=AsyncExitStack)
+    _in_use: list[Page] = field(default_factory=list)
+    _idle: list[Page] = field(default_factory=list)
 
-    async def page(self, **context: Any) -> Page:
-        """Open a window with its own cookies."""
-        page = await (await self.browser.new_context(**context)).new_page()
-        page.set_default_timeout(20_000)
+    async def page(
+        self, viewport: ViewportSize | None = None, color_scheme: Literal["light", "dark"] = "light"
+    ) -> Page:
+        """Return a blank window with its own cookies."""
+        page = self._idle.pop() if self._idle else await self._new_page()
+        self._in_use.append(page)
+        await page.set_viewport_size(viewport or {"width": 1280, "height": 720})
+        await page.emulate_media(media="null", color_scheme=color_scheme)
+        return page
+
+    async def add_script(self, page: Page, script: str) -> None:
+        """Run a script at the start of every page that the window loads during this test."""
+        await self.cleanup.enter_async_context(await page.add_init_script(script))
+
+    async def _new_page(self) -> Page:
+        page = await (await self.browser.new_context()).new_page()
+        page.set_default_timeout(TIMEOUT_MS)
         page.on(
             "console",
             lambda message: self._record(message.text) if message.type in ("error", "warning") else None,
@@ -110,11 +182,19 @@ class MonitoredBrowser:
         page.on("request", lambda request: self._check_host(request.url))
         return page
 
-    async def close_windows(self) -> None:
-        """Close all windows. An open page keeps polling and repainting, which slows down later tests."""
+    async def aclose(self) -> None:
+        """Empty all windows. An open page keeps polling and repainting, which slows down later tests."""
         count = len(self.errors)
-        for context in self.browser.contexts:
-            await context.close()
+        await self.cleanup.aclose()
+        while self._in_use:
+            page = self._in_use.pop()
+            if page.is_closed():
+                await page.context.close()
+            else:
+                await page.goto("about:blank")
+                await page.context.clear_cookies()
+                await page.mouse.move(0, 0)
+                self._idle.append(page)
         del self.errors[count:]  # requests that were interrupted by closing
 
     def _record(self, text: str) -> None:
@@ -130,57 +210,57 @@ class MonitoredBrowser:
             self._record(f"left the machine: {url}")
 
 
-@asynccontextmanager
-async def chromium() -> AsyncIterator[MonitoredBrowser]:
-    async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-        yield MonitoredBrowser(browser)
-        await browser.close()
-
-
-async def axe_violations(page: Page, *rules: str, contrast: bool = True) -> list[tuple[str, list[str]]]:
-    """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements.
-
-    If `rules` are given, only those rules are checked. If `contrast` is false, color contrast is not checked.
-    """
+async def _load_axe(page: Page) -> None:
     if not await page.evaluate("'axe' in window"):
         await page.evaluate(AXE.read_text(encoding="utf-8"))
-    options = {"runOnly": rules} if rules else {"rules": {"color-contrast": {"enabled": contrast}}}
+
+
+async def axe_violations(page: Page, *, contrast: bool = True) -> list[tuple[str, list[str]]]:
+    """Return the axe-core violations (WCAG 2.2 and best practices), each as a rule ID and its elements.
+
+    If `contrast` is false, color contrast is not checked.
+    """
+    await _load_axe(page)
+    options = {"rules": {"color-contrast": {"enabled": contrast}}}
     return [(rule, elements) for rule, elements in await page.evaluate(AXE_SCRIPT, options)]
 
 
-async def accessibility_problems(page: Page, *, contrast: bool = True) -> list[tuple[object, ...]]:
+async def _low_contrast_elements(page: Page) -> list[str]:
+    elements, styles = await page.evaluate(CONTRAST_SCRIPT, json.dumps(list(_verified_styles)))
+    _verified_styles.update(styles)
+    return list(elements)
+
+
+async def accessibility_problems(page: Page) -> list[tuple[object, ...]]:
     """Return the page's accessibility problems at desktop and phone widths, in light and dark mode.
 
     Dark mode affects only colors, so all other rules are checked in light mode only.
     """
     problems: list[tuple[object, ...]] = []
-    await page.emulate_media(color_scheme="light")
-    for width, schemes in ((390, ("light", "dark")), (1280, ("dark", "light"))):  # the fewest repaints
+    await _load_axe(page)
+    widths = (390, 1280) if (page.viewport_size or {}).get("width") == 390 else (1280, 390)
+    for width, schemes in zip(widths, (("light", "dark"), ("dark", "light")), strict=True):  # fewest repaints
         await page.set_viewport_size({"width": width, "height": 900})
         problems += [] if await has_no_overflow(page) else [(width, "wider than the window")]
         problems += [(width, problem) for problem in await misplaced_controls(page)]
-        for scheme in schemes if contrast else ("light",):
+        for scheme in schemes:
             await page.emulate_media(color_scheme=scheme)
-            rules = ("color-contrast",) if scheme == "dark" else ()
-            violations = await axe_violations(page, *rules, contrast=contrast)
+            violations = await axe_violations(page, contrast=False) if scheme == "light" else []
+            if elements := await _low_contrast_elements(page):
+                violations.append(("color-contrast", elements))
             problems += [(width, scheme, *violation) for violation in violations]
     return problems
 
 
 async def english_accessibility_problems(page: Page) -> list[tuple[object, ...]]:
-    """Return the accessibility problems of the English version of a page that `accessibility_problems`
-    checked.
+    """Return the accessibility problems of the English version of the current page.
 
-    The page is reloaded in the same window, which avoids loading axe-core again. Color contrast is checked
-    again only if the English version has text in a style that the Russian version does not use.
+    The page is reloaded in the same window, which avoids loading axe-core again.
     """
-    checked_styles = set((await page.evaluate(TEXT_STYLES_SCRIPT)).splitlines())
     await page.context.add_cookies([{"name": "lang", "value": "en", "url": urljoin(page.url, "/")}])
     lang = await page.evaluate(RELOAD_SCRIPT)
     problems: list[tuple[object, ...]] = [] if lang == "en" else [("in place of English", lang)]
-    new_styles = set((await page.evaluate(TEXT_STYLES_SCRIPT)).splitlines()) - checked_styles
-    return problems + await accessibility_problems(page, contrast=bool(new_styles))
+    return problems + await accessibility_problems(page)
 
 
 async def has_no_overflow(page: Page) -> bool:

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 
 from playwright.async_api import Page
 
+from browser.chromium import MonitoredBrowser
+
 COUNTER_SCRIPT = """(() => {
     if (window !== top || location.protocol === "about:") return;
     const add = (name) => { sessionStorage[name] = Number(sessionStorage[name] ?? 0) + 1; };
@@ -34,7 +36,7 @@ class Effort:
 
 
 class Counter:
-    """The counter of one window. Create it with `counted(page)` before the window opens its first page."""
+    """The counter of one window. Create it with `counted` before the window opens its first page."""
 
     def __init__(self, page: Page) -> None:
         self._page = page
@@ -49,7 +51,7 @@ class Counter:
         return Effort(*(getattr(now, name) - getattr(before, name) for name in Effort.__dataclass_fields__))
 
 
-async def counted(page: Page) -> Counter:
+async def counted(browser: MonitoredBrowser, page: Page) -> Counter:
     """Start counting the user's actions in a window."""
-    await page.add_init_script(COUNTER_SCRIPT)
+    await browser.add_script(page, COUNTER_SCRIPT)
     return Counter(page)

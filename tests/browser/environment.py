@@ -11,7 +11,7 @@ from typing import Any
 
 from playwright.async_api import Page, expect
 
-from browser.chromium import MonitoredBrowser, chromium
+from browser.chromium import MonitoredBrowser
 from support.e2e.processes import (
     Body,
     MedmostService,
@@ -26,15 +26,7 @@ from support.e2e.processes import (
 from support.e2e.user_actions import wait_for_initial_sync, wait_for_webhooks
 
 PASSWORD = "Stand-pult-1"
-USERS = {
-    "anna": "operator",
-    "boris": "operator",
-    "vera": "senior",
-    "gleb": "admin",
-    "dina": "auditor",
-    "zoya": "clerk",
-    "lena": "link-officer",
-}
+USERS = {"anna": "operator", "boris": "operator", "vera": "senior", "zoya": "clerk"}
 WITHIN = 60.0  # seconds, allowing for a busy machine; the target is 2
 WIDE = {"viewport": {"width": 1280, "height": 900}}
 THREE_DAYS = 73 * 3600
@@ -55,14 +47,16 @@ class BrowserEnv:
         self.browser.errors.clear()
         return errors
 
-    async def sign_in(self, username: str, **context: Any) -> Page:
-        """Open a window and sign in through the sign-in page."""
+    async def sign_in(self, username: str, path: str = "/", **context: Any) -> Page:
+        """Sign in through the API, and open a page with that session."""
+        credentials = {"name": username, "password": PASSWORD}
+        async with self.running.session.post(
+            f"{self.running.url}/api/v1/session", json=credentials
+        ) as response:
+            token = (await response.json())["token"]
         page = await self.browser.page(**(context or WIDE))
-        page.set_default_timeout(WITHIN * 1000)
-        await page.goto(f"{self.running.url}/sign-in")
-        await page.get_by_label("Имя").fill(username)
-        await page.get_by_label("Пароль").fill(PASSWORD)
-        await page.get_by_role("button", name="Войти").click()
+        await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.running.url}])
+        await page.goto(self.running.url + path)
         await expect(page.locator(".current-user")).to_contain_text(username)
         return page
 
@@ -137,12 +131,11 @@ class BrowserEnv:
 
 
 @asynccontextmanager
-async def browser_env(folder: Path, *, seed: int) -> AsyncIterator[BrowserEnv]:
-    expect.set_options(timeout=WITHIN * 1000)
+async def browser_env(folder: Path, browser: MonitoredBrowser, *, seed: int) -> AsyncIterator[BrowserEnv]:
     async with simulator_process(folder, people=30, seed=seed) as systems:
         linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
         settings = {"MEDMOST_GATE__GRACE": "1"}
-        async with medmost(systems, poll=(3600, 3600), **settings) as service, chromium() as browser:
+        async with medmost(systems, poll=(3600, 3600), **settings) as service:
             await wait_for_initial_sync(service)
             await wait_for_webhooks(systems)
             for name, role in USERS.items():

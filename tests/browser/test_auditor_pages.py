@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
+from contextlib import aclosing
 from io import BytesIO
 from pathlib import Path
 from zipfile import ZipFile
 
-import pytest
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, axe_violations, chromium
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations
 from support.console.server import console_env, policy
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio, *MARKS]
+pytestmark = MARKS
 
 
-async def test_auditor_downloads_reports_and_searches_the_help(tmp_path: Path) -> None:
-    expect.set_options(timeout=30_000)
-    async with console_env(tmp_path) as server, chromium() as browser:
+async def test_auditor_downloads_reports_and_searches_the_help(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
         server.backend.emias.put("policy", policy(1))
         await server.backend.synchronize()
         await server.operate("audit", kind="policy")

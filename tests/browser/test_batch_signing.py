@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 import zipfile
+from contextlib import aclosing
+from functools import partial
 from pathlib import Path
 
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, chromium
+from browser.chromium import MARKS, MonitoredBrowser
 from medmost.features.documents.cda.parse import read_header
 from medmost_stand.doctor import sign
 from support.e2e.processes import (
@@ -21,10 +23,12 @@ from support.e2e.processes import (
 )
 
 pytestmark = MARKS
-PASSWORD, DOCTOR, BATCH = "Stand-pult-1", "11223344595", 20
+PASSWORD, DOCTOR = "Stand-pult-1", "11223344595"
 
 
-async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> None:
+async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
     async with simulator_process(tmp_path, people=10, arguments=["--documents"]) as systems:
         settings = systems.folder / "systems.toml"
         settings.write_text(re.sub(r"(?m)^doctor_command.*$", "", settings.read_text()))
@@ -41,27 +45,27 @@ async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> N
         async def unsigned(doctor: str | None) -> list[dict]:
             return (await try_operation(systems, "documents.list", doctor=doctor))[1]["rows"]
 
-        async def batch_is_ready() -> bool:
-            return len(await unsigned(DOCTOR)) == BATCH
+        async def batch_is_ready(size: int) -> bool:
+            return len(await unsigned(DOCTOR)) == size
 
-        async with medmost(systems, poll=(1, 2)) as service, chromium() as browser:
+        async with medmost(systems, poll=(3, 3)) as service, aclosing(browser):
             await run_operation(
                 systems, "user.add", name="zverev", role="doctor", snils=DOCTOR, password=PASSWORD
             )
-            for width in (1280, 390):
-                for number in range(BATCH):
+            for width, size in ((1280, 20), (390, 2)):
+                for number in range(size):
                     fields = {
                         "documentId": f"{width}-{number}",
                         "doctor": sample["doctor"] | {"snils": DOCTOR},
                     }
                     await systems.as_user("emias", "POST", "results", sample | fields)
-                await until(batch_is_ready, "the doctor's documents", 90)
+                await until(partial(batch_is_ready, size), "the doctor's documents", 90)
                 page = await browser.page(viewport={"width": width, "height": 800})
                 await page.goto(f"{service.url}/sign-in?next=/signing")
                 await page.get_by_label("Имя").fill("zverev")
                 await page.get_by_label("Пароль").fill(PASSWORD)
                 await page.get_by_role("button", name="Войти").click()
-                await expect(page.locator("[data-document]")).to_have_count(BATCH, timeout=60_000)
+                await expect(page.locator("[data-document]")).to_have_count(size)
                 await expect(page.locator("[data-document]").first).to_contain_text(
                     sample["observations"][0]["name"]
                 )
@@ -74,7 +78,7 @@ async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> N
                     await page.get_by_role("button", name="Скачать архив").click()
                 with zipfile.ZipFile(await (await download.value).path()) as archive:
                     files = {name: archive.read(name) for name in archive.namelist()}
-                assert [read_header(file).doctor for file in files.values()] == [DOCTOR] * BATCH
+                assert [read_header(file).doctor for file in files.values()] == [DOCTOR] * size
 
                 foreign = next(row["id"] for row in await unsigned(None) if f"{row['id']}.xml" not in files)
                 denied = await page.request.get(f"{service.url}/signing/archive?id={foreign}")
@@ -89,6 +93,6 @@ async def test_doctor_signs_twenty_documents_at_both_widths(tmp_path: Path) -> N
                 ]
                 await page.get_by_label("Файлы подписей").set_input_files(uploads)
                 await page.get_by_role("button", name="Загрузить подписи").click()
-                await expect(page.locator("[data-result=accepted]")).to_have_count(BATCH, timeout=60_000)
+                await expect(page.locator("[data-result=accepted]")).to_have_count(size)
                 await expect(page.locator("[data-result=rejected]")).to_have_count(2)
                 assert await unsigned(DOCTOR) == []

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
+from contextlib import aclosing
 from pathlib import Path
 
-import pytest
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, axe_violations, chromium
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations
 from support.console.server import console_env
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio, *MARKS]
+pytestmark = MARKS
 
 
-async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(tmp_path: Path) -> None:
-    expect.set_options(timeout=30_000)
-    async with console_env(tmp_path, undo_seconds=60) as server, chromium() as browser:
+async def test_counts_update_after_each_decision_and_bulk_undo_reverts_all(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
+    async with console_env(tmp_path, undo_seconds=60) as server, aclosing(browser):
         await server.create_conflicts(4)
         page = await browser.page(viewport={"width": 1280, "height": 900})
         token = await server.console.state.gate.sign_in("operator", PASSWORD)

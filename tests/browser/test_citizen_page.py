@@ -15,7 +15,6 @@ from browser.chromium import (
     MARKS,
     MonitoredBrowser,
     axe_violations,
-    chromium,
     has_no_overflow,
     save_screenshot,
 )
@@ -31,10 +30,9 @@ from support.e2e.processes import (
 )
 from support.e2e.user_actions import analysis, find_record, wait_for_initial_sync, wait_for_webhooks
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 PHONE = {"viewport": {"width": 360, "height": 740}}
 TIMEOUT_SECONDS = 60.0  # seconds, allowing for a busy machine
-TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 
 
 @dataclass
@@ -54,12 +52,13 @@ class Environment:
         return await find_record(self.systems, "gosuslugi", "results", **{"Номер документа": document})
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environment]:
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def env(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[Environment]:
     async with (
         simulator_process(tmp_path_factory.mktemp("env"), people=30, seed=12) as systems,
         medmost(systems, poll=(3600, 3600)) as service,
-        chromium() as browser,
     ):
         await wait_for_initial_sync(service)
         await wait_for_webhooks(systems)
@@ -67,7 +66,7 @@ async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Environ
 
 
 async def sign_in_with_esia(page: Page, citizen: Body) -> None:
-    await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible(timeout=TIMEOUT_MS)
+    await expect(page.get_by_role("heading", name="Вход на Госуслуги")).to_be_visible()
     await page.get_by_label("логин", exact=False).first.fill(str(citizen["login"]))
     await page.get_by_label("Пароль").fill(str(citizen["password"]))
     await page.get_by_role("button", name="Войти", exact=True).click()
@@ -107,7 +106,7 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
     await page.get_by_label("Я прочитал(а) согласие и даю его", exact=False).check()
     await page.get_by_role("button", name="Согласиться и подключить").click()
-    await expect(page.get_by_role("status")).to_contain_text("полис подключён", timeout=TIMEOUT_MS)
+    await expect(page.get_by_role("status")).to_contain_text("полис подключён")
     assert (await has_no_overflow(page), await axe_violations(page)) == (True, [])
     await save_screenshot(page, "link-linked")
     document = await env.analysis(number)
@@ -124,7 +123,7 @@ async def test_citizen_links_a_policy_and_withdraws_consent(env: Environment) ->
     await page.goto(systems.console + "/link")
     await page.get_by_text("Отключить", exact=True).click()
     await page.get_by_role("button", name="Отозвать согласие").click()
-    await expect(page.get_by_role("status")).to_contain_text("согласие отозвано", timeout=TIMEOUT_MS)
+    await expect(page.get_by_role("status")).to_contain_text("согласие отозвано")
     later = await env.analysis(number)
     await wait_for_webhooks(systems)
     await env.running.wait_until_idle(TIMEOUT_SECONDS)
@@ -139,7 +138,7 @@ async def test_unverified_account_gets_an_explanation(env: Environment) -> None:
     await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
-    await expect(page.get_by_role("alert")).to_contain_text("не подтверждена", timeout=TIMEOUT_MS)
+    await expect(page.get_by_role("alert")).to_contain_text("не подтверждена")
     assert [
         error for error in env.browser.errors if not error.startswith(("403 ", "Failed to load resource"))
     ] == []
@@ -159,14 +158,13 @@ async def inspect(page: Page, name: str) -> None:
 async def link_policy(env: Environment, position: int) -> tuple[Page, Body]:
     """Log in as a citizen whom no other test uses, and link their policy."""
     citizen, page = (await adults(env.systems))[position], await env.browser.page(**PHONE)
-    page.set_default_timeout(TIMEOUT_MS)
     await page.goto(env.systems.console + "/link?lang=ru")
     await page.get_by_role("link", name="Войти через Госуслуги").click()
     await sign_in_with_esia(page, citizen)
     await page.get_by_role("link", name="Подключить", exact=True).first.click()
     await page.get_by_label("Я прочитал(а) согласие и даю его", exact=False).check()
     await page.get_by_role("button", name="Согласиться и подключить").click()
-    await expect(page.get_by_role("status")).to_contain_text("полис подключён", timeout=TIMEOUT_MS)
+    await expect(page.get_by_role("status")).to_contain_text("полис подключён")
     return page, citizen
 
 
@@ -185,7 +183,7 @@ async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) 
     await page.get_by_label("Комментарий").fill(markup)
     await inspect(page, "report")
     await page.get_by_role("button", name="Скрыть запись").click()
-    await expect(page.locator("[data-report=open] blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
+    await expect(page.locator("[data-report=open] blockquote")).to_have_text(markup)
     for path in ("/link/policy?at=0", "/link/copy", "/link/export"):
         response = await page.request.get(env.systems.console + path)
         assert (response.status, title in await response.text()) == (200, False), path
@@ -196,11 +194,11 @@ async def test_wrong_record_is_reported_reviewed_and_resolved(env: Environment) 
     console = await BrowserEnv(env.systems, env.running, env.browser, []).sign_in("olga")
     await console.locator("main a[href='/reports']").first.click()
     task = console.locator("[data-report]", has_text=title)
-    await expect(task.locator("blockquote")).to_have_text(markup, timeout=TIMEOUT_MS)
+    await expect(task.locator("blockquote")).to_have_text(markup)
     await task.get_by_label("Ответ гражданину").fill("<i>Поликлиника</i> исправит запись")
     await inspect(console, "operator")
     await task.get_by_role("button", name="Запись чужая").click()
-    await expect(console.get_by_text("Решение сохранено")).to_be_visible(timeout=TIMEOUT_MS)
+    await expect(console.get_by_text("Решение сохранено")).to_be_visible()
 
     await page.goto(env.systems.console + "/link")
     outcome = page.locator("[data-report=confirmed]")
@@ -218,7 +216,7 @@ async def test_withdrawal_has_a_lasting_printable_receipt(env: Environment) -> N
     await page.get_by_text("Отключить", exact=True).click()
     await expect(page.locator("[data-terms=continues]")).to_contain_text("обмен данными полиса")
     await page.get_by_role("button", name="Отозвать согласие").click()
-    await expect(page.get_by_role("status")).to_contain_text("полиса продолжается", timeout=TIMEOUT_MS)
+    await expect(page.get_by_role("status")).to_contain_text("полиса продолжается")
     await inspect(page, "withdrawn")
     await page.get_by_role("button", name="Выйти").click()
     await page.goto(env.systems.console + "/link/login?lang=ru")

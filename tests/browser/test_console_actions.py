@@ -9,25 +9,21 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, has_no_overflow, save_screenshot
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_screenshot
 from browser.environment import WITHIN, BrowserEnv, browser_env
 from support.e2e.processes import run_operation, try_operation, until
 
 DISABLE_LIVE_UPDATES = "window.EventSource = class extends EventTarget { close() {} }"
 """A script that disables live updates on a page."""
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[BrowserEnv]:
-    async with browser_env(tmp_path_factory.mktemp("env"), seed=14) as instance:
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def env(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[BrowserEnv]:
+    async with browser_env(tmp_path_factory.mktemp("env"), browser, seed=14) as instance:
         yield instance
-
-
-@pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def _close_windows(env: BrowserEnv) -> AsyncIterator[None]:
-    yield
-    await env.browser.close_windows()
 
 
 async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
@@ -44,8 +40,7 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
     assert tuple(displayed) == await env.names(number) == ("Сорокина", "Сорокин")
     assert await page.locator(".card-grid [data-side=gosuslugi] mark").all_inner_texts() == ["а"]
     await save_screenshot(page, "console-conflict")
-    second_page = await env.sign_in("boris")
-    await second_page.goto(f"{env.running.url}/conflicts/{id_}")
+    second_page = await env.sign_in("boris", f"/conflicts/{id_}")
     await page.get_by_label("Оставить значение Госуслуг").check()
     await page.get_by_label("Основание").fill("по паспорту")
     started = time.monotonic()
@@ -72,11 +67,10 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
 async def test_conflict_is_resolved_from_the_list_with_one_key(env: BrowserEnv) -> None:
     citizen = env.linked[1]
     number, id_ = str(citizen["policy_number"]), await env.create_conflict(citizen, "Левина", "Лёвина")
-    page, second_page = await env.sign_in("anna"), await env.sign_in("boris")
+    page, second_page = await env.sign_in("anna", "/conflicts"), await env.sign_in("boris", "/own")
     # Otherwise, a live update would remove the second operator's buttons before the click.
-    await second_page.add_init_script(DISABLE_LIVE_UPDATES)
-    for window in (page, second_page):
-        await window.goto(f"{env.running.url}/conflicts")
+    await env.browser.add_script(second_page, DISABLE_LIVE_UPDATES)
+    await second_page.goto(f"{env.running.url}/conflicts")
     row = f"[data-conflict='{id_}']"
     await page.locator(row).get_by_role("button", name="Выбрать: ЕМИАС").press("Enter")
     await expect(page.locator(row).get_by_role("status")).to_have_text("выбрано значение ЕМИАС")
@@ -94,8 +88,7 @@ async def test_conflict_is_resolved_from_the_list_with_one_key(env: BrowserEnv) 
 async def test_conflict_can_be_resolved_by_keeping_both_values(env: BrowserEnv) -> None:
     citizen = env.linked[2]
     id_ = await env.create_conflict(citizen, "Левая", "Правая")
-    page = await env.sign_in("vera", viewport={"width": 360, "height": 780})
-    await page.goto(f"{env.running.url}/conflicts/{id_}")
+    page = await env.sign_in("vera", f"/conflicts/{id_}", viewport={"width": 360, "height": 780})
     assert await has_no_overflow(page)
     await page.keyboard.press("4")
     await page.keyboard.press("Control+Enter")

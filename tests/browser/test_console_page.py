@@ -11,11 +11,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_screenshot
 from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
@@ -24,8 +23,7 @@ from medmost.server.http import serve
 from medmost.web.ports import ConsolePorts
 from support.console.users import PASSWORD, auth_with_accounts
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
-TIMEOUT_MS = 30_000  # allows for a busy machine
+pytestmark = MARKS
 KINDS: dict[str, tuple[str, int, int, dict[str, int]]] = {
     "organization": ("full", 31, 31, {}),
     "schedule": ("full", 82, 82, {}),
@@ -139,13 +137,7 @@ class Screen:
         return page
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def browser() -> AsyncIterator[MonitoredBrowser]:
-    async with chromium() as instance:
-        yield instance
-
-
-@pytest_asyncio.fixture(loop_scope="module")
+@pytest_asyncio.fixture(loop_scope="session")
 async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Screen]:
     backend = StubBackend()
     browser.errors.clear()
@@ -166,7 +158,7 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
         stop, port = asyncio.Event(), asyncio.get_running_loop().create_future()
         serving = asyncio.create_task(serve(make_console(ports), "127.0.0.1", 0, stop, bound=port.set_result))
         yield Screen(backend, browser, f"http://127.0.0.1:{await port}", stop, token)
-        await browser.close_windows()
+        await browser.aclose()
         stop.set()
         await serving
 
@@ -174,7 +166,7 @@ async def screen(browser: MonitoredBrowser, tmp_path: Path) -> AsyncIterator[Scr
 async def test_page_updates_automatically(screen: Screen) -> None:
     page = await screen.open(viewport={"width": 1280, "height": 900})
     await expect(page.locator(".overview-header .pill")).to_have_text("Синхронизация работает, есть задачи")
-    await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4, timeout=TIMEOUT_MS)
+    await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4)
     await expect(page.locator("[data-chart=errors] .series-emias")).to_have_text("ЕМИАС 32")
     await expect(page.locator("[data-banner]")).to_have_count(0)
     await save_screenshot(page, "console")
@@ -185,12 +177,12 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     }
     screen.backend.systems["gosuslugi"]["signer"] = "ecdsa"
     screen.backend.kinds["policy"]["level"] = 1000
-    await expect(page.locator("[data-system=emias] h3 .pill")).to_have_text("Нет связи", timeout=TIMEOUT_MS)
+    await expect(page.locator("[data-system=emias] h3 .pill")).to_have_text("Нет связи")
     await expect(page.locator("[data-health=unhealthy]")).to_be_visible()
     await expect(page.locator("[data-kind=policy] .percent")).to_contain_text("100")
     await expect(page.locator("[data-system=gosuslugi] .warning")).to_contain_text("ECDSA")
     banner = page.locator("[data-banner=outage]")
-    await expect(banner).to_contain_text("ЕМИАС: нет связи в очереди: 13", timeout=TIMEOUT_MS)
+    await expect(banner).to_contain_text("ЕМИАС: нет связи в очереди: 13")
     await expect(page).to_have_title(re.compile("^ЕМИАС: нет связи · "))
     await expect(page.locator("link[rel=icon]")).to_have_attribute("href", "/static/icon-bad.svg")
     assert screen.browser.errors == []
@@ -200,7 +192,7 @@ async def test_page_warns_when_it_is_stale(screen: Screen) -> None:
     page = await screen.open()
     await expect(page.locator("#stale")).to_be_hidden()
     screen.stop.set()
-    await expect(page.locator("#stale")).to_be_visible(timeout=TIMEOUT_MS)
+    await expect(page.locator("#stale")).to_be_visible()
 
 
 async def test_page_fits_every_screen(screen: Screen) -> None:
@@ -226,6 +218,6 @@ async def test_language_is_switched_by_a_link(screen: Screen) -> None:
     calls_before = screen.backend.calls
     await expect(page.locator("[data-kind=visit] th")).to_contain_text("Visits")
     screen.backend.kinds["visit"]["pairs"] = 7777
-    await expect(page.locator("[data-kind=visit]")).to_contain_text("7,777", timeout=TIMEOUT_MS)
+    await expect(page.locator("[data-kind=visit]")).to_contain_text("7,777")
     await expect(page.locator("[data-kind=visit] th")).to_contain_text("Visits")
     assert screen.backend.calls > calls_before

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import aclosing
 from pathlib import Path
 
-import pytest
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, axe_violations, chromium, has_no_overflow
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
 from medmost.sync.engine.mapping_versions import check_mapping_versions
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio, *MARKS]
+pytestmark = MARKS
 
 
 async def open_as(server: ConsoleEnv, browser: MonitoredBrowser, role: str) -> Page:
@@ -22,9 +22,10 @@ async def open_as(server: ConsoleEnv, browser: MonitoredBrowser, role: str) -> P
     return page
 
 
-async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path) -> None:
-    expect.set_options(timeout=30_000)
-    async with console_env(tmp_path) as server, chromium() as browser:
+async def test_unknown_code_is_proposed_and_approved_by_two_users(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
         await check_mapping_versions(server.backend.context, server.backend.database)
         for number in range(3):
             server.backend.emias.put("policy", policy(number) | {"status": "PAUSED"})
@@ -65,10 +66,11 @@ async def test_unknown_code_is_proposed_and_approved_by_two_users(tmp_path: Path
         assert browser.errors == []
 
 
-async def test_field_rename_is_accepted_and_approved_by_two_users(tmp_path: Path) -> None:
+async def test_field_rename_is_accepted_and_approved_by_two_users(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
     """The held field is synchronized again without a restart."""
-    expect.set_options(timeout=30_000)
-    async with console_env(tmp_path) as server, chromium() as browser:
+    async with console_env(tmp_path) as server, aclosing(browser):
         emias = server.backend.emias
         refs = [emias.put("policy", policy(number) | {"phone": "+79160000000"}) for number in range(8)]
         await server.backend.synchronize()

@@ -20,7 +20,6 @@ from browser.chromium import (
     MARKS,
     MonitoredBrowser,
     accessibility_problems,
-    chromium,
     english_accessibility_problems,
     misplaced_controls,
 )
@@ -32,7 +31,6 @@ from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
 pytestmark = [
-    pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
@@ -103,7 +101,6 @@ class Matrix:
 
     env: ConsoleEnv
     browser: MonitoredBrowser
-    page: Page
     paths: dict[str, str]
     pages: dict[str, Right] = field(default_factory=dict)
     actions: dict[str, Right] = field(default_factory=dict)
@@ -123,15 +120,14 @@ class Matrix:
         return address_of(route, self.paths)
 
     async def sign_in_as(self, role: Role, lang: str) -> Page:
-        """Sign in with another role in the shared window, after clearing the previous session."""
+        """Return a window with a session for the role."""
         token = await self.env.console.state.gate.sign_in(role.value, PASSWORD)
-        await self.page.goto("about:blank")
-        await self.page.context.clear_cookies()
+        page = await self.browser.page(viewport={"width": 1280, "height": 900})
         cookies = [("medmost", token), ("lang", lang)]
-        await self.page.context.add_cookies(
+        await page.context.add_cookies(
             [{"name": name, "value": text, "url": self.env.url} for name, text in cookies]
         )
-        return self.page
+        return page
 
 
 @cache
@@ -141,12 +137,12 @@ def _pattern(route: str) -> re.Pattern[str]:
     return re.compile(re.sub(r"\\\{[a-z_]+:str\\\}", lambda _: r"[^/]+", pattern))
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def matrix(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Matrix]:
-    async with console_env(tmp_path_factory.mktemp("env")) as server, chromium() as browser:
-        page = await browser.page(viewport={"width": 1280, "height": 900})
-        await page.add_init_script(path=AXE)
-        yield Matrix(server, browser, page, await populate_all_pages(server))
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def matrix(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[Matrix]:
+    async with console_env(tmp_path_factory.mktemp("env")) as server:
+        yield Matrix(server, browser, await populate_all_pages(server))
 
 
 @pytest.mark.parametrize("role", list(Role))
@@ -154,7 +150,7 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
     """Permitted pages and actions are offered and work. All others are hidden, and rejected with an error."""
     lang = "en" if role in (Role.ADMIN, Role.OPERATOR, Role.AUDITOR) else "ru"
     page, rights = await matrix.sign_in_as(role, lang), RIGHTS[role]
-    await page.goto(matrix.env.url)
+    await page.goto(f"{matrix.env.url}/own")
     # `linked` maps each page to a page that links to it.
     linked, offered, problems = dict[str, str](), set[str](), list[str]()
     sensitive = sensitive_actions(matrix.env.console)
@@ -206,6 +202,7 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
     covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
     routes = [route for route, permission in matrix.pages.items() if permission in RIGHTS[role] - covered]
     page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
+    await matrix.browser.add_script(page, AXE.read_text(encoding="utf-8"))
     for url in [url for route in routes for url in (matrix.address(route), *VIEWS.get(route, ()))]:
         await page.context.add_cookies([{"name": "lang", "value": "ru", "url": matrix.env.url}])
         await page.goto(matrix.env.url + url)
@@ -233,11 +230,21 @@ async def test_low_contrast_in_the_english_version_only_is_detected(matrix: Matr
     page = await matrix.browser.page()
     await page.goto(f"{matrix.env.url}/sign-in")
     await page.route(page.url, add_faint_text)
+    matrix.browser.cleanup.push_async_callback(page.close)
     problems = await english_accessibility_problems(page)
     assert [problem[:3] for problem in problems] == [
-        (width, "light", "color-contrast") for width in (390, 1280)
+        (width, "light", "color-contrast") for width in (1280, 390)
     ]
-    await page.close()
+
+
+async def test_verified_color_is_checked_again_on_another_background(matrix: Matrix) -> None:
+    page = await matrix.browser.page()
+    await page.goto(f"{matrix.env.url}/sign-in")
+    assert await accessibility_problems(page) == []
+    await page.locator("h1").evaluate("title => { title.style.background = '#333'; }")
+    assert (1280, "light", "color-contrast") in [
+        problem[:3] for problem in await accessibility_problems(page)
+    ]
 
 
 async def test_longest_menu_fits_a_window_800_pixels_high(matrix: Matrix) -> None:
@@ -259,4 +266,3 @@ async def test_public_pages_are_accessible(matrix: Matrix, path: str, lang: str)
     page = await matrix.browser.page()
     await page.goto(f"{matrix.env.url}{path}?lang={lang}")
     assert await accessibility_problems(page) == []
-    await page.close()

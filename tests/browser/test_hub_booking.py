@@ -8,16 +8,18 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, chromium, has_no_overflow
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow
 from browser.test_stand_screens import PHONE, WITHIN, ScreensEnv, enter_esia, enter_staff
 from support.e2e.processes import command, medmost, simulator_process, until
 from support.e2e.user_actions import wait_for_webhooks
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ScreensEnv]:
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def env(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[ScreensEnv]:
     """Start the systems without linking any policy, because the citizen requests the booking directly."""
     async with simulator_process(
         tmp_path_factory.mktemp("hub"), people=40, seed=11, arguments=["--hub"]
@@ -27,7 +29,7 @@ async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Screens
             for citizen in await systems.citizens()
             if citizen["trusted"] and citizen["age"] >= 18 and not citizen["planted"]
         ]
-        async with medmost(systems, poll=(1, 2)) as service, chromium() as browser:
+        async with medmost(systems, poll=(1, 2)) as service:
 
             async def read_once() -> bool:
                 kinds = (await service.status())["kinds"].values()

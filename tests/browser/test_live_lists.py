@@ -11,11 +11,11 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 TIMEOUT_MS = 30_000  # allows for a busy machine
 
 
@@ -28,7 +28,6 @@ class Console:
         """Open a page as an operator."""
         token = await self.env.console.state.gate.sign_in("operator", PASSWORD)
         page = await self.browser.page(viewport={"width": 1280, "height": 900})
-        page.set_default_timeout(TIMEOUT_MS)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)
         return page
@@ -43,10 +42,11 @@ async def until(condition: Callable[[], object]) -> None:
             await asyncio.sleep(0.05)
 
 
-@pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
-    expect.set_options(timeout=TIMEOUT_MS)
-    async with console_env(tmp_path_factory.mktemp("room")) as server, chromium() as browser:
+@pytest_asyncio.fixture(loop_scope="session", scope="module")
+async def console(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[Console]:
+    async with console_env(tmp_path_factory.mktemp("room")) as server:
         await server.create_conflicts(3)
         yield Console(server, browser)
 
@@ -67,7 +67,6 @@ async def test_list_shows_decisions_of_other_users(console: Console) -> None:
         "выбрано значение ЕМИАС"
     )
     assert console.browser.errors == []
-    await page.close()
 
 
 async def test_open_record_updates_live(console: Console) -> None:
@@ -80,7 +79,6 @@ async def test_open_record_updates_live(console: Console) -> None:
     await expect(page.locator("h1 .pill")).to_have_text("совпадает")
     await expect(page.locator(".timeline")).to_contain_text("boris")
     assert console.browser.errors == []
-    await page.close()
 
 
 async def test_background_tab_holds_no_connection(console: Console) -> None:
@@ -96,4 +94,3 @@ async def test_background_tab_holds_no_connection(console: Console) -> None:
     await page.evaluate(hide % json.dumps(False))
     await until(lambda: event_requests)
     assert len(event_requests) == 1
-    await page.close()

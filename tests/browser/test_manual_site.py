@@ -13,17 +13,16 @@ from aiohttp import web
 from playwright.async_api import expect
 from tools.ports import free_port
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser
 from support.manual_searches import SEARCHES
 from support.paths import ROOT
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
-TIMEOUT_MS = 60_000
+pytestmark = MARKS
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def site(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[str, MonitoredBrowser]]:
-    """Build and serve the site. Yield its URL and a browser that records errors and external requests."""
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def url(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[str]:
+    """Build and serve the site, and yield its URL."""
     directory: Path = tmp_path_factory.mktemp("site")
     build = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir", directory, cwd=ROOT
@@ -35,15 +34,13 @@ async def site(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", port).start()
     try:
-        async with chromium() as browser:
-            yield f"http://127.0.0.1:{port}", browser
+        yield f"http://127.0.0.1:{port}"
     finally:
         await runner.cleanup()
 
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
-async def test_search_finds_the_right_page(site: tuple[str, MonitoredBrowser], lang: str) -> None:
-    url, browser = site
+async def test_search_finds_the_right_page(url: str, browser: MonitoredBrowser, lang: str) -> None:
     page = await browser.page(viewport={"width": 1400, "height": 900})
     await page.goto(f"{url}/{lang}/glossary.html")
     field, results = page.locator("[name=query]"), page.locator(".md-search-result__item > a")
@@ -52,10 +49,10 @@ async def test_search_finds_the_right_page(site: tuple[str, MonitoredBrowser], l
         await field.click()
         await field.fill("")
         await field.press("Backspace")  # the theme reads the field on a key event
-        await expect(results).to_have_count(0, timeout=TIMEOUT_MS)
+        await expect(results).to_have_count(0)
         await field.fill(query)
         await field.press("End")
-        hits[query] = await results.first.get_attribute("href", timeout=TIMEOUT_MS)
+        hits[query] = await results.first.get_attribute("href")
     assert {query: (link or "").partition("#")[0] for query, link in hits.items()} == {
         query: f"{url}/{lang}/{name}.html" for query, name in SEARCHES[lang].items()
     }
@@ -63,9 +60,9 @@ async def test_search_finds_the_right_page(site: tuple[str, MonitoredBrowser], l
 
 
 async def test_language_switch_opens_the_same_page_with_its_own_sidebar(
-    site: tuple[str, MonitoredBrowser],
+    url: str,
+    browser: MonitoredBrowser,
 ) -> None:
-    url, browser = site
     page = await browser.page(viewport={"width": 1400, "height": 900})
     sidebar = page.locator(".md-sidebar--primary")
     await page.goto(f"{url}/en/errors.html")
@@ -74,7 +71,7 @@ async def test_language_switch_opens_the_same_page_with_its_own_sidebar(
     await expect(sidebar).not_to_contain_text("Быстрый старт")
     await page.get_by_role("button", name="Select language").hover()
     await page.get_by_role("link", name="Русский").click()
-    await expect(page).to_have_url(f"{url}/ru/errors.html", timeout=TIMEOUT_MS)
+    await expect(page).to_have_url(f"{url}/ru/errors.html")
     await expect(page.locator("html")).to_have_attribute("lang", "ru")
     await expect(sidebar.get_by_role("link", name="Быстрый старт")).to_be_visible()
     await expect(sidebar).not_to_contain_text("Quick start")

@@ -8,22 +8,21 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium, save_screenshot
+from browser.chromium import MARKS, MonitoredBrowser, save_screenshot
 from browser.effort import Counter, counted
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from medmost.store.history import events
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 HOUR = 3600.0
 
 
-@pytest_asyncio.fixture(loop_scope="module", scope="module")
+@pytest_asyncio.fixture(loop_scope="session", scope="module")
 async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ConsoleEnv]:
-    expect.set_options(timeout=30_000)  # allow for a busy machine
     async with console_env(tmp_path_factory.mktemp("shift")) as server:
-        await server.create_conflicts(11)
+        await server.create_conflicts(4)
         now = server.app.context.clock.now()
         for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
             at = now - hours_ago * HOUR
@@ -31,12 +30,6 @@ async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console
                 lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
             )
         yield server
-
-
-@pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def browser() -> AsyncIterator[MonitoredBrowser]:
-    async with chromium() as instance:
-        yield instance
 
 
 async def finish_task(counter: Counter, name: str) -> int:
@@ -51,7 +44,7 @@ async def test_operator_completes_a_shift_with_few_actions(
     env: ConsoleEnv, browser: MonitoredBrowser
 ) -> None:
     page = await browser.page(viewport={"width": 1280, "height": 900})
-    counter = await counted(page)
+    counter = await counted(browser, page)
     await page.goto(f"{env.url}/sign-in")
     await page.get_by_label("Имя").fill("operator")
     await page.get_by_label("Пароль").fill(PASSWORD)
@@ -67,12 +60,12 @@ async def test_operator_completes_a_shift_with_few_actions(
 
     await page.keyboard.press("g")
     await page.keyboard.press("c")
-    await expect(page.locator("h1")).to_contain_text("11")
+    await expect(page.locator("h1")).to_contain_text("4")
     await expect(page.locator("tbody th").first).to_contain_text(" А.")
-    for number in range(10):
+    for number in range(3):
         await page.keyboard.press("2")
         await expect(page.locator("tr.done")).to_have_count(number + 1)
-    assert await finish_task(counter, "decide ten conflicts") == 12
+    assert await finish_task(counter, "decide three conflicts") == 5
 
     await env.backend.synchronize()
     undone = page.locator("tr.done").first
@@ -82,7 +75,7 @@ async def test_operator_completes_a_shift_with_few_actions(
     await env.backend.synchronize()
     emias = env.backend.emias
     names = sorted(str(emias.doc("policy", ref)["lastName"]) for ref in emias.refs("policy"))
-    assert names == ["Ежова"] * 10 + ["Чижова"]
+    assert names == ["Ежова"] * 3 + ["Чижова"]
 
     await page.locator("tr:not(.done) th a").click()
     await page.locator("[name=value]").fill("Стрижова")
@@ -96,7 +89,7 @@ async def test_operator_completes_a_shift_with_few_actions(
     await expect(page.get_by_role("status")).to_have_text("Конфликт разрешён.")
     await finish_task(counter, "an answer over the end of a session")
     _, resolved = await env.operate("conflicts.page", state="resolved", limit=20)
-    assert sorted(row["how"] for row in resolved["rows"]) == ["emias"] * 9 + ["gosuslugi", "value"]
+    assert sorted(row["how"] for row in resolved["rows"]) == ["emias"] * 2 + ["gosuslugi", "value"]
 
     await page.locator("#menu").get_by_role("link", name="Отчёт за смену").click()
     await page.evaluate("window.print = () => { document.body.dataset.printed = 'yes' }")

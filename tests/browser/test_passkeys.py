@@ -9,29 +9,29 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser
 from support.e2e.processes import medmost, run_operation, simulator_process
 
 PASSWORD = "Stand-pult-1"
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def browser(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[tuple[MonitoredBrowser, str]]:
-    """Yield a browser and the console's URL on `localhost`. Passkeys do not work with IP addresses."""
-    expect.set_options(timeout=30_000)
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def address(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[str]:
+    """Yield the console's URL on `localhost`. Passkeys do not work with IP addresses."""
     async with simulator_process(tmp_path_factory.mktemp("passkeys"), people=10) as systems:
-        address = systems.console.replace("127.0.0.1", "localhost")
-        async with medmost(systems, MEDMOST_CONSOLE__PUBLIC_URL=address), chromium() as recorder:
+        url = systems.console.replace("127.0.0.1", "localhost")
+        async with medmost(systems, MEDMOST_CONSOLE__PUBLIC_URL=url):
             for name in ("vera", "gleb"):
                 await run_operation(
                     systems, "user.add", name=name, role="senior", password=PASSWORD, actor="test"
                 )
-            yield recorder, address
+            yield url
 
 
-async def add_authenticator(page: Page) -> tuple[Any, str]:
+async def add_authenticator(browser: MonitoredBrowser, page: Page) -> tuple[Any, str]:
     """Attach a virtual security key. Return the DevTools session and the authenticator's ID."""
+    browser.cleanup.push_async_callback(page.close)
     devtools = await page.context.new_cdp_session(page)
     await devtools.send("WebAuthn.enable")
     options = {
@@ -46,8 +46,10 @@ async def add_authenticator(page: Page) -> tuple[Any, str]:
     return devtools, str(result["authenticatorId"])
 
 
-async def sign_in(page: Page, address: str, username: str, button: str = "Войти", code: str = "") -> None:
-    await page.goto(f"{address}/sign-in")
+async def sign_in(
+    page: Page, address: str, username: str, button: str = "Войти", code: str = "", path: str = "/own"
+) -> None:
+    await page.goto(f"{address}/sign-in?next={path}")
     await page.get_by_label("Имя").fill(username)
     await page.get_by_label("Пароль").fill(PASSWORD)
     await page.get_by_label("Код из приложения").fill(code)
@@ -55,12 +57,12 @@ async def sign_in(page: Page, address: str, username: str, button: str = "Вой
 
 
 async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(
-    browser: tuple[MonitoredBrowser, str],
+    browser: MonitoredBrowser,
+    address: str,
 ) -> None:
-    recorder, address = browser
-    page = await recorder.page()
-    devtools, authenticator = await add_authenticator(page)
-    await sign_in(page, address, "vera")
+    page = await browser.page()
+    devtools, authenticator = await add_authenticator(browser, page)
+    await sign_in(page, address, "vera", path="/")
     await page.locator(".current-user a").click()
     await page.get_by_label("Название ключа").fill("Ключ на связке")
     await page.get_by_role("button", name="Добавить ключ доступа").click()
@@ -69,10 +71,10 @@ async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(
 
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()
-    assert recorder.errors == []
+    assert browser.errors == []
     await sign_in(page, address, "vera")
     await expect(page.get_by_role("alert")).to_be_visible()  # a password is no longer enough
-    recorder.errors.clear()
+    browser.errors.clear()
     await sign_in(page, address, "vera", "Ключ доступа")
     await expect(page.locator(".current-user")).to_contain_text("vera")
 
@@ -86,29 +88,25 @@ async def test_passkey_signs_in_and_recovery_code_replaces_a_lost_one(
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()
     await sign_in(page, address, "vera", code=recovery_codes[0])
-    await page.locator(".current-user a").click()
     await page.get_by_role("button", name="Удалить: Ключ на связке").click()
     await expect(page.get_by_role("status")).to_have_text("Ключ доступа удалён.")
     await page.get_by_role("button", name="Выйти").click()
     await expect(page.get_by_label("Имя")).to_be_visible()
     await sign_in(page, address, "vera")
     await expect(page.locator(".current-user")).to_contain_text("vera")
-    assert recorder.errors == []
+    assert browser.errors == []
 
 
-async def test_passkey_of_another_user_is_rejected(browser: tuple[MonitoredBrowser, str]) -> None:
-    recorder, address = browser
-    page = await recorder.page()
-    await add_authenticator(page)
+async def test_passkey_of_another_user_is_rejected(browser: MonitoredBrowser, address: str) -> None:
+    page = await browser.page()
+    await add_authenticator(browser, page)
     await sign_in(page, address, "gleb")
-    await page.locator(".current-user a").click()
     await page.get_by_label("Название ключа").fill("Ключ")
     await page.get_by_role("button", name="Добавить ключ доступа").click()
     await expect(page.locator("main li code")).to_have_count(8)
-    other_page = await recorder.page()
-    await add_authenticator(other_page)
+    other_page = await browser.page()
+    await add_authenticator(browser, other_page)
     await sign_in(other_page, address, "vera")
-    await other_page.locator(".current-user a").click()
     await other_page.get_by_label("Название ключа").fill("Ключ")
     await other_page.get_by_role("button", name="Добавить ключ доступа").click()
     await expect(other_page.locator("main li code")).to_have_count(8)

@@ -9,12 +9,12 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, axe_violations, chromium
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations
 from medmost.auth.sessions import IDLE_TIMEOUT_SECONDS
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 
 
 @dataclass
@@ -65,19 +65,14 @@ async def sign_in_with_dialog(page: Page) -> None:
     await expect(dialog).to_have_count(0)
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
-    expect.set_options(timeout=30_000)  # allow for a busy machine
-    async with console_env(tmp_path_factory.mktemp("env")) as server, chromium() as browser:
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def console(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[Console]:
+    async with console_env(tmp_path_factory.mktemp("env")) as server:
         await server.create_conflicts(2)
         await _create_date_and_type_conflicts(server)
         yield Console(server, browser)
-
-
-@pytest_asyncio.fixture(autouse=True, loop_scope="module")
-async def _close_windows(console: Console) -> AsyncIterator[None]:
-    yield
-    await console.browser.close_windows()
 
 
 async def test_form_is_submitted_after_the_session_expires(console: Console) -> None:
@@ -94,10 +89,10 @@ async def test_form_is_submitted_after_the_session_expires(console: Console) -> 
 
 
 async def test_list_action_is_submitted_after_the_session_expires(console: Console) -> None:
-    page = await console.open_as("operator", "/conflicts")
+    page = await console.open_as("operator", "/own")
     # Disable live updates, which would open the sign-in dialog before the click.
-    await page.add_init_script("window.EventSource = class extends EventTarget { close() {} }")
-    await page.reload()
+    await console.browser.add_script(page, "window.EventSource = class extends EventTarget { close() {} }")
+    await page.goto(f"{console.env.url}/conflicts")
     await console.expire_sessions()
     row = page.locator("[data-conflict='2']")
     await row.get_by_role("button", name="Выбрать: ЕМИАС").click()

@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import aclosing
 from pathlib import Path
 
-import pytest
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, axe_violations, chromium, has_no_overflow
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations, has_no_overflow
 from medmost.store.controls import brakes
 from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
-pytestmark = [pytest.mark.asyncio, *MARKS]
+pytestmark = MARKS
 HELD = "[data-held]"
 
 
@@ -23,9 +23,8 @@ async def open_as(server: ConsoleEnv, browser: MonitoredBrowser, role: str) -> P
     return page
 
 
-async def test_safety_stop_is_reviewed_and_released(tmp_path: Path) -> None:
-    expect.set_options(timeout=30_000)
-    async with console_env(tmp_path) as server, chromium() as browser:
+async def test_safety_stop_is_reviewed_and_released(tmp_path: Path, browser: MonitoredBrowser) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
         env = server.backend
         refs = [env.emias.put("policy", policy(number)) for number in range(3)]
         await env.synchronize()

@@ -6,6 +6,7 @@ A citizen and a clerk make changes that medmost synchronizes, and a new organiza
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -14,12 +15,12 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium, has_no_overflow, save_screenshot
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_screenshot
 from support.e2e.empty_simulator import ORGANIZATION, empty_simulator, representative
 from support.e2e.processes import Body, Systems, command, link_all_citizens, medmost, simulator_process, until
 from support.e2e.user_actions import find_record, wait_for_initial_sync, wait_for_webhooks
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), *MARKS]
+pytestmark = MARKS
 PHONE = {"viewport": {"width": 360, "height": 740}}
 WITHIN = 20.0  # seconds, allowing for a busy machine; the target is 2
 
@@ -47,11 +48,13 @@ class ScreensEnv:
         )
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ScreensEnv]:
+@pytest_asyncio.fixture(scope="module", loop_scope="session")
+async def env(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[ScreensEnv]:
     async with simulator_process(tmp_path_factory.mktemp("env"), people=40, seed=11) as systems:
         linked = [citizen for citizen in await link_all_citizens(systems) if not citizen["planted"]]
-        async with medmost(systems, poll=(3600, 3600)) as service, chromium() as browser:
+        async with medmost(systems, poll=(3600, 3600)) as service:
             await wait_for_initial_sync(service)
             await wait_for_webhooks(systems)
             yield ScreensEnv(systems, browser, linked)
@@ -207,8 +210,10 @@ async def test_pages_support_keyboard_navigation(env: ScreensEnv) -> None:
         assert await has_no_overflow(page)
 
 
-async def test_new_organization_registers_through_the_web_pages(tmp_path: Path) -> None:
-    async with empty_simulator(tmp_path, people=20) as systems, chromium() as browser:
+async def test_new_organization_registers_through_the_web_pages(
+    tmp_path: Path, browser: MonitoredBrowser
+) -> None:
+    async with empty_simulator(tmp_path, people=20) as systems, aclosing(browser):
         port = systems.console.rpartition(":")[2]
         initial_settings = {f"organization.{name}": value for name, value in ORGANIZATION.items()}
         initial_settings |= {

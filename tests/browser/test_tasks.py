@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, chromium
+from browser.chromium import MARKS, MonitoredBrowser
 from browser.effort import Effort, counted
 from medmost.store.history import events
 from medmost.sync.engine.mapping_versions import check_mapping_versions
@@ -21,7 +21,6 @@ from support.console.server import ConsoleEnv, console_env, policy
 from support.console.users import PASSWORD
 
 pytestmark = [
-    pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
@@ -40,12 +39,12 @@ class TaskEnv:
         page = await self.browser.page(viewport={"width": 1280, "height": 900})
         token = await self.env.console.state.gate.sign_in(role, PASSWORD)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
-        counter = await counted(page)
+        counter = await counted(self.browser, page)
         await page.goto(self.env.url)
         await counter.since_last()
         await task(page)
         effort = await counter.since_last()
-        await page.close()
+        await self.browser.aclose()
         return effort
 
 
@@ -90,11 +89,12 @@ async def set_up_incident(server: ConsoleEnv) -> None:
         )
 
 
-@pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[TaskEnv]:
+@pytest_asyncio.fixture(loop_scope="session", scope="module")
+async def console(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[TaskEnv]:
     """Yield a console on the morning after an incident, and print the efforts at the end."""
-    expect.set_options(timeout=30_000)  # allow for a busy machine
-    async with console_env(tmp_path_factory.mktemp("tasks")) as server, chromium() as browser:
+    async with console_env(tmp_path_factory.mktemp("tasks")) as server:
         await populate_all_pages(server)
         await set_up_incident(server)
         instance = TaskEnv(server, browser)

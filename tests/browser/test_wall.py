@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import aclosing
 from pathlib import Path
 
-import pytest
 from playwright.async_api import expect
 
-from browser.chromium import MARKS, axe_violations, chromium
+from browser.chromium import MARKS, MonitoredBrowser, axe_violations
 from support.console.server import console_env
 
-pytestmark = [pytest.mark.asyncio, *MARKS]
+pytestmark = MARKS
 
 
-async def test_wall_display_needs_no_session(tmp_path: Path) -> None:
-    expect.set_options(timeout=60_000)
-    async with console_env(tmp_path) as server, chromium() as browser:
+async def test_wall_display_needs_no_session(tmp_path: Path, browser: MonitoredBrowser) -> None:
+    async with console_env(tmp_path) as server, aclosing(browser):
         await server.create_conflicts(1)
         page = await browser.page(viewport={"width": 1280, "height": 900})
         await page.goto(f"{server.url}/wall")

@@ -15,7 +15,6 @@ from browser.chromium import (
     MonitoredBrowser,
     accessibility_problems,
     axe_violations,
-    chromium,
     english_accessibility_problems,
     has_no_overflow,
 )
@@ -25,11 +24,9 @@ from support.console.users import PASSWORD
 from support.documents.unsigned import CLINICS, three_documents
 
 pytestmark = [
-    pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
-TIMEOUT_MS = 60_000  # allows for a busy machine
 
 
 @dataclass
@@ -40,19 +37,18 @@ class Console:
     async def open_as(self, username: str, path: str, **context: object) -> Page:
         token = await self.env.console.state.gate.sign_in(username, PASSWORD)
         page = await self.browser.page(**({"viewport": {"width": 1280, "height": 900}} | context))
-        page.set_default_timeout(TIMEOUT_MS)
         await page.context.add_cookies([{"name": "medmost", "value": token, "url": self.env.url}])
         await page.goto(self.env.url + path)
         return page
 
 
-@pytest_asyncio.fixture(loop_scope="module", scope="module")
-async def console(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console]:
-    expect.set_options(timeout=TIMEOUT_MS)
+@pytest_asyncio.fixture(loop_scope="session", scope="module")
+async def console(
+    tmp_path_factory: pytest.TempPathFactory, browser: MonitoredBrowser
+) -> AsyncIterator[Console]:
     notification_settings = NotificationSettings(mail=f"json://127.0.0.1:{free_port()}/{{to}}")
     async with (
         console_env(tmp_path_factory.mktemp("room"), notices=notification_settings) as server,
-        chromium() as browser,
     ):
         await server.create_conflicts(3)
         yield Console(server, browser)
@@ -76,8 +72,6 @@ async def test_assigned_record_is_locked_for_other_users(console: Console) -> No
     await senior_page.goto(operator_page.url)
     await expect(senior_page.locator("tbody tr")).to_have_count(1)
     assert console.browser.errors == []
-    for page in (operator_page, senior_page):
-        await page.close()
 
 
 async def test_filtered_list_prints_in_portrait_and_landscape(console: Console) -> None:
@@ -95,7 +89,6 @@ async def test_filtered_list_prints_in_portrait_and_landscape(console: Console) 
             == "table-header-group"
         )
     await expect(page.get_by_role("button", name="Напечатать")).to_be_hidden()
-    await page.close()
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
@@ -107,7 +100,6 @@ async def test_long_lists_fit_a_phone_and_are_accessible(console: Console, schem
         await page.goto(console.env.url + path)
         assert await has_no_overflow(page), path
         assert await axe_violations(page) == [], path
-    await page.close()
 
 
 async def test_documents_can_be_filtered_by_clinic_and_doctor(console: Console) -> None:
@@ -124,8 +116,6 @@ async def test_documents_can_be_filtered_by_clinic_and_doctor(console: Console) 
     assert await accessibility_problems(page) == []
     assert await english_accessibility_problems(page) == []
     assert console.browser.errors == []
-    for window in (page, colleague):
-        await window.close()
 
 
 async def test_invalid_email_is_explained_next_to_its_field(console: Console) -> None:
@@ -143,4 +133,3 @@ async def test_invalid_email_is_explained_next_to_its_field(console: Console) ->
     await page.get_by_role("button", name="Добавить", exact=True).click()
     await expect(page.locator('[data-contact="Анна"]')).to_contain_text("Почта")
     console.browser.errors.clear()  # the rejected form caused a 400 response
-    await page.close()

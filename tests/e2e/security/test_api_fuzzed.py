@@ -6,6 +6,7 @@ role that is not allowed to see them.
 
 from __future__ import annotations
 
+import itertools
 import os
 from collections.abc import Iterator
 from contextlib import AsyncExitStack
@@ -19,11 +20,13 @@ from schemathesis.generation import GenerationMode
 from medmost.auth.roles import RIGHTS, Right, Role
 from support.console.server import ConsoleEnv, console_env
 from support.console.users import PASSWORD
-from support.fuzzing import background_loop, contract_violations
+from support.fuzzing import CHECKS, background_loop, contract_violations
 
 FULL = bool(os.environ.get("MEDMOST_FULL"))
-MAX_EXAMPLES = 40 if FULL else 3
-"""Examples per operation for the most privileged roles. Other roles call each operation once or twice."""
+PRIVILEGED_ROLES = (Role.SENIOR, Role.ADMIN)
+OTHER_ROLES = tuple(role for role in Role if role not in PRIVILEGED_ROLES)
+EXAMPLES = {OTHER_ROLES: 2 if FULL else 1, PRIVILEGED_ROLES: 40 if FULL else 3}
+"""Examples per operation. Generating an example is slow, so each one is sent by all roles of a group."""
 MODES = (GenerationMode.POSITIVE, GenerationMode.NEGATIVE) if FULL else (GenerationMode.POSITIVE,)
 SIGN_OUT_OPERATIONS = {"DELETE /api/v1/session"}
 PERSONAL_VALUES = ("Рыбова", "Ежова", "Чижова", "1979-11-08", "08.11.1979", "7700000000000001")
@@ -64,25 +67,30 @@ def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
 
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("mode", MODES, ids=lambda mode: mode.value)
-@pytest.mark.parametrize("role", list(Role))
-def test_api_conforms_to_openapi_schema(api_server: ApiServer, role: Role, mode: GenerationMode) -> None:
-    headers, bodies = {"Authorization": f"Bearer {api_server.tokens[role]}"}, list[str]()
+@pytest.mark.parametrize("roles", EXAMPLES, ids=["other", "privileged"])
+def test_api_conforms_to_openapi_schema(
+    api_server: ApiServer, roles: tuple[Role, ...], mode: GenerationMode
+) -> None:
+    bodies, case_numbers = {role: list[str]() for role in roles}, itertools.count()
 
     def call(case: Any) -> Any:
-        if len(bodies) % 3 and mode == GenerationMode.POSITIVE:  # mostly request objects that exist
+        number = next(case_numbers)
+        if number % 3 and mode == GenerationMode.POSITIVE:  # mostly request objects that exist
             for name, value in (case.path_parameters or {}).items():
                 candidates = api_server.known_values.get(name, [value])
-                case.path_parameters[name] = candidates[len(bodies) % len(candidates)]
-        response = case.call(headers=headers, timeout=20)
-        bodies.append(response.text)
+                case.path_parameters[name] = candidates[number % len(candidates)]
+        for role in roles:
+            response = case.call(headers={"Authorization": f"Bearer {api_server.tokens[role]}"}, timeout=20)
+            bodies[role].append(response.text)
+            case.validate_response(response, checks=CHECKS)
         return response
 
-    examples = MAX_EXAMPLES if role in (Role.SENIOR, Role.ADMIN) else 1 + FULL
     operation_count, failures = contract_violations(
-        f"{api_server.url}/api/openapi.json", mode, examples, call, SIGN_OUT_OPERATIONS
+        f"{api_server.url}/api/openapi.json", mode, EXAMPLES[roles], call, SIGN_OUT_OPERATIONS
     )
     assert operation_count > 50
     assert not failures, "\n\n".join(failures)
-    if Right.VALUES not in RIGHTS[role]:
-        all_text = "\n".join(bodies)
-        assert [value for value in PERSONAL_VALUES if value in all_text] == []
+    for role in roles:
+        if Right.VALUES not in RIGHTS[role]:
+            all_text = "\n".join(bodies[role])
+            assert [value for value in PERSONAL_VALUES if value in all_text] == [], role

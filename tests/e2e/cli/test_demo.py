@@ -6,7 +6,6 @@ import asyncio
 import os
 import re
 import signal
-import sys
 import time
 from pathlib import Path
 
@@ -14,6 +13,7 @@ import pytest
 from tools.ports import free_port
 
 from stand.http_browser import Visitor, new_session
+from support.e2e.processes import Process, until
 
 pytestmark = pytest.mark.slow
 STARTUP_TIMEOUT_SECONDS = 120.0
@@ -28,38 +28,37 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
         "MEDMOST_LANG": "en",
         "PYTHONUNBUFFERED": "1",
     }
-    command = ["-m", "medmost", "demo", "--people", "20", "--life", "0", "--folder", str(tmp_path / "demo")]
-    demo = await asyncio.create_subprocess_exec(
-        sys.executable,
-        *command,
-        env=environ,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-    )
-    assert demo.stdout is not None
-    output = ""
+    arguments = ["demo", "--people", "20", "--life", "0", "--folder", str(tmp_path / "demo")]
+    demo = Process("demo", ["medmost.cli.start", *arguments], tmp_path / "demo.log", environ)
+
+    async def read_banner() -> str | None:
+        assert demo.running, demo.tail()
+        text = demo.log.read_text()
+        return text if "Ctrl-C" in text else None
+
+    async def has_exited() -> bool:
+        return not demo.running
+
+    await demo.start()
     try:
-        async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS):
-            while "Ctrl-C" not in output:
-                line = await demo.stdout.readline()
-                assert line, output
-                output += line.decode()
+        output = await until(read_banner, "the start screen", STARTUP_TIMEOUT_SECONDS)
         assert f"Web console: http://127.0.0.1:{ports[0]}/" in output
         assert re.findall(r"^  (\d)\. ", output, re.MULTILINE) == ["1", "2", "3"]
         assert "MEDMOST_LANG=ru medmost demo" in output
         staff, showcase = re.findall(r"(\S+) / Demo-", output)
         assert staff == "operator"
         linked = re.findall(r"(moskvich\d+) /", (tmp_path / "demo" / "logins.txt").read_text())[0]
-        await portal_page(ports[1], linked, "/cabinet", until="ЕМИАС подключён")
-        await portal_page(ports[1], showcase, "/cabinet", until="Подключить ЕМИАС")
+        await portal_page(ports[1], linked, "/cabinet", containing="ЕМИАС подключён")
+        await portal_page(ports[1], showcase, "/cabinet", containing="Подключить ЕМИАС")
         health = await portal_page(ports[1], showcase, "/cabinet/health")
         assert [text for text in EMPTY_SECTIONS if text not in health] == []
         await link_policy(ports[0], ports[1], showcase)
-        await portal_page(ports[1], showcase, "/cabinet/health", until="Дата Инфекция Доза Вакцина")
+        await portal_page(ports[1], showcase, "/cabinet/health", containing="Дата Инфекция Доза Вакцина")
     finally:
-        demo.send_signal(signal.SIGINT)
-        await demo.communicate()
-    assert demo.returncode == 0
+        if demo.running:
+            os.kill(demo.pid, signal.SIGINT)
+        await until(has_exited, "the demo to stop")
+    assert demo.code == 0
 
 
 async def link_policy(console_port: int, portal_port: int, login: str) -> None:
@@ -73,13 +72,13 @@ async def link_policy(console_port: int, portal_port: int, login: str) -> None:
         assert (await console.send(consent, "/link/consent", agreed="yes")).status == 200
 
 
-async def portal_page(port: int, login: str, path: str, until: str = "") -> str:
-    """Sign in and return the text of a page of the personal account, once it contains `until`."""
+async def portal_page(port: int, login: str, path: str, containing: str = "") -> str:
+    """Sign in and return the text of a page of the personal account, once it has the given text."""
     deadline = time.monotonic() + 60
     async with new_session() as session:
         visitor = Visitor(f"http://127.0.0.1:{port}", session)
         await visitor.enter(login)
-        while until not in (text := (await visitor.open(path)).text):
+        while containing not in (text := (await visitor.open(path)).text):
             assert time.monotonic() < deadline, text
             await asyncio.sleep(0.2)
     return text

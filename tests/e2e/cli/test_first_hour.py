@@ -36,7 +36,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
     console, gosuslugi, emias = (free_port() for _ in range(3))
     environ = os.environ | {
         "DEMO_PORTS": f"{console},{gosuslugi},{emias}",
-        "ARGS": f"--folder {tmp_path / 'demo'} --people 60 --life 0",
+        "ARGS": f"--folder {tmp_path / 'demo'} --people 20 --life 0",
         "PYTHONUNBUFFERED": "1",
     }
     log = tmp_path / "demo.log"

@@ -61,20 +61,17 @@ async def link(systems: Systems, policies: dict[str, str]) -> None:
 
 
 async def test_linked_policies_are_checked_and_mismatch_requires_review(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=30, arguments=["--ferzl"]) as systems:
+    async with simulator_process(tmp_path, people=10, arguments=["--ferzl"]) as systems:
         checked = await command(systems, "check", "--json")
         findings = {finding["code"]: finding["severity"] for finding in checked.json()["findings"]}
         assert findings["MM-CHECK-FERZL"] == "ok"
-        async with medmost(systems, poll=(1, 2)) as service:
-
-            async def read() -> bool:
-                return (await service.status())["kinds"]["policy"]["freshness_seconds"] is not None
-
-            await until(read, "the policies are read", 60)
-            selected = dict(list((await valid_policies(systems)).items())[:2])
-            first, second = selected
-            await configure_register(systems, policies={second: {"now": "7756410834100001"}})
-            await link(systems, selected)
+        selected = dict(list((await valid_policies(systems)).items())[:2])
+        first, second = selected
+        await configure_register(systems, policies={second: {"now": "7756410834100001"}})
+        # The service looks for due checks when it starts, and then only every 30 seconds.
+        await command(systems, "sync", "--kind", "policy")
+        await link(systems, selected)
+        async with medmost(systems, poll=(3600, 3600)) as service:
 
             async def waits() -> Any:
                 return (await try_operation(systems, "pairs.list", state="insurance"))[1]

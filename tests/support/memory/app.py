@@ -9,10 +9,11 @@ A test changes the systems or injects faults, and then synchronizes them:
 
 from __future__ import annotations
 
+import asyncio
 import sqlite3
 import tempfile
-from collections.abc import AsyncIterator, Callable, Mapping
-from concurrent.futures import Executor, Future
+from collections.abc import AsyncIterator, Callable, Generator, Mapping
+from concurrent.futures import Executor
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
@@ -44,11 +45,23 @@ MASTER_KEY = bytes(range(32))
 T = TypeVar("T")
 
 
-class InlineExecutor(Executor):
-    """An executor that runs work immediately in the caller's thread."""
+class _Completed(asyncio.Future[T]):
+    """A completed future that still lets other tasks run when it is awaited."""
 
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        done: Future[T] = Future()
+    def __await__(self) -> Generator[None, None, T]:
+        yield
+        return self.result()
+
+
+class InlineExecutor(Executor):
+    """An executor for `run_in_executor` that runs work immediately in the caller's thread.
+
+    It returns an asyncio future, which the event loop uses as it is. A concurrent future would have to wake
+    the loop through its socket.
+    """
+
+    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Any:
+        done: _Completed[T] = _Completed()
         try:
             done.set_result(fn(*args, **kwargs))
         except Exception as error:

@@ -113,13 +113,17 @@ def ingest_list_page(
         unchanged: The number of unchanged records that were left out of the page, by side and kind. These
             records are only counted.
     """
+    read_count = len(page) + sum(unchanged.values())
+    if not read_count:  # most polling cycles find nothing, so they skip the queries of a unit of work
+        if cursor is not None:
+            cursors.move_cursor(tx, *cursor)
+        return IngestResult(0)
     work = UnitOfWork(tx, context, action, correlation)
     maybe_new = _may_be_new(work, page)
     if cursor is not None:
         cursors.move_cursor(tx, *cursor)
     _count_unchanged(work, unchanged)
     records = _map(work, page, maybe_new, {} if mapped is None else mapped)
-    read_count = len(page) + sum(unchanged.values())
     return _ingest(work, [*records.values()], [maybe_new[index] for index in records], read_count)
 
 

@@ -23,6 +23,7 @@ from medmost.sync.inbound.ingest import (
     CITIZEN_REQUEST,
     REPAIR,
     WEBHOOK,
+    IngestResult,
     _mark_unknown_keys,
     ingest_list_page,
     ingest_mapped,
@@ -75,6 +76,21 @@ def test_cursor_commits_with_its_page(bench: Bench) -> None:
         lambda tx: ingest_list_page(tx, bench.context, page, action="poll", cursor=cursor)
     )
     assert bench.database.read_sync(lambda tx: cursors.cursor(tx, "emias", "visit")) == {"after": "1"}
+
+
+@pytest.mark.parametrize("cursor", [None, ("emias", "visit", {"after": "1"})])
+def test_empty_page_only_moves_the_cursor(bench: Bench, cursor: Any) -> None:
+    statements: list[str] = []
+
+    def ingest_traced(tx: Any) -> IngestResult:
+        tx.set_trace_callback(statements.append)
+        result = ingest_list_page(tx, bench.context, [], action="poll", cursor=cursor)
+        tx.set_trace_callback(None)
+        return result
+
+    assert bench.database.write_sync(ingest_traced) == IngestResult(0)
+    assert len(statements) == (1 if cursor else 0)
+    assert bench.database.read_sync(lambda tx: cursors.cursor(tx, "emias", "visit")) == (cursor and cursor[2])
 
 
 def test_delivery_uses_correlation_id_of_record_or_page(bench: Bench) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, datetime
-from functools import cache
+from functools import cache, lru_cache
 from typing import Any, Final, cast
 
 import msgspec
@@ -168,16 +168,26 @@ def _calls(
         return
     visited.add(name)
     source = environment.loader.get_source(environment, name)[0]  # type: ignore[union-attr]  # the loader is always set
+    calls, references, blocks = _outline(environment, source, overridden)
+    yield from calls
+    for used in references:
+        # A computed name can refer to any of the edition's files.
+        for other in [used] if used else environment.list_templates(filter_func=lambda path: "/" not in path):
+            yield from _calls(environment, other, overridden | blocks, visited)
+
+
+@lru_cache(maxsize=64)
+def _outline(
+    environment: Environment, source: str, overridden: frozenset[str]
+) -> tuple[tuple[Call, ...], tuple[str | None, ...], frozenset[str]]:
+    """Return a template's calls, the templates that it uses and the names of its blocks."""
     tree = environment.parse(source)
     blocks = list(tree.find_all(Block))
     for block in blocks:
         if block.name in overridden:
             block.body = []
-    yield from tree.find_all(Call)
-    for used in find_referenced_templates(tree):
-        # A computed name can refer to any of the edition's files.
-        for other in [used] if used else environment.list_templates(filter_func=lambda path: "/" not in path):
-            yield from _calls(environment, other, overridden | {block.name for block in blocks}, visited)
+    names = frozenset(block.name for block in blocks)
+    return tuple(tree.find_all(Call)), tuple(find_referenced_templates(tree)), names
 
 
 class _Coder:

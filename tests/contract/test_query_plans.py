@@ -87,8 +87,35 @@ async def run_background_jobs(large: LargeInstallation) -> None:
     assert not [result for result in results if isinstance(result, Exception)]
 
 
+async def scans_of_pruning(large: LargeInstallation) -> dict[str, str]:
+    context, database = large.backend.context, large.backend.database
+    context = replace(context, horizons=horizons_of({"result": 30}, context.mappings))
+    query = "SELECT id FROM pair WHERE kind = 'result' AND state = 'level' AND id > 0"
+    ids = await database.read(lambda tx: [id_ for (id_,) in tx.execute(query)])
+    assert ids
+    await database.write(lambda tx: horizon.save_days(tx, "result", dict.fromkeys(ids, 0)))
+    large.scans()
+    await housekeeping.run_housekeeping(context, database, SoleProcess())
+    scans = large.scans()
+    assert await database.read(lambda tx: tx.execute(query).fetchall()) == []
+    return scans
+
+
+async def assert_scans_are_detected(large: LargeInstallation) -> None:
+    """Check the detector itself, on scans with and without an index."""
+    queries = {
+        "SELECT id FROM pair WHERE bucket = 7",
+        "SELECT id FROM pair WHERE kind = 'result' AND state = 'no_consent' AND bucket = 7",
+        "DELETE FROM document WHERE edition = 'none'",
+    }
+    for query in (*queries, "SELECT kind FROM pair WHERE id = 7"):
+        await large.backend.database.write(lambda tx, query=query: tx.execute(query).rowcount)
+    assert large.scans().keys() == queries
+
+
 async def test_routine_work_scans_no_growing_table(large: LargeInstallation) -> None:
     scans_by_job = {}
+    await assert_scans_are_detected(large)
     await large.operate("sync")
     scans_by_job["idle cycle"] = large.scans()
     await run_background_jobs(large)
@@ -105,6 +132,7 @@ async def test_routine_work_scans_no_growing_table(large: LargeInstallation) -> 
     await large.operate("link.import", rows=[row], deliver=True)
     assert any("DELETE FROM pending_read" in query for query in large.statements)
     scans_by_job["relinking"] = large.scans()
+    scans_by_job["pruning"] = await scans_of_pruning(large)
     report = [
         f"{job}: {query} -> {plan}" for job, scans in scans_by_job.items() for query, plan in scans.items()
     ]
@@ -122,27 +150,3 @@ async def test_key_rotation_scans_nothing_under_the_exclusive_lock(
     )
     assert 0 < await database.write(lambda tx: reindex.convert_next_batch(tx, cipher)) < 0.1
     assert large.scans() == {}
-
-
-async def test_pruning_scans_no_growing_table(large: LargeInstallation) -> None:
-    context, database = large.backend.context, large.backend.database
-    context = replace(context, horizons=horizons_of({"result": 30}, context.mappings))
-    query = "SELECT id FROM pair WHERE kind = 'result' AND state = 'level' AND id > 0"
-    ids = await database.read(lambda tx: [id_ for (id_,) in tx.execute(query)])
-    assert ids
-    await database.write(lambda tx: horizon.save_days(tx, "result", dict.fromkeys(ids, 0)))
-    large.scans()
-    await housekeeping.run_housekeeping(context, database, SoleProcess())
-    assert not large.scans()
-    assert await database.read(lambda tx: tx.execute(query).fetchall()) == []
-
-
-async def test_scans_are_detected_with_and_without_an_index(large: LargeInstallation) -> None:
-    queries = {
-        "SELECT id FROM pair WHERE bucket = 7",
-        "SELECT id FROM pair WHERE kind = 'result' AND state = 'no_consent' AND bucket = 7",
-        "DELETE FROM document WHERE edition = 'none'",
-    }
-    for query in (*queries, "SELECT kind FROM pair WHERE id = 7"):
-        await large.backend.database.write(lambda tx, query=query: tx.execute(query).rowcount)
-    assert large.scans().keys() == queries

@@ -16,7 +16,9 @@ from urllib.parse import urlsplit
 
 import psycopg
 import pytest
+from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
+from support.e2e.processes import until
 from support.paths import ROOT
 
 SERVICES = ROOT / "tools" / "services.py"
@@ -146,18 +148,14 @@ def start_ok(port: int, user: str, password: str) -> tuple[int, int]:
         return int.from_bytes(stream.read(2), "big"), int.from_bytes(stream.read(2), "big")
 
 
-def test_kafka_stores_a_created_topic(running: tuple[Path, dict[str, str]]) -> None:
-    address = urlsplit(url_of(running, "kafka")).netloc
-    java = shutil.which("java")
-    assert java is not None
-    command = [java, "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{LIBRARIES}/*"]
-    command += ["org.apache.kafka.tools.TopicCommand", "--bootstrap-server", address]
-    for arguments in (["--create", "--topic", "deliveries", "--partitions", "3"], ["--list"]):
-        result = subprocess.run(
-            [*command, *arguments], capture_output=True, text=True, timeout=60, check=False
-        )
-        assert result.returncode == 0, result.stdout + result.stderr
-    assert result.stdout.split() == ["deliveries"]
+async def test_kafka_stores_a_created_topic(running: tuple[Path, dict[str, str]]) -> None:
+    admin = AIOKafkaAdminClient(bootstrap_servers=urlsplit(url_of(running, "kafka")).netloc)
+    await admin.start()
+    try:
+        await admin.create_topics([NewTopic("deliveries", num_partitions=3, replication_factor=1)])
+        assert await until(admin.list_topics, "the new topic") == ["deliveries"]
+    finally:
+        await admin.close()
 
 
 def test_start_is_idempotent(running: tuple[Path, dict[str, str]]) -> None:

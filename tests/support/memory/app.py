@@ -9,17 +9,13 @@ A test changes the systems or injects faults, and then synchronizes them:
 
 from __future__ import annotations
 
-import asyncio
-import sqlite3
-import tempfile
-from collections.abc import AsyncIterator, Callable, Generator, Mapping
-from concurrent.futures import Executor
-from contextlib import asynccontextmanager, closing
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from medmost.config.system_files import with_channels
 from medmost.crypto.cipher import Cipher
@@ -34,39 +30,14 @@ from medmost.store.clock import StoreClock
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import deliveries, links
-from medmost.store.schema import upgrade
 from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
 from medmost_stand.world import World, build_world
+from support.memory.database import InlineDatabase, InlineExecutor, empty_database  # noqa: F401  # used by tests
 from support.memory.systems import MemorySystem
 
 MASTER_KEY = bytes(range(32))
-T = TypeVar("T")
-
-
-class _Completed(asyncio.Future[T]):
-    """A completed future that still lets other tasks run when it is awaited."""
-
-    def __await__(self) -> Generator[None, None, T]:
-        yield
-        return self.result()
-
-
-class InlineExecutor(Executor):
-    """An executor for `run_in_executor` that runs work immediately in the caller's thread.
-
-    It returns an asyncio future, which the event loop uses as it is. A concurrent future would have to wake
-    the loop through its socket.
-    """
-
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Any:
-        done: _Completed[T] = _Completed()
-        try:
-            done.set_result(fn(*args, **kwargs))
-        except Exception as error:
-            done.set_exception(error)
-        return done
 
 
 class ManualClock(StoreClock):
@@ -196,17 +167,6 @@ def mappings() -> dict[str, KindMapping]:
     return load_mappings()
 
 
-@cache
-def empty_database() -> bytes:
-    """Return the contents of an empty, migrated database file. Each environment starts with a copy."""
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "state.db"
-        upgrade.upgrade(path)
-        with closing(sqlite3.connect(path)) as connection:
-            connection.execute("PRAGMA journal_mode = delete")
-        return path.read_bytes()
-
-
 @asynccontextmanager
 async def memory_env(
     folder: Path,
@@ -243,9 +203,9 @@ async def memory_env(
     context.cipher.patient_key_file = PatientKeyFile.read(folder / "medmost.people") if patient_keys else None
     path = folder / "state.db"
     if database is None:
-        if not path.exists():
+        if threads and not path.exists():
             path.write_bytes(empty_database())
-        database = await SqliteDatabase(path, None if threads else InlineExecutor()).open()
+        database = await (SqliteDatabase if threads else InlineDatabase)(path).open()
 
     def initialize(tx: Any) -> None:
         fresh = settings.check_key(tx, context.cipher)

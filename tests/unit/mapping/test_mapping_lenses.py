@@ -44,13 +44,13 @@ IDS = [
 ]
 
 
-def show(doc: Doc, field: FieldRule, leaf: RowField, side: Side, wire: Any) -> Doc:
-    """Return a copy of the document with `wire` in the field, using the first row of a list."""
+def steps_to(field: FieldRule, leaf: RowField, side: Side) -> list[Any]:
+    """Return the path of the field for `put`, using the first row of a list."""
     outer = paths.parse(field.location(side).at) if leaf is not field else ()
     steps: list[Any] = [*(step.key for step in outer), *([0] if outer else [])]
     for step in paths.parse(leaf.location(side).at):
         steps += [step.key, (step.name, step.value)] if step.name else [step.key]
-    return put(doc, steps, wire)
+    return steps
 
 
 def put(node: Any, steps: list[Any], wire: Any) -> Any:
@@ -89,11 +89,11 @@ def test_lens_laws_hold_for_field(kind: str, side: Side, field: FieldRule, leaf:
     wire_codes = [wire for rule in leaf.codes.values() for wire in rule.wire(side)]
     form = location.form or ""
     missing_classes = classes_of(form)
-    law = Law(mapping, side, field, leaf, lens)
+    law, steps = Law(mapping, side, field, leaf, lens), steps_to(field, leaf, side)
     values = draws(location.form, wire_codes, DRAWS, f"{kind} {side} {leaf.name}")
     for wire in {repr(value): value for value in values}.values():  # small domains repeat their values
         missing_classes -= {name for name in missing_classes if CLASSES[name][0](wire)}
-        law.holds(show(sample, field, leaf, side, wire), sample, wire)
+        law.holds(put(sample, steps, wire), sample, wire)
     assert not missing_classes, "these value classes were never generated"
 
 
@@ -158,10 +158,10 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
         selected = rng.sample(fields, min(3, len(fields)))
         for field in sorted(selected, key=fields.index):
             wire = rng.choice(values[field.name])
-            single_reading = mapping.read(side, show(sample, field, field, side, wire))
+            single_reading = mapping.read(side, put(sample, steps_to(field, field, side), wire))
             expected[field.name] = single_reading.fields[field.name]
             problems += single_reading.problems
-            doc = show(doc, field, field, side, wire)
+            doc = put(doc, steps_to(field, field, side), wire)
         reading = mapping.read(side, doc)
         assert (reading.fields, list(reading.problems)) == (expected, problems), doc
         assert list(reading.fields) == list(base)

@@ -852,10 +852,10 @@ linking:
         - "Обновите все процессы. После первого такого обращения старые версии не смогут открыть базу."
     MM-LINK-NUMBER-REUSED:
       en:
-        - two patients have or had the same policy number, so a policy or records are held
+        - two patients have or had the same policy number, or a policy was overwritten with another patient's data, so a policy or records are held
         - '[have the clinic correct the records](consent-rules.md#who-a-link-belongs-to)'
       ru:
-        - один номер полиса указан или был указан у двух пациентов, поэтому полис или записи задержаны
+        - один номер полиса указан или был указан у двух пациентов либо полис перезаписали данными другого пациента, поэтому полис или записи задержаны
         - '[попросите клинику исправить записи](consent-rules.md#кому-принадлежит-подключение)'
     MM-LINK-POLICY-DROPPED:
       en:

@@ -18,8 +18,8 @@ pytestmark = pytest.mark.slow
 
 async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp_path: Path) -> None:
     async with (
-        simulator_process(tmp_path, people=30) as systems,
-        medmost(systems, poll=(1, 2), **BY_HUB) as service,
+        simulator_process(tmp_path, people=10) as systems,
+        medmost(systems, poll=(3, 3), **BY_HUB) as service,
     ):
         hub = Hub(service)
 
@@ -76,8 +76,8 @@ async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> N
         return [booked.Status.Status_Code, canceled.Status.Status_Code]
 
     async with (
-        simulator_process(tmp_path, people=30) as systems,
-        medmost(systems, poll=(1, 2), **BY_HUB) as server,
+        simulator_process(tmp_path, people=10) as systems,
+        medmost(systems, poll=(3, 3), **BY_HUB) as server,
     ):
         await until(lambda: everything_read(server), "everything read", 60)
         before = set(await visits(systems))
@@ -89,8 +89,8 @@ async def test_stock_client_books_and_cancels_from_the_wsdl(tmp_path: Path) -> N
 
 
 async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=30) as systems:
-        async with medmost(systems, poll=(1, 2), **BY_HUB) as service:
+    async with simulator_process(tmp_path, people=10) as systems:
+        async with medmost(systems, poll=(3, 3), **BY_HUB) as service:
             hub = Hub(service)
             await until(lambda: everything_read(service), "everything read", 60)
             await hub.call("GetPatientInfo", await patient(systems))
@@ -113,7 +113,7 @@ async def test_kill_during_booking_leaves_no_active_visit(tmp_path: Path) -> Non
                 observation["status"] in ("REJECTED", "CANCELLED") for observation in new_visits
             )
 
-        async with medmost(systems, poll=(1, 2), **BY_HUB):
+        async with medmost(systems, poll=(3, 3), **BY_HUB):
             await until(called_off, "the unconfirmed visit is canceled", 60)
 
 

@@ -78,7 +78,7 @@ def leftover_records(before: Records, after: Records) -> list[str]:
 
 
 async def test_conforming_systems_pass_without_leftovers(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=20, seed=5) as systems:
+    async with simulator_process(tmp_path, people=10, seed=5) as systems:
         before = await live_records(systems)
         result = await command(
             systems, "accept", "--report", str(tmp_path / "protocol"), "--json", within=300

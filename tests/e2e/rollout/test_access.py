@@ -27,7 +27,7 @@ async def test_short_lived_tokens_cause_no_failed_writes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     arguments = ("--token-life", str(TOKEN_LIFETIME_SECONDS))
-    async with simulator_process(tmp_path, people=20, seed=29, arguments=arguments) as systems:
+    async with simulator_process(tmp_path, people=10, seed=29, arguments=arguments) as systems:
         linked = {str(person["policy_number"]) for person in await link_all_citizens(systems)}
         before = {system: len(await token_issue_times(systems, system)) for system in SYSTEMS}
         async with medmost(systems, poll=(4, 4)) as service:

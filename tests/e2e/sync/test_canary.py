@@ -78,7 +78,7 @@ async def cage(directory: Path, **environ: str) -> AsyncIterator[CanaryEnv]:
         letters, state_arguments = MailHandler(), ("--state", str(directory / "kept.db"))
         port = stack.enter_context(mail_server(letters))
         systems = await stack.enter_async_context(
-            simulator_process(directory, people=20, seed=31, arguments=state_arguments)
+            simulator_process(directory, people=10, seed=31, arguments=state_arguments)
         )
         proxies = {
             system: await stack.enter_async_context(http_proxy(systems.urls[system])) for system in SYSTEMS

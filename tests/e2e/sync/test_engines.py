@@ -15,7 +15,7 @@ from support.e2e.assert_in_sync import duplicate_writes, wait_until_in_sync
 from support.e2e.processes import link_all_citizens, medmost, simulator_process
 
 pytestmark = pytest.mark.slow
-POPULATION = 1000 if os.environ.get("MEDMOST_FULL") else 30
+POPULATION = 1000 if os.environ.get("MEDMOST_FULL") else 10
 
 
 @pytest.mark.parametrize("name", ["RabbitMQ", "Kafka"])

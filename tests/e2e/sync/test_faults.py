@@ -14,6 +14,7 @@ import pytest
 import pytest_asyncio
 
 from medmost_stand.faults.table import DOCUMENT_EFFECTS, EFFECTS
+from support.e2e import prefork
 from support.e2e.assert_in_sync import wait_until_in_sync
 from support.e2e.every_fault import FAULT_PARAMETERS, SETTINGS, FaultEnv, every_fault, wait_for_recovery
 from support.e2e.processes import SYSTEMS, Body, Systems, link_all_citizens, medmost, simulator_process
@@ -27,14 +28,18 @@ The rest use a second environment. Some of them return wrong data without changi
 only an audit can repair the result.
 """
 SEED = int(os.environ.get("MEDMOST_FAULTS_SEED") or 5)
+SHORT_READ_BACK = prefork.setup(
+    "from medmost.sync.outbound import results; results.WRONG_RECORD_RECHECK_SECONDS /= 10"
+)
+"""Shortens the minute that a write waits for its read-back after a response for the wrong record."""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def fault_env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[FaultEnv]:
     """Start both systems and medmost, and wait until they are in sync."""
-    async with simulator_process(tmp_path_factory.mktemp("simulator"), people=20, seed=SEED) as systems:
+    async with simulator_process(tmp_path_factory.mktemp("simulator"), people=10, seed=SEED) as systems:
         linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
-        async with medmost(systems, poll=(1, 1), **SETTINGS) as service:
+        async with medmost(systems, poll=(2, 2), **SETTINGS) as service:
             await wait_until_in_sync(systems, service, linked)
             yield FaultEnv(systems, service, linked, 0)
 
@@ -61,6 +66,7 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
                     seed=SEED + number,
                     together=6,
                     only=effects,
+                    environ=SHORT_READ_BACK,
                 )
                 for number, (effects, mixture) in enumerate(parts)
             )

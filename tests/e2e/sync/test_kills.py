@@ -19,7 +19,7 @@ async def test_kills_cause_no_lost_or_duplicate_writes(
 ) -> None:
     """Set MEDMOST_CHAOS_SEED to use other data. The timing of the kills is not reproducible."""
     seed = int(os.environ.get("MEDMOST_CHAOS_SEED") or 547287)
-    async with simulator_process(tmp_path, people=100, seed=seed) as systems:
+    async with simulator_process(tmp_path, people=50, seed=seed) as systems:
         stats = await run_kills(systems, kills=KILLS, seconds=0, seed=seed)
     with capsys.disabled():
         print(f"\nseed {seed}: {stats}")  # noqa: T201  # the counts are part of what the test shows

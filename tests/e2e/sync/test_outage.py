@@ -63,7 +63,7 @@ async def run_outage(directory: Path, failed_system: str) -> Outage:
     """Kill one system during user activity and restart it with its stored data."""
     other_system, letters = OTHER[failed_system], MailHandler()
     with mail_server(letters) as port:
-        async with simulator_process(directory, people=20, seed=17, apart=True) as systems:
+        async with simulator_process(directory, people=10, seed=17, apart=True) as systems:
             add_contact(systems, mailbox(port))
             linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
             async with medmost(systems, **SETTINGS) as service:

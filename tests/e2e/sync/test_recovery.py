@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -17,6 +15,7 @@ from typer.testing import CliRunner
 
 from medmost.cli.lazy_commands import prune_commands
 from medmost.cli.main import app
+from support.e2e import prefork
 from support.e2e.processes import (
     Body,
     CommandResult,
@@ -168,26 +167,10 @@ async def test_wrong_key_is_rejected_without_damage(systems: Systems) -> None:
 
 
 async def test_full_disk_is_reported(systems: Systems, tmp_path: Path) -> None:
-    limit = [
-        "bash",
-        "-c",
-        'ulimit -f 200; exec "$@"',
-        "limited",
-        sys.executable,
-        "-m",
-        "medmost.cli.main",
-        "migrate",
-    ]
+    limit = prefork.setup("import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (204_800, 204_800))")
     state = f"sqlite:///{tmp_path / 'fresh.db'}"
-    process = await asyncio.create_subprocess_exec(
-        *limit,
-        stdout=asyncio.subprocess.DEVNULL,
-        stderr=asyncio.subprocess.PIPE,
-        env={**os.environ, "MEDMOST_CONFIG": str(systems.folder), "MEDMOST_STATE__URL": state},
-    )
-    _, stderr = await asyncio.wait_for(process.communicate(), 60)
-    assert "MM-STATE-WRITE" in stderr.decode(), stderr.decode()[-2000:]
-    assert process.returncode == 1
+    result = await command(systems, "migrate", MEDMOST_STATE__URL=state, **limit)
+    assert (result.code, "MM-STATE-WRITE" in result.err) == (1, True), result
     await run_command(systems, "journal", "verify", MEDMOST_STATE__URL=state)
 
 

@@ -112,7 +112,7 @@ async def test_hub_gets_timely_and_correct_response_despite_emias_faults(tmp_pat
                 "MEDMOST_SYSTEMS__EMIAS__BASE_URL": f"http://127.0.0.1:{line.at}",
                 "MEDMOST_SYSTEMS__GOSUSLUGI__FER__HUB_URL": hub_url,
             }
-            async with medmost(systems, poll=(1, 2), **BY_HUB, **settings) as service:
+            async with medmost(systems, poll=(3, 3), **BY_HUB, **settings) as service:
                 await until(lambda: everything_read(service), "everything read", 60)
                 hub, before = Hub(service), set(await visits(systems))
                 await hub.call("GetPatientInfo", await patient(systems))

@@ -11,7 +11,7 @@ import asyncio
 import random
 import sys
 import tempfile
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -189,7 +189,7 @@ async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) 
     If `audits` is true, also run one repairing audit, as the runbook advises after a system has returned
     wrong data. Polling cannot repair such records, because their versions have not changed.
     """
-    audited = not audits
+    audited, pause_seconds = not audits, 1.0
     while True:
         _, brakes = await try_operation(systems, "brakes.list")
         if brakes:
@@ -223,7 +223,8 @@ async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) 
             _, audit_result = await try_operation(systems, "audit", repair=True)
             reviewed += ["audit"] if audit_result.get("repaired") else []
             audited = True
-        await asyncio.sleep(1)
+        await asyncio.sleep(pause_seconds)
+        pause_seconds = min(1.25 * pause_seconds, 3.0)
 
 
 async def operate_if_current(systems: Systems, operation: str, **args: Any) -> None:
@@ -275,10 +276,11 @@ async def every_fault(
     seed: int,
     together: int = 1,
     only: Collection[str] = tuple(FAULT_PARAMETERS),
+    environ: Mapping[str, str] | None = None,
 ) -> list[FaultResult]:
     """Inject each fault for `seconds`, and then six faults together for `mixture` seconds, unless it is 0.
 
-    Convergence is checked after every `together` faults.
+    Convergence is checked after every `together` faults. `environ` is added to medmost's environment.
 
     Raises:
         AssertionError: The systems did not converge, or a write was duplicated.
@@ -287,7 +289,7 @@ async def every_fault(
     results: list[FaultResult] = []
     async with simulator_process(folder, people=people, seed=seed) as systems:
         linked = {str(citizen["policy_number"]) for citizen in await link_all_citizens(systems)}
-        async with medmost(systems, poll=(2, 2), **SETTINGS) as service:
+        async with medmost(systems, poll=(2, 2), **SETTINGS, **(environ or {})) as service:
             env = FaultEnv(systems, service, linked, life)
             await wait_until_in_sync(systems, service, linked)
             effects = list(only)

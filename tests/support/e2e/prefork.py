@@ -26,10 +26,15 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from support.e2e.prefork_client import request_fork
+from support.e2e.prefork_client import SETUP_VARIABLE, request_fork
 from support.paths import ROOT
 
 EXECUTABLES = {"medmost": "medmost.cli.start", "medmost-stand": "medmost_stand.main"}
+
+
+def setup(code: str) -> dict[str, str]:
+    """Return the environment variable that makes a forked program execute `code` before it starts."""
+    return {SETUP_VARIABLE: code}
 
 
 class Program:

@@ -11,6 +11,8 @@ import signal
 import socket
 import sys
 
+SETUP_VARIABLE = "PREFORK_SETUP"
+
 
 def request_fork(
     server: socket.socket, module: str, arguments: list[str], environ: dict[str, str], streams: list[int]

@@ -22,6 +22,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, get_args
 
+from support.e2e.prefork_client import SETUP_VARIABLE
+
 PACKAGES = ("medmost", "medmost_stand")
 LAZY_IMPORTS = (
     "alembic.command",
@@ -189,6 +191,7 @@ def _run(module: str, arguments: list[str], environ: dict[str, str], folder: str
     output = sys.modules["medmost.terminal.output"]  # its consoles detect a terminal when they are created
     output.out.__dict__, output.err.__dict__ = vars(output._console()), vars(output._console(stderr=True))
     sys.argv = [module, *arguments]
+    exec(environ.get(SETUP_VARIABLE, ""), {})  # noqa: S102  # code from the test that starts the program
     try:
         sys.modules[module].main()
     except SystemExit as exit_request:

@@ -45,27 +45,27 @@ async def test_full_rollout_to_production(tmp_path: Path, capsys: pytest.Capture
         await register(systems)
         await run_migration(systems, seed)
         mapping.write_text(FAULTY_MAPPING)
-        async with medmost(systems, poll=(3, 3), name="mistaken"):
+        async with medmost(systems, poll=(1, 1), name="mistaken"):
             await ok(systems, "stage", "set", "policy", "double-entry", USER="anna")
             await clerks.enter(5, wrong_field="sex")
             await clerks.review()
             rejected = await command(systems, "stage", "set", "policy", "roll-out:1")
             assert (rejected.code, "MM-GATE-SHUT" in rejected.err) == (1, True), rejected
         mapping.unlink()
-        async with medmost(systems, poll=(3, 3), name="trial"):
+        async with medmost(systems, poll=(1, 1), name="trial"):
             await clerks.enter(REQUIRED_MATCHES + 5, typos=5)
             await clerks.review()
             await wait_for_open_gate(systems, REQUIRED_MATCHES + 5)
             await promote(systems, ["roll-out:1"])
         mapping.write_text(FAULTY_MAPPING)
-        async with medmost(systems, poll=(3, 3), name="mistaken-again"):
+        async with medmost(systems, poll=(1, 1), name="mistaken-again"):
             await clerks.enter(6, wrong_field="sex", skip_synced=True)
             await wait_for_output(
                 systems, "stage", "show", condition=lambda result: result["policy"]["stage"] == "double-entry"
             )
             await clerks.review()
         mapping.unlink()
-        async with medmost(systems, poll=(3, 3), name="mended"):
+        async with medmost(systems, poll=(1, 1), name="mended"):
             await clerks.enter(REQUIRED_MATCHES)
             await wait_for_open_gate(systems, REQUIRED_MATCHES)
             await promote(systems, ROLLOUT_STAGES)

@@ -28,6 +28,19 @@ from tools import libraries
 ROOT = Path(__file__).parent.parent
 UV = Path(sys.executable).with_name("uv")
 BUILD_SDIST = "import sys; from hatchling import build; print(build.build_sdist(sys.argv[1]))"
+CYCLONEDX = """
+import runpy
+from jsonschema import Draft7Validator
+
+formats = Draft7Validator.FORMAT_CHECKER
+is_iri, errors = formats.checkers["iri-reference"]
+formats.checks("iri-reference", errors)(lambda text: formats.conforms(text, "uri-reference") or is_iri(text))
+runpy.run_module("cyclonedx_py", run_name="__main__")
+"""
+"""A script that runs `cyclonedx-py`, which validates its output.
+
+Every URI is a valid IRI, so only other links need the IRI parser, which is very slow.
+"""
 
 
 class NotReady(Exception):
@@ -107,7 +120,9 @@ def write_components(tools: Path, installed: Path, root: Path, name: Path) -> No
     """Write the installed packages as a CycloneDX SBOM, and their licenses as a Markdown table."""
     components = name.with_name(f"{name.name}.cdx.json")
     run(
-        str(tools / "bin/cyclonedx-py"),
+        str(tools / "bin/python"),
+        "-c",
+        CYCLONEDX,
         "environment",
         "--pyproject",
         str(root / "pyproject.toml"),

@@ -4,6 +4,7 @@
 read in the new environment. Only their compilation is skipped, which would take most of the import time.
 """
 
+import gc
 import os
 import sysconfig
 from importlib.machinery import SourceFileLoader
@@ -24,4 +25,5 @@ def source_to_code(loader: SourceFileLoader, source: bytes, path: str, **options
     return compile_source(loader, source, path, **options)
 
 
+gc.disable()  # these processes are short-lived
 SourceFileLoader.source_to_code = source_to_code  # type: ignore[method-assign]  # for all later imports

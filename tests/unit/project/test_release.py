@@ -61,7 +61,7 @@ def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     for name, value in TEMPORARY_INSTALLATION.items():
         monkeypatch.setenv(name, value)
     tree = tmp_path / "tree"
-    subprocess.run(["git", "clone", "--quiet", "--depth", "1", f"file://{ROOT}", tree], check=True)
+    subprocess.run(["git", "clone", "--quiet", "--shared", ROOT, tree], check=True)
     project, changelog = tree / "pyproject.toml", tree / "CHANGELOG.md"
     project.write_text(re.sub(r'(?m)^version = ".*"$', 'version = "7.8.9"', project.read_text()))
     changelog.write_text(

@@ -18,7 +18,7 @@ from medmost.sync.inbound.patient_links import read_pending_records
 from simulation.stepped_invariants import check_final_state
 from simulation.stepped_systems import Behavior
 from simulation.stepped_users import CREATED_AT, EDITED, PATIENTS, STATUSES
-from simulation.stepped_world import MAPPINGS, InMemoryWorld, Task, World, next_wake
+from simulation.stepped_world import MAPPINGS, InMemoryWorld, Task, World, WorldSnapshot, next_wake
 from support.memory.faults import rejection
 
 Action = tuple[str, tuple[int, ...]]
@@ -108,14 +108,14 @@ class ScenarioRunner:
     def __init__(self, scenario: Scenario, world: World) -> None:
         self.scenario, self.world = scenario, world
 
+    def synchronize_initial_records(self) -> None:
+        for kind in self.scenario.kinds:
+            self.create((0, 0, 0, 0, 0, 0), kind)
+        self.converge()
+
     def execute(self) -> None:
-        world = self.world
-        if self.scenario.starts_in_sync:
-            for kind in self.scenario.kinds:
-                self.create((0, 0, 0, 0, 0, 0), kind)
-            self.converge()
         for action, numbers in self.scenario.actions:
-            world.ledger.trace.append(f"{action} {numbers}")
+            self.world.ledger.trace.append(f"{action} {numbers}")
             getattr(self, action)(numbers)
 
     # ------------------------------------------------------------ user actions
@@ -457,11 +457,24 @@ class ScenarioResult:
         return self.problems[0].partition(":")[0] if self.problems else ""
 
 
-def run_scenario(scenario: Scenario) -> ScenarioResult:
-    """Run a scenario, let the systems converge and check the invariants."""
-    world = InMemoryWorld(BEHAVIORS[scenario.behavior])
+Starts = dict[tuple[str, tuple[str, ...]], WorldSnapshot]
+"""The worlds after the initial synchronization, which depends only on the behavior and the kinds."""
+
+
+def run_scenario(scenario: Scenario, starts: Starts | None = None) -> ScenarioResult:
+    """Run a scenario, let the systems converge and check the invariants.
+
+    Scenarios that receive the same `starts` share their initial synchronization.
+    """
+    start_key = (scenario.behavior, scenario.kinds)
+    snapshot = starts.get(start_key) if starts and scenario.starts_in_sync else None
+    world = snapshot.restore() if snapshot else InMemoryWorld(BEHAVIORS[scenario.behavior])
     runner, problems, writes = ScenarioRunner(scenario, world), [], 0
     try:
+        if scenario.starts_in_sync and snapshot is None:
+            runner.synchronize_initial_records()
+            if starts is not None:
+                starts[start_key] = WorldSnapshot(world)
         runner.execute()
         world.ledger.trace.append("converge")
         runner.converge()

@@ -7,7 +7,9 @@ coroutines are stepped explicitly, so a worker can pause, fail or be killed befo
 from __future__ import annotations
 
 import contextvars
+import io
 import os
+import pickle
 import sqlite3
 import tempfile
 from collections import Counter
@@ -17,7 +19,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cache, partial
 from pathlib import Path
-from types import SimpleNamespace
+from types import FunctionType, SimpleNamespace
 from typing import Any
 
 from medmost.crypto.cipher import Cipher
@@ -58,6 +60,7 @@ from support.memory.records import Effect, Stored, TickingClock
 
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KINDS}
 CIPHER = Cipher(bytes(range(32)))
+TableRows = dict[str, list[tuple[Any, ...]]]
 
 
 class ManualClock(StoreClock):
@@ -101,19 +104,23 @@ class ReusedDatabase(InlineDatabase):
 
     def __init__(self) -> None:
         super().__init__(Path(":memory:"))
+        self._open_connection(self._writer).deserialize(database_template())
+        self.initial_rows = self.dump()
+
+    def dump(self) -> TableRows:
+        """Return the rows of every table."""
         connection = self._open_connection(self._writer)
-        connection.deserialize(database_template())
         tables = connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall()
-        self._initial_rows = {
+        return {
             name: connection.execute(f'SELECT * FROM "{name}"').fetchall()  # noqa: S608  # a table name
             for (name,) in tables
         }
 
-    def reset(self) -> None:
-        """Restore the initial rows of every table."""
+    def load(self, tables: TableRows) -> None:
+        """Replace the rows of every table."""
 
         def restore(tx: sqlite3.Connection) -> None:
-            for name, rows in self._initial_rows.items():
+            for name, rows in tables.items():
                 tx.execute(f'DELETE FROM "{name}"')  # noqa: S608  # a table name
                 for row in rows:
                     tx.execute(f'INSERT INTO "{name}" VALUES ({",".join("?" * len(row))})', row)  # noqa: S608  # as above
@@ -439,10 +446,35 @@ class InMemoryWorld(World):
         super().__init__(Path(os.devnull), behavior)
 
     def _create_database(self) -> None:
-        reused_database().reset()
+        reused_database().load(reused_database().initial_rows)
 
     def _open_database(self) -> InlineDatabase:
         return reused_database()
+
+
+class WorldSnapshot:
+    """A copy of an `InMemoryWorld` without running tasks, from which many scenarios can start."""
+
+    def __init__(self, world: InMemoryWorld) -> None:
+        self._rows = reused_database().dump()
+        self._shared = {id(item): item for item in (CIPHER, reused_database(), MAPPINGS, *MAPPINGS.values())}
+        file = io.BytesIO()
+        pickler = pickle.Pickler(file)
+        pickler.persistent_id = self._shared_id  # type: ignore[method-assign]  # the documented hook
+        pickler.dump(world)
+        self._pickled = file.getvalue()
+
+    def _shared_id(self, item: object) -> int | None:
+        """Return the ID of an object that copies share. A closure has state, so pickling it fails."""
+        if isinstance(item, FunctionType) and item.__closure__ is None:
+            self._shared[id(item)] = item
+        return id(item) if id(item) in self._shared else None
+
+    def restore(self) -> InMemoryWorld:
+        reused_database().load(self._rows)
+        unpickler = pickle.Unpickler(io.BytesIO(self._pickled))  # noqa: S301  # written by this class
+        unpickler.persistent_load = self._shared.__getitem__  # type: ignore[method-assign]  # as above
+        return unpickler.load()
 
 
 @cache

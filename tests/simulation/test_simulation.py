@@ -7,12 +7,20 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache
 
 import pytest
 
 from simulation.planted import missing_record_treated_as_deleted, planted
-from simulation.stepped_scenarios import ScenarioResult, random_scenario, run_scenario, shrink
+from simulation.stepped_scenarios import (
+    KIND_SETS,
+    ScenarioResult,
+    Starts,
+    random_scenario,
+    run_scenario,
+    shrink,
+)
 
 FIXED_SEEDS, EXTRA_SEEDS, SEEDS_PER_TEST = 360, 120, 30
 
@@ -28,7 +36,8 @@ def _describe_failure(seed: int) -> str:
 @pytest.fixture(scope="module")
 def result_of() -> Callable[[int], ScenarioResult]:
     """Return a function that returns the result of a seed. It runs each seed only once."""
-    return cache(lambda seed: run_scenario(random_scenario(seed)))
+    starts: Starts = {}
+    return cache(lambda seed: run_scenario(random_scenario(seed), starts))
 
 
 @pytest.mark.parametrize("first", range(0, FIXED_SEEDS, SEEDS_PER_TEST))
@@ -38,10 +47,10 @@ def test_fixed_scenarios_converge(first: int, result_of: Callable[[int], Scenari
             pytest.fail(_describe_failure(seed))
 
 
-def test_scenarios_from_configurable_seed_converge() -> None:
+def test_scenarios_from_configurable_seed_converge(result_of: Callable[[int], ScenarioResult]) -> None:
     first = int(os.environ.get("MEDMOST_SIMULATION_SEED") or FIXED_SEEDS * 1000)
     for seed in range(first, first + EXTRA_SEEDS):
-        if run_scenario(random_scenario(seed)).problems:
+        if result_of(seed).problems:
             pytest.fail(_describe_failure(seed))
 
 
@@ -63,6 +72,14 @@ def test_same_seed_produces_same_trace() -> None:
     first, second = run_scenario(random_scenario(11)), run_scenario(random_scenario(11))
     assert first.trace == second.trace
     assert first.writes == second.writes
+
+
+@pytest.mark.parametrize("kinds", KIND_SETS)
+def test_shared_start_does_not_change_the_result(kinds: tuple[str, ...]) -> None:
+    scenario, starts = replace(random_scenario(11), kinds=kinds, starts_in_sync=True), Starts()
+    from_scratch = run_scenario(scenario, starts)
+    assert starts
+    assert run_scenario(scenario, starts) == from_scratch
 
 
 def test_failing_scenario_is_shrunk() -> None:

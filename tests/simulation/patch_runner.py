@@ -61,6 +61,7 @@ MAX_SEED_CPU_SECONDS = 180.0
 """A mistake can make one run extremely slow. Such a seed is skipped, and does not count as a detection."""
 RUN_LOCK = Lock()
 """Serializes runs in this process, because the webhook clock and the logging configuration are global."""
+EMPTY_DATABASE = "empty.sqlite"
 TESTS = Path(__file__).parents[1]
 SOURCE = TESTS.parent / "src" / "medmost"
 
@@ -80,11 +81,15 @@ def detect(mistake: Mistake, first_seed: int, max_seeds: int, timeout: float = 1
     Raises ValueError if the patch does not apply.
     """
     from simulation.patches import apply
+    from support.memory.app import empty_database
 
     with tempfile.TemporaryDirectory(prefix="medmost-planted-") as directory:
         package = Path(directory) / "medmost"
-        shutil.copytree(SOURCE, package)  # includes the bytecode, so only the patched file is compiled again
+        # The copy includes the bytecode, so only the patched file is compiled again.
+        shutil.copytree(SOURCE, package, symlinks=True)
         apply(mistake, package)
+        with RUN_LOCK:  # Alembic has global state
+            (Path(directory) / EMPTY_DATABASE).write_bytes(empty_database())
         skip, seconds = 0, 0.0
         while True:
             detection = _search(Path(directory), mistake, first_seed, skip, max_seeds, timeout)
@@ -123,6 +128,8 @@ def _search(
     package_root: Path, mistake: Mistake, first_seed: int, skip: int, max_seeds: int, timeout: float
 ) -> Detection:
     """Run the mistake's plans from `skip` to `max_seeds` in a subprocess that imports the patched copy."""
+    from simulation.medmost_process import MIGRATED_DATABASE
+
     command = [
         sys.executable,
         "-m",
@@ -134,6 +141,7 @@ def _search(
         SEPARATOR.join(mistake.forced_faults),
     ]
     environment = os.environ | {"PYTHONPATH": f"{package_root}:{TESTS}", "PYTHONHASHSEED": "0"}
+    environment[MIGRATED_DATABASE] = str(package_root / EMPTY_DATABASE)
     try:
         completed = subprocess.run(
             command, env=environment, capture_output=True, text=True, timeout=timeout, check=False
@@ -201,11 +209,11 @@ def _limit_cpu_time(seed: int, directory: Path) -> None:
 
 
 def main() -> None:
+    gc.set_threshold(100_000, 50, 1000)  # before the imports, which allocate many objects
     from simulation.stepped_scenarios import memory_directory
 
     collection, first_seed, skip, max_seeds = sys.argv[1], *map(int, sys.argv[2:5])
     extra_faults = tuple(filter(None, sys.argv[5].split(SEPARATOR)))
-    gc.set_threshold(100_000, 50, 1000)
     started = time.process_time()
     result = Detection(None, 0.0)
     with memory_directory() as directory:

@@ -460,8 +460,8 @@ class Simulation:
             if not self.process.ready or not is_drained(pending_deliveries(self.process.database)):
                 continue
             problems = self._check_invariants()
-            if not problems:
-                return []
+            if not problems or any(problem.endswith(" in a log line") for problem in problems):
+                return problems  # waiting cannot remove a line from the log
         if self.process is None or not self.process.ready:
             return ["out-of-sync: medmost is not running"]
         return self._check_invariants() or [
@@ -498,7 +498,9 @@ class Simulation:
         """Check that no file in the run's directory contains a patient identifier in plain text."""
         names = {name: name.encode() for name in self.log.identifiers}
         files = [
-            (file.name, file.read_bytes()) for file in sorted(self.directory.iterdir()) if file.is_file()
+            (file.name, file.read_bytes().replace(bytes(64), b"\0"))  # most pages are nearly empty
+            for file in sorted(self.directory.iterdir())
+            if file.is_file()
         ]
         return [
             f"leaked: {name} in {file}"

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from simulation.runner import Plan, random_plan, run_plan
+from simulation.runner import RunResult, random_plan, run_plan
 from simulation.stepped_scenarios import memory_directory
 
 REGRESSIONS = (5, 11, 13, 1013)
@@ -43,16 +43,16 @@ def test_regression_seed_passes(seed: int, directory: Path) -> None:
     assert not run_plan(random_plan(seed), directory).problems
 
 
-def test_link_follows_patient_to_new_policy(directory: Path) -> None:
+@pytest.fixture(scope="module")
+def new_policy_run(directory: Path) -> RunResult:
     mixed = ("policies", "visits", "results")
-    result = run_plan(
-        replace(
-            random_plan(4), actions=150, collections=mixed, forced_faults=("new policy",), forced_rate=3.0
-        ),
-        directory,
-    )
-    assert not result.problems
-    assert result.faults["new policy"]
+    plan = replace(random_plan(4), actions=150, collections=mixed)
+    return run_plan(replace(plan, forced_faults=("new policy",), forced_rate=3.0), directory)
+
+
+def test_link_follows_patient_to_new_policy(new_policy_run: RunResult) -> None:
+    assert not new_policy_run.problems
+    assert new_policy_run.faults["new policy"]
 
 
 @pytest.mark.parametrize("seed", CORRECTION_SEEDS)
@@ -75,9 +75,8 @@ def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -
     assert result.faults["patient corrected"] > 3
 
 
-def test_same_seed_produces_same_trace(directory: Path) -> None:
-    plan: Plan = replace(random_plan(2), actions=80)
-    first, second = run_plan(plan, directory), run_plan(plan, directory)
+def test_same_seed_produces_same_trace(new_policy_run: RunResult, directory: Path) -> None:
+    first, second = new_policy_run, run_plan(new_policy_run.plan, directory)
     assert first.digest == second.digest
     assert first.steps == second.steps
 

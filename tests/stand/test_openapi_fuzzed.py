@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
+import requests
 from schemathesis.generation import GenerationMode
 
 from medmost_stand.simulator import Simulator, SimulatorSettings, SystemName
@@ -46,9 +47,12 @@ def test_every_response_matches_the_description(
     api_server: ApiServer, name: SystemName, mode: GenerationMode
 ) -> None:
     def call(case: Any) -> Any:
-        return case.call(headers=api_server.headers[name], timeout=20)
+        session.cookies.clear()
+        return case.call(headers=api_server.headers[name], timeout=20, session=session)
 
     openapi = api_server.addresses[name] + "/openapi.json"
-    count, failures = contract_violations(openapi, mode, EXAMPLES, call, EXCLUDED_PATHS)
+    with requests.Session() as session:
+        session.trust_env = False  # looking up the proxy settings takes longer than a request
+        count, failures = contract_violations(openapi, mode, EXAMPLES, call, EXCLUDED_PATHS)
     assert count > 40
     assert not failures, "\n\n".join(failures)

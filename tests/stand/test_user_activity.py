@@ -43,10 +43,11 @@ class FakeDesk:
         return ref, copied(self.records[collection][ref])
 
     def find(self, collection: str, **equal: object) -> list[tuple[str, dict[str, Any]]]:
+        values = list(equal.values())
         return [
             (ref, copied(body))
             for ref, body in self.records[collection].items()
-            if all(body.get(name) == value for name, value in equal.items())
+            if list(map(body.get, equal)) == values
         ]
 
     async def act(
@@ -63,10 +64,10 @@ class FakeDesk:
         return 200, {}
 
 
-async def simulate(system: str, seed: int = 3) -> list[Action]:
+async def simulate(system: str, seed: int = 3, count: int = ACTION_COUNT) -> list[Action]:
     desk = FakeDesk(build_world(120, 4, TODAY), system)
     life = UserActivity(system, seed, desk, now=lambda: NOON)
-    for _ in range(ACTION_COUNT):
+    for _ in range(count):
         await life.act()
     return desk.actions
 
@@ -80,7 +81,8 @@ async def actions() -> dict[str, list[Action]]:
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])
 async def test_same_seed_produces_the_same_actions(actions: dict[str, list[Action]], system: str) -> None:
     assert actions[system] == await simulate(system)
-    assert actions[system] != await simulate(system, seed=4)
+    other = await simulate(system, seed=4, count=50)
+    assert other != actions[system][: len(other)]
 
 
 @pytest.mark.parametrize("system", ["gosuslugi", "emias"])

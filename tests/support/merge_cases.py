@@ -100,8 +100,12 @@ class FieldCases(NamedTuple):
 
     def each(self, later: str | None, source: str | None) -> list[FieldCase]:
         """Return a case for each state."""
-        names, specs = itertools.repeat(self.spec.name), itertools.repeat(self.spec)
-        return list(zip(names, specs, self.states, self.results[later, source], strict=False))
+        return self.select(range(len(self.states)), later, source)
+
+    def select(self, indexes: Iterable[int], later: str | None, source: str | None) -> list[FieldCase]:
+        """Return the cases for the states with these indexes."""
+        spec, states, results = self.spec, self.states, self.results[later, source]
+        return [(spec.name, spec, states[index], results[index]) for index in indexes]
 
 
 def field_cases(states: Sequence[FieldState], name: str = "f", **options: Any) -> FieldCases:

@@ -35,7 +35,7 @@ with tracer.collect():
 
 class TraceTests:
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtestloop(self):
+    def pytest_runtest_call(self):
         with tracer.collect():
             return (yield)
 
@@ -43,7 +43,7 @@ exit_code = pytest.main(sys.argv[2:], plugins=[TraceTests()])
 tracer.json_report(outfile=sys.argv[1])
 sys.exit(exit_code)
 """
-"""A script that traces the domain's imports and the tests. Tracing all other imports would be slow."""
+"""A script that traces the domain's imports and the tests. Tracing everything would be slow."""
 
 
 @pytest.mark.slow

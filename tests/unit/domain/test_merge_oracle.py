@@ -99,7 +99,10 @@ def test_sampled_three_fields_match_oracle(bench: cases.Bench) -> None:
             rng.choice((None, None, G, E)),
             rng.random() < 0.5,
         )
-        each = [rng.choices(variant.each(later, source), k=200) for variant in selected]
+        each = [
+            variant.select(rng.choices(range(len(variant.states)), k=200), later, source)
+            for variant in selected
+        ]
         bench.check(selected, zip(*each, strict=True), later, source, clinical)
 
 

@@ -89,9 +89,11 @@ def _release_syntax_trees() -> Iterator[None]:
     """Free the cached trees, which would slow down garbage collection in later tests."""
     yield
     calls.cache_clear()
+    names_in.cache_clear()
     nodes_in.cache_clear()
 
 
+@cache
 def names_in(path: Path) -> set[str]:
     """Return every name that a module imports or uses."""
     nodes = nodes_in(path)

@@ -44,8 +44,23 @@ FLAGS = [
     "--js-flags=--max-opt=2 --single-threaded-gc --min-semi-space-size=32 --no-flush-bytecode",
     f"--disable-features={','.join(DISABLED_FEATURES)}",
 ]
-RELOAD_SCRIPT = """async () => {
-  const text = await (await fetch(location.href, {headers: {accept: "text/html"}})).text();
+TRACKING_SCRIPT = """(() => {
+  const stops = [], {setInterval, EventSource} = window;
+  window.setInterval = (...args) => {
+    const timer = setInterval(...args);
+    stops.push(() => clearInterval(timer));
+    return timer;
+  };
+  window.EventSource = class extends EventSource {
+    constructor(...args) { super(...args); stops.push(() => this.close()); }
+  };
+  window.stopPreviousPage = () => stops.splice(0).forEach((stop) => stop());
+})()"""
+"""Tracks the timers and event streams that would otherwise outlive a page that `open_in_place` replaces."""
+OPEN_IN_PLACE_SCRIPT = """async (url) => {
+  const text = await (await fetch(url, {headers: {accept: "text/html"}})).text();
+  window.stopPreviousPage?.();
+  history.replaceState(null, "", url);
   const loaded = new Promise((resolve) => window.setTimeout(function poll() {
     document.readyState === "complete" ? resolve() : window.setTimeout(poll, 20);
   }, 0));
@@ -53,7 +68,7 @@ RELOAD_SCRIPT = """async () => {
   await loaded;
   return document.documentElement.lang;
 }"""
-"""Fetches the current URL again and renders the response, including its scripts, in the same window."""
+"""Fetches a URL and renders the response, including its scripts, in the same window."""
 MISPLACED_CONTROLS_SCRIPT = """() => {
   const closed = [...document.querySelectorAll("details:not([open])")];
   for (const details of closed) details.open = true;
@@ -89,16 +104,17 @@ AXE_SCRIPT = """async (options) => {
 CONTRAST_SCRIPT = r"""async (verifiedJson) => {
   const verified = new Set(JSON.parse(verifiedJson)), layers = [], texts = [];
   (function collect(element, parentPath) {
-    const css = getComputedStyle(element), box = element.getBoundingClientRect();
-    const isClipped = css.overflow === "hidden" && box.width <= 1 && box.height <= 1;  // for screen readers
-    if (css.display === "none" || isClipped) return;
+    const css = getComputedStyle(element);
+    if (!element.checkVisibility() && css.display !== "contents") return;
+    const box = element.getBoundingClientRect();
+    if (css.overflow === "hidden" && box.width <= 1 && box.height <= 1) return;  // for screen readers only
     const path = `${parentPath} ${element.tagName}.${element.classList}`;
     const paint = [css.backgroundColor, css.backgroundImage, css.opacity, css.mixBlendMode].join();
     if (paint !== "rgba(0, 0, 0, 0),none,1,normal") layers.push({element, box, paint});
     const isField = element.matches("input:not([type=checkbox], [type=radio]), select, textarea");
     const textNodes = [...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE);
     const text = isField ? element.value : textNodes.map((node) => node.data).join("").trim();
-    if ((text || isField) && element.checkVisibility()) texts.push({element, box, css, path, text});
+    if (text || isField) texts.push({element, box, css, path, text});
     for (const child of element.children) collect(child, path);
   })(document.documentElement, "");
   const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
@@ -252,13 +268,18 @@ async def accessibility_problems(page: Page) -> list[tuple[object, ...]]:
     return problems
 
 
-async def english_accessibility_problems(page: Page) -> list[tuple[object, ...]]:
-    """Return the accessibility problems of the English version of the current page.
+async def open_in_place(page: Page, url: str, lang: str) -> str:
+    """Replace the page with another from the same site, and return the language in which it is displayed.
 
-    The page is reloaded in the same window, which avoids loading axe-core again.
+    Unlike a navigation, this preserves axe-core, which runs much faster once its code has been optimized.
     """
-    await page.context.add_cookies([{"name": "lang", "value": "en", "url": urljoin(page.url, "/")}])
-    lang = await page.evaluate(RELOAD_SCRIPT)
+    await page.context.add_cookies([{"name": "lang", "value": lang, "url": urljoin(url, "/")}])
+    return str(await page.evaluate(OPEN_IN_PLACE_SCRIPT, url))
+
+
+async def english_accessibility_problems(page: Page) -> list[tuple[object, ...]]:
+    """Return the accessibility problems of the English version of the current page."""
+    lang = await open_in_place(page, page.url, "en")
     problems: list[tuple[object, ...]] = [] if lang == "en" else [("in place of English", lang)]
     return problems + await accessibility_problems(page)
 

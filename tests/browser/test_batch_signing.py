@@ -29,7 +29,9 @@ PASSWORD, DOCTOR = "Stand-pult-1", "11223344595"
 async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
     tmp_path: Path, browser: MonitoredBrowser
 ) -> None:
-    async with simulator_process(tmp_path, people=10, arguments=["--documents"]) as systems:
+    async with simulator_process(
+        tmp_path, people=10, arguments=["--documents"], kinds=["organization", "policy", "result"]
+    ) as systems:
         settings = systems.folder / "systems.toml"
         settings.write_text(re.sub(r"(?m)^doctor_command.*$", "", settings.read_text()))
         linked = {person["policy_number"] for person in await link_all_citizens(systems)}

@@ -16,12 +16,13 @@ import pytest_asyncio
 from playwright.async_api import Page, Route, expect
 
 from browser.chromium import (
-    AXE,
     MARKS,
+    TRACKING_SCRIPT,
     MonitoredBrowser,
     accessibility_problems,
     english_accessibility_problems,
     misplaced_controls,
+    open_in_place,
 )
 from medmost.auth.roles import RIGHTS, Right, Role
 from medmost.features.exports import views as exports
@@ -54,11 +55,10 @@ VIEWS = {
     "/help": ("/help?q=MM-CONFLICT",),
 }
 """Pages whose content differs substantially depending on the query string."""
-FETCH_PAGES_SCRIPT = """async (paths) => {
-  const resolveUrl = (url) => new URL(url, location.href);
-  const fetchPage = async (path) => {
-    const response = await fetch(path, {headers: {accept: "text/html"}});
-    const page = new DOMParser().parseFromString(await response.text(), "text/html");
+PARSE_PAGES_SCRIPT = """([origin, responses]) => {
+  const resolveUrl = (url) => new URL(url, origin);
+  const parsePage = ({path, status, html}) => {
+    const page = new DOMParser().parseFromString(html, "text/html");
     const isInLayout = (element) => element.closest("main, nav, header") !== null;
     const buttons = [...page.querySelectorAll("button")]
       .filter((button) => button.form?.method === "post" && isInLayout(button));
@@ -66,9 +66,9 @@ FETCH_PAGES_SCRIPT = """async (paths) => {
       resolveUrl(button.getAttribute("formaction") ?? button.form.getAttribute("action") ?? path).pathname;
     const htmxActions = [...page.querySelectorAll("[hx-post]")].map((form) => form.getAttribute("hx-post"));
     return {
-      status: response.status,
+      status,
       links: [...page.links].filter(isInLayout).map((link) => resolveUrl(link.getAttribute("href")))
-        .filter((url) => url.origin === location.origin && url.pathname !== path).map((url) => url.pathname),
+        .filter((url) => url.origin === origin && url.pathname !== path).map((url) => url.pathname),
       actions: [...buttons.map(actionOf), ...htmxActions.map((url) => resolveUrl(url).pathname)],
       ordinaryActions: buttons.filter((button) => !("sensitive" in button.form.dataset)).map(actionOf),
       title: page.querySelector("h1")?.textContent.trim() ?? "",
@@ -76,20 +76,9 @@ FETCH_PAGES_SCRIPT = """async (paths) => {
       lang: page.documentElement.lang,
     };
   };
-  return Promise.all(paths.map(fetchPage));
+  return responses.map(parsePage);
 }"""
-"""Fetches pages as the signed-in user. Other tests cover their appearance and behavior."""
-POST_ACTIONS_SCRIPT = """async (paths) => {
-  const csrfToken = document.querySelector("[name=_csrf]").value;
-  const post = async (path) => {
-    const body = new URLSearchParams({_csrf: csrfToken});
-    const headers = {accept: "text/html"};
-    const response = await fetch(path, {method: "POST", body, redirect: "manual", headers});
-    return [path, response.status, (await response.text()).includes("MM-WEB-FORBIDDEN")];
-  };
-  return Promise.all(paths.map(post));
-}"""
-"""Submits actions as the page's own forms would, whether or not the page has those forms."""
+"""Lists the links and actions of each page. Other tests cover their appearance and behavior."""
 
 
 @dataclass
@@ -149,12 +138,23 @@ async def matrix(
 async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matrix, role: Role) -> None:
     """Permitted pages and actions are offered and work. All others are hidden, and rejected with an error."""
     lang = "en" if role in (Role.ADMIN, Role.OPERATOR, Role.AUDITOR) else "ru"
-    page, rights = await matrix.sign_in_as(role, lang), RIGHTS[role]
-    await page.goto(f"{matrix.env.url}/own")
+    rights, fetched, rejections = RIGHTS[role], [], {}
+    async with matrix.env.browser(role.value) as client:
+        session = client.session
+        session.cookie_jar.update_cookies({"lang": lang})
+        session.headers.update({"Accept": "text/html", "Origin": matrix.env.url})
+        for path in map(matrix.address, matrix.pages):
+            async with session.get(path) as reply:
+                fetched.append({"path": path, "status": reply.status, "html": await reply.text()})
+        for path in [matrix.address(route) for route, right in matrix.actions.items() if right not in rights]:
+            async with session.post(path, data={"_csrf": client.csrf_token}, allow_redirects=False) as reply:
+                rejections[path] = (reply.status, "MM-WEB-FORBIDDEN" in await reply.text())
+    assert rejections == dict.fromkeys(rejections, (403, True)) != {}
+    page = await matrix.browser.page()
     # `linked` maps each page to a page that links to it.
     linked, offered, problems = dict[str, str](), set[str](), list[str]()
     sensitive = sensitive_actions(matrix.env.console)
-    responses = await page.evaluate(FETCH_PAGES_SCRIPT, [matrix.address(route) for route in matrix.pages])
+    responses = await page.evaluate(PARSE_PAGES_SCRIPT, [matrix.env.url, fetched])
     for (route, permission), response in zip(matrix.pages.items(), responses, strict=True):
         if permission in rights:
             is_valid = response["status"] == 200 and response["title"] and response["lang"] == lang
@@ -180,11 +180,6 @@ async def test_each_role_can_access_only_its_own_pages_and_actions(matrix: Matri
     assert allowed - linked.keys() - UNLINKED_ROUTES == set(), "pages without a link to them"
     hidden = CONDITIONAL_ACTIONS | ({"/signing"} if role is Role.DOCTOR else set())  # nothing to sign
     assert offered == {route for route, permission in matrix.actions.items() if permission in rights} - hidden
-    forbidden = [
-        matrix.address(route) for route, permission in matrix.actions.items() if permission not in rights
-    ]
-    for path, status, has_error_code in await page.evaluate(POST_ACTIONS_SCRIPT, forbidden):
-        assert (status, has_error_code) == (403, True), path
 
 
 AUDITED_ROLES = (Role.SENIOR, Role.ADMIN, Role.LINK_OFFICER, Role.AUDITOR, Role.DOCTOR)
@@ -202,10 +197,11 @@ async def test_every_page_is_accessible(matrix: Matrix, role: Role) -> None:
     covered = set[Right]().union(*(RIGHTS[other] for other in AUDITED_ROLES[: AUDITED_ROLES.index(role)]))
     routes = [route for route, permission in matrix.pages.items() if permission in RIGHTS[role] - covered]
     page, problems = await matrix.sign_in_as(role, "ru"), list[object]()
-    await matrix.browser.add_script(page, AXE.read_text(encoding="utf-8"))
+    await matrix.browser.add_script(page, TRACKING_SCRIPT)
+    await page.goto(f"{matrix.env.url}/own")
     for url in [url for route in routes for url in (matrix.address(route), *VIEWS.get(route, ()))]:
-        await page.context.add_cookies([{"name": "lang", "value": "ru", "url": matrix.env.url}])
-        await page.goto(matrix.env.url + url)
+        assert await open_in_place(page, matrix.env.url + url, "ru") == "ru", url
+        assert page.url == matrix.env.url + url
         problems += [(url, *problem) for problem in await accessibility_problems(page)]
         problems += [(url, "en", *problem) for problem in await english_accessibility_problems(page)]
     assert (problems, matrix.browser.errors) == ([], [])

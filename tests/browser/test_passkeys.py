@@ -19,7 +19,7 @@ pytestmark = MARKS
 @pytest_asyncio.fixture(scope="module", loop_scope="session")
 async def address(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[str]:
     """Yield the console's URL on `localhost`. Passkeys do not work with IP addresses."""
-    async with simulator_process(tmp_path_factory.mktemp("passkeys"), people=10) as systems:
+    async with simulator_process(tmp_path_factory.mktemp("passkeys"), people=10, kinds=["policy"]) as systems:
         url = systems.console.replace("127.0.0.1", "localhost")
         async with medmost(systems, MEDMOST_CONSOLE__PUBLIC_URL=url):
             for name in ("vera", "gleb"):

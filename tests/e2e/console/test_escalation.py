@@ -65,7 +65,7 @@ async def stop_emias(systems: Systems, service: MedmostService) -> None:
 async def test_outage_escalates_to_second_contact(tmp_path: Path) -> None:
     duty, senior = MailHandler(), MailHandler()
     with mail_server(duty) as duty_port, mail_server(senior) as senior_port:
-        async with simulator_process(tmp_path, people=10, seed=4, apart=True) as systems:
+        async with simulator_process(tmp_path, people=10, seed=4, apart=True, kinds=["policy"]) as systems:
             settings = systems.folder / "medmost.toml"
             contacts = CONTACTS_TOML.format(first=mailbox(duty_port), second=mailbox(senior_port))
             settings.write_text(settings.read_text(encoding="utf-8") + contacts, encoding="utf-8")

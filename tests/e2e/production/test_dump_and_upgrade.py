@@ -89,7 +89,8 @@ async def test_two_workers_are_upgraded_one_at_a_time(
                 worker(systems, f"old-{n}", role, alone=True, **old) for n, role in enumerate(roles)
             ]
             new_workers = [worker(systems, f"new-{n}", role) for n, role in enumerate(roles)]
-            async with running(*old_workers):
+            # The second worker starts later, so that it finds the bytecode that the first has compiled.
+            async with running(old_workers[1]), running(old_workers[0]):
                 # The old console worker executes these commands, so the schema stays that of 0.2.0.
                 load = Load(systems, await link_and_migrate(systems))
                 assert revision(server["url"]) == "0034"

@@ -49,7 +49,7 @@ async def test_third_party_can_verify_exported_journal(tmp_path: Path) -> None:
     )
     with time_stamps(tmp_path / "stamps") as service:
         environ = journal_environ(tmp_path, service)
-        async with simulator_process(tmp_path, people=10) as systems:
+        async with simulator_process(tmp_path, people=10, kinds=["policy"]) as systems:
             checked = await command(systems, "check", "--json", **environ)
             assert journal_finding(checked)["severity"] == "ok", str(checked)
             policy_number = (await link_all_citizens(systems))[0]["policy_number"]
@@ -106,7 +106,7 @@ async def test_checkpoint_failure_and_digest_are_emailed(tmp_path: Path) -> None
             {"name": "auditor", "urls": [mailbox(port)], "events": ["checkpoint"]},
         ]
         environ |= {"MEDMOST_CONTACTS__PEOPLE": json.dumps(contacts), "MEDMOST_NOTICES__LANG": "en"}
-        async with simulator_process(tmp_path, people=10) as systems:
+        async with simulator_process(tmp_path, people=10, kinds=["policy"]) as systems:
             async with medmost(systems, MEDMOST_NOTICES__QUIET="0", **environ):
 
                 async def received_both() -> dict[str, str]:

@@ -19,6 +19,7 @@ from medmost.crypto import vault as vault_key
 from medmost.crypto.master_key import KeyUnavailable
 from medmost.domain.errors import Fatal
 from services import brokers
+from support.e2e import prefork
 from support.e2e.processes import (
     Process,
     Systems,
@@ -210,6 +211,7 @@ async def test_startup_waits_for_sealed_vault(
         assert "MM-KEY-AWAY" in failed.err
         assert "запечатан" in failed.err
         full_environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **environ}
+        full_environ |= prefork.setup("from medmost.server import run; run.KEY_SECONDS = 0.5")
         process = Process("waiting", ["medmost.cli.main", "run"], tmp_path / "run.log", full_environ)
         await process.start()
         try:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from support.e2e import prefork
 from support.e2e.processes import (
     Systems,
     command,
@@ -18,6 +19,9 @@ from support.e2e.processes import (
 )
 
 pytestmark = pytest.mark.slow
+FREQUENT_REPLY_POLLS = prefork.setup(
+    "from medmost.sync.outbound import smev_replies; smev_replies.POLL_SECONDS = 1"
+)
 
 
 async def smev3(systems: Systems, **settings: Any) -> dict[str, Any]:
@@ -65,8 +69,10 @@ async def portal_status_ids(systems: Systems, order: str) -> list[int]:
 
 
 async def test_statuses_arrive_once_despite_faults(tmp_path: Path) -> None:
-    simulator_context = simulator_process(tmp_path, people=60, arguments=["--events"])
-    async with simulator_context as systems, medmost(systems, poll=(1, 2)) as service:
+    simulator_context = simulator_process(
+        tmp_path, people=60, arguments=["--events"], kinds=["policy", "request"]
+    )
+    async with simulator_context as systems, medmost(systems, poll=(1, 2), **FREQUENT_REPLY_POLLS) as service:
 
         async def read() -> bool:
             return (await service.status())["kinds"]["request"]["freshness_seconds"] is not None

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
 import re
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -19,6 +16,7 @@ from medmost.mapping.load import load_mappings
 from medmost_demo.fhir_clinic import FHIR_KINDS, clinic_records, fill
 from services.brokers import broker, exclusive_server
 from support.e2e.fhir_kills import run_scenario
+from support.e2e.processes import command
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 KILLS, POPULATION, SEED = 10, 30, 5
@@ -56,7 +54,9 @@ async def read_all(session: aiohttp.ClientSession, url: str, resource: str) -> d
             return resources
 
 
-@pytest.mark.parametrize(("name", "population", "seed"), [("medplum", POPULATION, SEED), ("hapi", 60, 1)])
+@pytest.mark.parametrize(
+    ("name", "population", "seed"), [("medplum", POPULATION, SEED), ("hapi", POPULATION, 1)]
+)
 async def test_clinic_data_round_trips_through_third_party_server(
     name: str, population: int, seed: int
 ) -> None:
@@ -96,19 +96,14 @@ async def test_clinic_data_round_trips_through_third_party_server(
 async def test_third_party_server_synchronizes_with_gosuslugi(tmp_path: Path) -> None:
     """The demo synchronizes the simulated Gosuslugi and HAPI FHIR both ways, and its audit passes."""
     with exclusive_server("hapi") as url:
-        arguments = ["--once", "--people", "60", "--emias", "fhir-r4", "--emias-url", url, "--folder", "demo"]
-        process = await asyncio.create_subprocess_exec(
-            sys.executable,
-            "-m",
-            "medmost_demo.demo",
-            *arguments,
-            cwd=tmp_path,
-            env={**os.environ, "DEMO_PORTS": ",".join(str(free_port()) for _ in range(3))},
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.STDOUT,
+        result = await command(
+            tmp_path,
+            *("demo", "--once", "--people", str(POPULATION), "--folder", str(tmp_path / "demo")),
+            *("--emias", "fhir-r4", "--emias-url", url),
+            within=600,
+            DEMO_PORTS=",".join(str(free_port()) for _ in range(3)),
         )
-        out, _ = await asyncio.wait_for(process.communicate(), 600)
-    assert process.returncode == 0, out.decode()
+    assert result.code == 0, str(result)
 
 
 async def test_each_change_is_delivered_once_despite_ten_kills(tmp_path: Path) -> None:

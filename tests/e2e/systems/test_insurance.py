@@ -12,6 +12,7 @@ from medmost.domain.record import Side
 from medmost.features.insurance.checker import PolicyChecker
 from medmost.store.channels.policy_checks import DAY
 from support.console.server import console_env, policy
+from support.e2e import prefork
 from support.e2e.processes import (
     Systems,
     command,
@@ -26,6 +27,9 @@ from support.fakes.ferzl import FOLDER, MISSING, Register, async_schema_errors, 
 pytestmark = pytest.mark.slow
 ADDRESS = "/api/t-foms/integration/ws/wsdl/mpiPersonInfoServiceWs"
 TYPES = "http://ffoms.ru/types"
+FREQUENT_CHECKS = prefork.setup(
+    "from medmost.features.insurance import checker; checker.IDLE_POLL_SECONDS = 1"
+)
 
 
 async def configure_register(systems: Systems, **configure_register: Any) -> dict[str, Any]:
@@ -61,17 +65,20 @@ async def link(systems: Systems, policies: dict[str, str]) -> None:
 
 
 async def test_linked_policies_are_checked_and_mismatch_requires_review(tmp_path: Path) -> None:
-    async with simulator_process(tmp_path, people=10, arguments=["--ferzl"]) as systems:
+    async with simulator_process(tmp_path, people=10, arguments=["--ferzl"], kinds=["policy"]) as systems:
         checked = await command(systems, "check", "--json")
         findings = {finding["code"]: finding["severity"] for finding in checked.json()["findings"]}
         assert findings["MM-CHECK-FERZL"] == "ok"
-        selected = dict(list((await valid_policies(systems)).items())[:2])
-        first, second = selected
-        await configure_register(systems, policies={second: {"now": "7756410834100001"}})
-        # The service looks for due checks when it starts, and then only every 30 seconds.
-        await command(systems, "sync", "--kind", "policy")
-        await link(systems, selected)
-        async with medmost(systems, poll=(3600, 3600)) as service:
+        async with medmost(systems, poll=(1, 2), **FREQUENT_CHECKS) as service:
+
+            async def read() -> bool:
+                return (await service.status())["kinds"]["policy"]["freshness_seconds"] is not None
+
+            await until(read, "the policies are read", 60)
+            selected = dict(list((await valid_policies(systems)).items())[:2])
+            first, second = selected
+            await configure_register(systems, policies={second: {"now": "7756410834100001"}})
+            await link(systems, selected)
 
             async def waits() -> Any:
                 return (await try_operation(systems, "pairs.list", state="insurance"))[1]

@@ -22,6 +22,7 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
+from support.memory.app import InlineExecutor
 
 PASSWORD = "Stand-pult-1"
 
@@ -57,7 +58,7 @@ def _database_template() -> bytes:
 async def database_with_accounts(folder: Path) -> AsyncIterator[Database]:
     path = folder / "console.db"
     path.write_bytes(_database_template())
-    database = await SqliteDatabase(path).open()
+    database = await SqliteDatabase(path, InlineExecutor()).open()
     try:
         yield database
     finally:

@@ -116,14 +116,23 @@ def find_vulnerabilities(tools: Path, root: Path) -> list[Vulnerability]:
     return vulnerabilities
 
 
+def requirements(root: Path) -> list[str]:
+    """Return the dependencies, with each reference to an extra of medmost replaced by that extra's libraries.
+
+    A resolver would look for such a reference in the package index.
+    """
+    project = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    extras = {f"medmost[{name}]": lines for name, lines in project["optional-dependencies"].items()}
+    return [line for dependency in project["dependencies"] for line in extras.get(dependency, [dependency])]
+
+
 def newest_on(root: Path, day: date) -> dict[str, str]:
     """Return the versions that a new lock file would have contained on `day`, or nothing if the lookup fails.
 
     Lower bounds are removed first, because a library that medmost requires in an even newer version is not
     outdated.
     """
-    project = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    names = "\n".join(re.sub(r">=[\d.]+,?", "", line) for line in project["dependencies"])
+    names = "\n".join(re.sub(r">=[\d.]+,?", "", line) for line in requirements(root))
     command = [str(UV), "pip", "compile", "--quiet", "--universal", "--python-version", "3.11", "--no-header"]
     command += ["--no-annotate", "--exclude-newer", day.isoformat(), "-"]
     result = subprocess.run(command, input=names, capture_output=True, text=True, check=False, cwd=root)

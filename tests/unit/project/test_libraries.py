@@ -52,3 +52,9 @@ def test_outdated_library_is_reported() -> None:
 def test_no_open_vulnerability_is_overdue() -> None:
     """Fail as soon as a deadline passes, even if the advisory database is unreachable."""
     assert libraries.late(libraries.promise_of(ROOT), [], datetime.now(UTC).date()) == []
+
+
+def test_latest_versions_are_looked_up_for_the_simulator_but_not_for_medmost() -> None:
+    names = {re.split(r"[^\w-]", line)[0] for line in libraries.requirements(ROOT)}
+    assert {"aiohttp", "mimesis"} <= names
+    assert "medmost" not in names

@@ -60,6 +60,7 @@ def test_release_is_reproducible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
     for name, value in TEMPORARY_INSTALLATION.items():
         monkeypatch.setenv(name, value)
+    monkeypatch.setattr("tools.libraries.newest_on", lambda *_: {})  # its result depends on today's date
     tree = tmp_path / "tree"
     subprocess.run(["git", "clone", "--quiet", "--shared", ROOT, tree], check=True)
     project, changelog = tree / "pyproject.toml", tree / "CHANGELOG.md"

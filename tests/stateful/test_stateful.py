@@ -9,11 +9,13 @@ from __future__ import annotations
 import os
 import tempfile
 from collections import Counter, defaultdict
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, Phase, assume, settings
+from hypothesis import HealthCheck, Phase, assume, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
     RuleBasedStateMachine,
@@ -493,10 +495,9 @@ class SyncStateMachine(RuleBasedStateMachine):
         return {key for key in keys if key is not None}
 
 
-@pytest.mark.timeout(1800)
-def test_invariants_hold_for_any_sequence_of_events() -> None:
+def run_examples(machine: Callable[[], SyncStateMachine]) -> None:
     run_state_machine_as_test(
-        SyncStateMachine,
+        machine,
         settings=settings(
             max_examples=EXAMPLES,
             stateful_step_count=STEPS,
@@ -508,12 +509,23 @@ def test_invariants_hold_for_any_sequence_of_events() -> None:
     )
 
 
-def test_state_machine_covers_key_events() -> None:
-    """Check that the runs included writes, conflicts, rejections and synchronized pairs."""
+def missing_events() -> list[str]:
+    events = ("writes", "conflicts", "rejections", "synced pairs")
+    return [event for event in events if not EVENT_COUNTS[event]]
+
+
+@pytest.mark.timeout(1800)
+def test_invariants_hold_for_any_sequence_of_events() -> None:
+    """The examples change with the source code, so more are generated if they lack a key event."""
+    run_examples(SyncStateMachine)
+    for number in range(5):
+        if missing_events():
+            run_examples(seed(number)(partial(SyncStateMachine)))
+    assert missing_events() == []
+
+
+def test_state_machine_has_enough_rules() -> None:
     rules = [
         name for name, member in vars(SyncStateMachine).items() if hasattr(member, "hypothesis_stateful_rule")
     ]
     assert len(rules) >= 25
-    assert all(EVENT_COUNTS[event] > 0 for event in ("writes", "conflicts", "rejections", "synced pairs")), (
-        EVENT_COUNTS
-    )

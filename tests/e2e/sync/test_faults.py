@@ -34,6 +34,16 @@ SHORT_READ_BACK = prefork.setup(
 """Shortens the minute that a write waits for its read-back after a response for the wrong record."""
 
 
+def short_overlap(mixture_seconds: float) -> dict[str, str]:
+    """Return settings for a polling overlap that is shorter than the default of 60 polling cycles.
+
+    It must outlast the longest fault. A result that arrives with an extra field is held as invalid until a
+    later polling cycle lists it without that field.
+    """
+    seconds = max(SECONDS, mixture_seconds) + 10
+    return {f"MEDMOST_SYSTEMS__{system.upper()}__OVERLAP": str(seconds) for system in SYSTEMS}
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def fault_env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[FaultEnv]:
     """Start both systems and medmost, and wait until they are in sync."""
@@ -66,7 +76,7 @@ async def test_systems_converge_after_each_fault(tmp_path: Path, capsys: pytest.
                     seed=SEED + number,
                     together=6,
                     only=effects,
-                    environ=SHORT_READ_BACK,
+                    environ=SHORT_READ_BACK | short_overlap(mixture),
                 )
                 for number, (effects, mixture) in enumerate(parts)
             )

@@ -72,8 +72,8 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
 async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgresql: FreshDatabase) -> None:
     async with simulator_process(tmp_path, people=10, seed=32) as systems:
         linked = {citizen["policy_number"] for citizen in await link_all_citizens(systems)}
-        synced = await command(systems, "sync", within=TIMEOUT_SECONDS)
-        assert synced.code == 0, str(synced)
+        migrated = await command(systems, "migrate", "--json", within=TIMEOUT_SECONDS)
+        assert migrated.code == 0, str(migrated)
         before = {system: await systems.last_effect(system) for system in SYSTEMS}
         url = fresh_postgresql()
         moved = await command(systems, "state", "move", url, within=TIMEOUT_SECONDS)

@@ -11,6 +11,7 @@ import asyncio
 import random
 import sys
 import tempfile
+import time
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -35,9 +36,6 @@ SETTINGS = {
     "MEDMOST_DELIVER__DEADLINE": "3",
     "MEDMOST_SYSTEMS__GOSUSLUGI__PAGE_SIZE": "5",  # so that even a small data set has several pages
     "MEDMOST_SYSTEMS__EMIAS__PAGE_SIZE": "5",
-    # With the default of two minutes, 60 polling cycles would list each change again.
-    "MEDMOST_SYSTEMS__GOSUSLUGI__OVERLAP": "10",
-    "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "10",
 }
 SYNC_TIMEOUT_SECONDS = 90.0
 MAX_PERIODS = 10
@@ -86,6 +84,8 @@ A write based on a record with a renamed field restores that field after the ren
 """
 ALTERS_RECORDS = {"field-missing", "field-renamed", "enum-unknown"}
 """Faults that change the returned content of a record without changing its version."""
+FULL_AUDIT_SECONDS = 15.0
+"""The time after which the operator audits all kinds, if auditing the policies was not enough."""
 
 HELD: dict[str, Body] = {"quarantined": {}, "refused": {}, "ambiguous": {"kind": "visit"}}
 """The states of the pairs that the simulated operator releases, with their filters.
@@ -186,10 +186,13 @@ async def wait_for_recovery(env: FaultEnv, effects: Collection[str]) -> tuple[fl
 async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) -> None:
     """Act as an operator who releases safety stops, schema drift and held pairs, until canceled.
 
-    If `audits` is true, also run one repairing audit, as the runbook advises after a system has returned
+    If `audits` is true, also run a repairing audit, as the runbook advises after a system has returned
     wrong data. Polling cannot repair such records, because their versions have not changed.
     """
-    audited, pause_seconds = not audits, 1.0
+    pause_seconds, started_at = 1.0, time.monotonic()
+    pending_audits: list[tuple[float, Body]] = (
+        [(0, {"kind": "policy"}), (FULL_AUDIT_SECONDS, {})] if audits else []
+    )
     while True:
         _, brakes = await try_operation(systems, "brakes.list")
         if brakes:
@@ -219,10 +222,9 @@ async def release_holds(systems: Systems, reviewed: list[str], *, audits: bool) 
         for item in await unreadable(systems):
             reviewed.append("invalid")
             await operate_if_current(systems, "pairs.release", pair=item["pair"])
-        if not audited and not breaking:
-            _, audit_result = await try_operation(systems, "audit", repair=True)
+        if pending_audits and not breaking and time.monotonic() - started_at >= pending_audits[0][0]:
+            _, audit_result = await try_operation(systems, "audit", repair=True, **pending_audits.pop(0)[1])
             reviewed += ["audit"] if audit_result.get("repaired") else []
-            audited = True
         await asyncio.sleep(pause_seconds)
         pause_seconds = min(1.25 * pause_seconds, 3.0)
 

@@ -55,7 +55,7 @@ from simulation.stepped_users import (
     synced_fields,
 )
 from support.console.conflicts import listed_conflicts
-from support.memory.app import empty_database
+from support.memory.database import empty_database
 from support.memory.records import Effect, Stored, TickingClock
 
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KINDS}

@@ -27,7 +27,7 @@ from medmost.sync.inbound.ingest import ingest_mapped
 from medmost.sync.inbound.patient_links import close_link, read_backlog
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import InlineExecutor, empty_database
+from support.memory.database import InlineExecutor, empty_database
 from support.memory.systems import MemorySystem, both_systems
 
 T = TypeVar("T")

@@ -30,7 +30,7 @@ from support.e2e.processes import (
     run_operation,
     simulator_process,
 )
-from support.memory.app import InlineExecutor, empty_database
+from support.memory.database import InlineExecutor, empty_database
 
 pytestmark = pytest.mark.slow
 DELETION_FIELDS = ("deletedAt", "удалено")

@@ -22,7 +22,7 @@ from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.database import Database
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
-from support.memory.app import InlineExecutor
+from support.memory.database import InlineExecutor
 
 PASSWORD = "Stand-pult-1"
 

@@ -34,7 +34,7 @@ from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.inbound.patient_links import read_backlog
 from medmost.sync.pairs.context import Context
 from medmost_stand.world import World, build_world
-from support.memory.database import InlineDatabase, InlineExecutor, empty_database  # noqa: F401  # used by tests
+from support.memory.database import InlineDatabase, empty_database
 from support.memory.systems import MemorySystem
 
 MASTER_KEY = bytes(range(32))

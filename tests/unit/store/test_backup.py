@@ -16,7 +16,7 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.backends.sqlite_backup import back_up
 from medmost.store.transaction import Transaction
-from support.memory.app import empty_database
+from support.memory.database import empty_database
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.progress import report_stall
 from medmost.features.runs.scheduler import schedule_audit
 from medmost.store.history import events, journal
-from support.memory.app import empty_database
+from support.memory.database import empty_database
 
 HOUR = 3600.0
 

@@ -29,7 +29,8 @@ from medmost.sync.pairs.replan import (
     replan,
 )
 from medmost.sync.pairs.unit_of_work import UnitOfWork
-from support.memory.app import MASTER_KEY, ManualClock, empty_database, mappings
+from support.memory.app import MASTER_KEY, ManualClock, mappings
+from support.memory.database import empty_database
 
 G, E = BOTH
 ANNA, BORIS = "7756410834123459", "7752410895000045"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import subprocess
 from datetime import UTC, date, datetime, timedelta
 
 import pytest
@@ -54,7 +55,14 @@ def test_no_open_vulnerability_is_overdue() -> None:
     assert libraries.late(libraries.promise_of(ROOT), [], datetime.now(UTC).date()) == []
 
 
-def test_latest_versions_are_looked_up_for_the_simulator_but_not_for_medmost() -> None:
-    names = {re.split(r"[^\w-]", line)[0] for line in libraries.requirements(ROOT)}
+def test_latest_versions_are_looked_up_for_the_simulator_but_not_for_medmost(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def resolve(command: list[str], **options: str) -> subprocess.CompletedProcess[str]:
+        names = [re.split(r"[^\w-]", line)[0] for line in options["input"].splitlines()]
+        return subprocess.CompletedProcess(command, 0, "".join(f"{name}==1\n" for name in names))
+
+    monkeypatch.setattr(subprocess, "run", resolve)
+    names = libraries.newest_on(ROOT, TODAY).keys()
     assert {"aiohttp", "mimesis"} <= names
     assert "medmost" not in names

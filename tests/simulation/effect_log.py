@@ -25,6 +25,7 @@ from simulation.documents import (
     status_of,
 )
 from simulation.documents import token as new_token
+from simulation.swap_oracle import VisitMoves
 from simulation.system_model import Effect, StoredRecord, SystemModel
 
 WITHDRAWAL_GRACE_SECONDS = 60.0
@@ -99,6 +100,7 @@ class EffectLog:
     """The (collection, key, previous patient) of each record that a clinic has reassigned."""
     # Gosuslugi visit -> the rescheduled EMIAS visit.
     moved: dict[str, str] = field(default_factory=dict)
+    visit_moves: VisitMoves = field(default_factory=VisitMoves)
     substituted_records: set[tuple[str, str, str]] = field(default_factory=set)
     """The (side, collection, ref) of both records in each response that contained the wrong record."""
     mass_deletions: list[MassDeletion] = field(default_factory=list)
@@ -229,6 +231,8 @@ class EffectLog:
         if effect.op == "delete" and not by_medmost:
             for key in self.keys[side, collection, effect.ref]:
                 self.deleted[collection, key].add(side)
+        if collection == "visits":
+            self.visit_moves.record(side, effect.ref, natural_key(side, collection, after) if after else None)
 
     def _check_write(self, effect: Effect) -> None:
         """Check consent, patient identity, unmapped fields and the uniqueness of the origin ID.
@@ -379,10 +383,11 @@ class EffectLog:
                 )
 
     def _check_delete(self, effect: Effect) -> None:
-        """Check that a user deleted the counterpart and that the record had no unsynchronized edits."""
+        """Check that a user deleted or swapped the counterpart, and that no unsynchronized edit is lost."""
         side, collection = effect.side, effect.collection
         keys = self.keys[side, collection, effect.ref]
-        if not any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys):
+        swapped = (side, collection) == ("gosuslugi", "visits") and self.visit_moves.is_swapped(effect.ref)
+        if not swapped and not any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys):
             self.problems.append(
                 f"deleted: {collection} {effect.ref} deleted at {side} although no user deleted it"
             )

@@ -25,8 +25,8 @@ class NoProgress(Exception):
     """The loop is deadlocked or has exceeded the maximum number of steps."""
 
 
-class InlineExecutor(Executor):
-    """A placeholder for a thread pool. `writes` is True for the database's writer thread."""
+class SimulatedThreadPool(Executor):
+    """A thread pool whose jobs `SimLoop` runs itself. `writes` is True for the database's writer thread."""
 
     def __init__(self, *, writes: bool) -> None:
         self.writes = writes

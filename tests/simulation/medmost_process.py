@@ -66,7 +66,7 @@ from medmost.systems.contract import System
 from medmost.systems.settings import EmiasSettings, GosuslugiSettings
 from simulation.database import open_connection
 from simulation.documents import KIND
-from simulation.loop import OWNER, InlineExecutor
+from simulation.loop import OWNER, SimulatedThreadPool
 from simulation.system_model import EPOCH
 from simulation.transport import SimTransport
 from support.console.conflicts import listed_conflicts
@@ -118,8 +118,8 @@ class SimDatabase(SqliteDatabase):
     """A database that runs on inline executors and can simulate a crash or a full disk."""
 
     def __init__(self, path: Path) -> None:
-        super().__init__(path, InlineExecutor(writes=False))
-        self._writer_thread = InlineExecutor(writes=True)
+        super().__init__(path, SimulatedThreadPool(writes=False))
+        self._writer_thread = SimulatedThreadPool(writes=True)
         self.keys = key_ring.CipherKeys(CIPHER)
         self.failing_writes = 0
 

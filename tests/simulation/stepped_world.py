@@ -73,8 +73,8 @@ class ManualClock(StoreClock):
         return self.at
 
 
-class InlineDatabase(SqliteDatabase):
-    """A SQLite database that runs every transaction immediately, without threads."""
+class BlockingDatabase(SqliteDatabase):
+    """A SQLite database that runs every transaction immediately, without yielding to the event loop."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -99,7 +99,7 @@ class InlineDatabase(SqliteDatabase):
             handle.close()
 
 
-class ReusedDatabase(InlineDatabase):
+class ReusedDatabase(BlockingDatabase):
     """An in-memory database that consecutive scenarios share, so that statements are prepared only once."""
 
     def __init__(self) -> None:
@@ -209,8 +209,8 @@ class World:
     def _create_database(self) -> None:
         self.path.write_bytes(database_template())
 
-    def _open_database(self) -> InlineDatabase:
-        return InlineDatabase(self.path)
+    def _open_database(self) -> BlockingDatabase:
+        return BlockingDatabase(self.path)
 
     def _start(self) -> None:
         self.wakeup = Wakeup()
@@ -448,7 +448,7 @@ class InMemoryWorld(World):
     def _create_database(self) -> None:
         reused_database().load(reused_database().initial_rows)
 
-    def _open_database(self) -> InlineDatabase:
+    def _open_database(self) -> BlockingDatabase:
         return reused_database()
 
 

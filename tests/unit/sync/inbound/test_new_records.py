@@ -17,7 +17,7 @@ from medmost.store.records import links
 from medmost.sync.inbound import ingest
 from medmost.sync.pairs.context import Context
 from simulation.stepped_users import CREATED_AT, KINDS, PATIENTS, UNLINKED_PATIENT, Lineage, Users
-from simulation.stepped_world import InlineDatabase, ManualClock, database_template
+from simulation.stepped_world import BlockingDatabase, ManualClock, database_template
 
 MAPPINGS = load_mappings()
 SLOTS, SIZE, PAGES = 12, 40, 4
@@ -86,7 +86,7 @@ def stored_rows(directory: Path, pages: list[list[Observation]]) -> dict[str, li
     """Ingest the pages, one side at a time as in polling, and return all database rows."""
     directory.mkdir()
     (directory / "state").write_bytes(database_template())
-    cipher, database = Cipher(bytes(32), bytes), InlineDatabase(directory / "state")
+    cipher, database = Cipher(bytes(32), bytes), BlockingDatabase(directory / "state")
     context = Context(MAPPINGS, cipher, ManualClock(), Random(1))
 
     def prepare(tx: Any) -> None:

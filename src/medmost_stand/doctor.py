@@ -2,6 +2,7 @@
 
 It reads the file from stdin, takes the doctor's СНИЛС as the last argument, and writes a detached signature
 (CMS, DER) to stdout. It signs with GOST if OpenSSL has the engine, and with ECDSA otherwise.
+The program starts once per document, so it imports libraries only when it needs them.
 """
 
 from __future__ import annotations
@@ -15,14 +16,7 @@ import zipfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import pkcs7
-from cryptography.x509.oid import NameOID
-from lxml import etree
-
-SNILS = x509.ObjectIdentifier("1.2.643.100.3")  # приказ ФСБ от 27.12.2011 № 795
+SNILS_OID = "1.2.643.100.3"  # приказ ФСБ от 27.12.2011 № 795
 VALID_BEFORE, VALID_AFTER = timedelta(days=200), timedelta(days=250)
 """A personal certificate typically lasts 15 months."""
 _CA_CONFIG = """[ca]
@@ -65,9 +59,17 @@ def sign_gost(file: bytes, snils: str) -> bytes | None:
 
 def sign(file: bytes, snils: str) -> bytes:
     """Sign with a temporary ECDSA key."""
+    from cryptography import x509
+    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives.asymmetric import ec
+    from cryptography.hazmat.primitives.serialization import pkcs7
+
     key = ec.generate_private_key(ec.SECP256R1())
-    named = [x509.NameAttribute(NameOID.COMMON_NAME, "Врач стенда медмост"), x509.NameAttribute(SNILS, snils)]
-    name, now = x509.Name(named), datetime.now(UTC)
+    attributes = [
+        x509.NameAttribute(x509.NameOID.COMMON_NAME, "Врач стенда медмост"),
+        x509.NameAttribute(x509.ObjectIdentifier(SNILS_OID), snils),
+    ]
+    name, now = x509.Name(attributes), datetime.now(UTC)
     not_before, not_after = now - VALID_BEFORE, now + VALID_AFTER
     builder = x509.CertificateBuilder(
         name, name, key.public_key(), x509.random_serial_number(), not_before, not_after
@@ -80,13 +82,13 @@ def sign(file: bytes, snils: str) -> bytes:
 
 def sign_archive(archive: Path) -> None:
     """Sign each document in an archive from the console as its doctor, next to the archive."""
+    from lxml import etree
+
     with zipfile.ZipFile(archive) as files:
         for name in files.namelist():
             document = files.read(name)
             root = etree.fromstring(document, etree.XMLParser(resolve_entities=False, no_network=True))
-            doctor = root.find(
-                f"{{*}}legalAuthenticator/{{*}}assignedEntity/{{*}}id[@root='{SNILS.dotted_string}']"
-            )
+            doctor = root.find(f"{{*}}legalAuthenticator/{{*}}assignedEntity/{{*}}id[@root='{SNILS_OID}']")
             snils = "".join(filter(str.isdecimal, doctor.get("extension")))
             target = archive.with_name(f"{Path(name).name}.sig")
             target.write_bytes(sign_gost(document, snils) or sign(document, snils))

@@ -168,6 +168,8 @@ def kafka_java(main: str, *arguments: str, memory: str = "256m") -> list[str]:
         f"-Xmx{memory}",
         "-XX:+UseSerialGC",
         "-XX:TieredStopAtLevel=1",
+        "-XX:+UnlockDiagnosticVMOptions",
+        "-XX:-BytecodeVerificationRemote",  # shortens the startup
         "-cp",
         classes,
         main,

@@ -76,3 +76,6 @@ async def test_single_run_synchronizes_both_systems(tmp_path: Path) -> None:
     ports = ",".join(str(free_port()) for _ in range(3))
     code, output = await run_shell(script, ROOT, os.environ | {"DEMO_PORTS": ports}, 280)
     assert code == 0, output
+    linked_percent = int(output.partition("подключено ")[2].partition(" %")[0])
+    assert linked_percent >= 60, output
+    assert "{" not in output, "the output contains a raw log record or an unformatted message"

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-import os
-import sys
 from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import pytest
 import pytest_asyncio
-from tools.ports import free_port
 
 from support.e2e.compare_exports import Differences, compare_all
 from support.e2e.processes import (
@@ -159,22 +154,3 @@ async def test_audit_reports_record_changed_since_sync(sync_run: SyncRun) -> Non
     ]
     assert results[ref]["documentId"] not in findings[0]["key"]
     assert results[ref]["policyNumber"] not in result.out
-
-
-@pytest.mark.parametrize("seed", [11])
-async def test_demo_once_exits_zero(tmp_path: Path, seed: int) -> None:
-    ports = ",".join(str(free_port()) for _ in range(3))
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "medmost_demo.demo", "--once", "--people", "60", "--seed", str(seed),
-        "--folder", "demo",
-        cwd=tmp_path,
-        env={**os.environ, "DEMO_PORTS": ports},
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-    )  # fmt: skip
-    out, _ = await asyncio.wait_for(process.communicate(), 120)
-    output = out.decode()
-    assert process.returncode == 0, output
-    share = int(output.partition("подключено ")[2].partition(" %")[0])
-    assert share >= 60, output
-    assert "{" not in output

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import gc
 import os
@@ -62,6 +63,8 @@ def pytest_configure(config: pytest.Config) -> None:
         _use_tmpfs()
     brokers.choose_state_directory()
     raise_unexpected_errors()
+    # Otherwise, a synchronous test that runs first can create a default loop, which is never closed.
+    asyncio.set_event_loop(None)
 
 
 def _use_default_language() -> None:

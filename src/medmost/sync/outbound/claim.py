@@ -271,8 +271,8 @@ def _prepare_request(
     pair, kind = row.pair, work.context.kind(row.pair.kind)
     allowed = authorize(work, row.patient_index, pair).consented
     if not allowed and side_to_delete(pair, kind) is not side:
-        replan(work, row)
         work.drop_delivery(pair.id, side)
+        replan(work, row)
         return None
     reason = holders.wait_reason(row) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
     if reason is not None or polls.has_outdated_source(row):

@@ -1,13 +1,13 @@
 """Merge a pair after any event and update its deliveries, conflicts and state.
 
 A delivery exists if and only if the merge finds that the side is out of date or a write is unconfirmed
-(rule: delivery-while-behind).
+(rule: delivery-while-behind). While a link is suspended, an unconfirmed write stays recorded without a
+delivery, and it is read back after the link resumes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from medmost.domain.horizon import parse_time
 from medmost.domain.identity import may_be_different_patients
@@ -55,7 +55,9 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if access is Access.NO_CONSENT:
         _erase_bodies(pair)
     _update_conflicts(work, pair, merged if allowed else MergeResult())
-    _update_deliveries(work, row, merged.writes if allowed or side_to_delete(pair, kind) else {})
+    for side in BOTH:
+        permitted = allowed or side_to_delete(pair, kind) is side
+        _update_delivery(work, row, side, planned=permitted and side in merged.writes, permitted=permitted)
     row.state = next(_applicable_states(work, row, merged, allowed))
     row.behind = "".join(side_letter(side) for side in BOTH if work.delivery(pair.id, side))
 
@@ -301,19 +303,22 @@ def _update_conflicts(work: UnitOfWork, pair: Pair, merged: MergeResult) -> None
         work.end_conflict(pair.id, field)
 
 
-def _update_deliveries(work: UnitOfWork, row: PairRow, writes: dict[Side, Any]) -> None:
-    for side in BOTH:
-        behind = side in writes or row.pair.side(side).sent is not None
-        delivery = work.delivery(row.pair.id, side)
-        if delivery is None:
-            if behind:
-                work.add_delivery(row, side)
-        elif not behind:
-            if delivery.state != DeliveryState.IN_FLIGHT:
-                work.drop_delivery(row.pair.id, side)
-        elif delivery.reason in DOCUMENT_WAIT_REASONS and delivery.state == DeliveryState.WAITING:
-            delivery.state = DeliveryState.DUE  # the record or its document has changed
-            work.save_delivery(delivery)
+def _update_delivery(work: UnitOfWork, row: PairRow, side: Side, *, planned: bool, permitted: bool) -> None:
+    """Add, drop or wake the delivery of one side.
+
+    A delivery is added only if requests are `permitted`, because a claim would drop it and replan the pair.
+    """
+    behind = planned or row.pair.side(side).sent is not None
+    delivery = work.delivery(row.pair.id, side)
+    if delivery is None:
+        if behind and permitted:
+            work.add_delivery(row, side)
+    elif not behind:
+        if delivery.state != DeliveryState.IN_FLIGHT:
+            work.drop_delivery(row.pair.id, side)
+    elif delivery.reason in DOCUMENT_WAIT_REASONS and delivery.state == DeliveryState.WAITING:
+        delivery.state = DeliveryState.DUE  # the record or its document has changed
+        work.save_delivery(delivery)
 
 
 def _applicable_states(

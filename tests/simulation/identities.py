@@ -104,15 +104,13 @@ class IdentityProcess(Process):
         query = "SELECT e_version, state FROM pair WHERE kind = 'policy' AND e_ref = ?"
         return self.database.read_sync(lambda tx: tx.execute(query, (ref,)).fetchone()) or (-1, "")
 
-    def known_results(self) -> set[str]:
-        """Return the IDs of the results in EMIAS that medmost has read."""
-        query = "SELECT e_ref FROM pair WHERE kind = 'result'"
-        return self.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})
-
-    def known_bookings(self) -> set[str]:
-        """Return the IDs of the visits at Gosuslugi that medmost has read."""
-        query = "SELECT g_ref FROM pair WHERE kind = 'visit'"
-        return self.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})
+    def known_versions(self, side: str) -> dict[str, int]:
+        """Return the version that medmost has read of each record in one system, by ID."""
+        query = {
+            "gosuslugi": "SELECT g_ref, MAX(g_version) FROM pair GROUP BY g_ref",
+            "emias": "SELECT e_ref, MAX(e_version) FROM pair GROUP BY e_ref",
+        }[side]
+        return self.database.read_sync(lambda tx: dict(tx.execute(query)))
 
     def is_linked(self, person: TruePerson) -> bool:
         query = "SELECT 1 FROM link WHERE state = 'active' AND account_index = ?"
@@ -359,7 +357,7 @@ class IdentitySimulation(Simulation):
                 version, state = process.card(person.ref)
                 if version >= person.identifying_version or state == "quarantined":
                     person.identified_at = self.loop.now
-        for ref in self.unread_bookings.keys() & process.known_bookings():
+        for ref in self.unread_bookings.keys() & process.known_versions("gosuslugi").keys():
             self.log.bookings_read_at[self.unread_bookings.pop(ref)] = self.loop.now
         self.to_link = [person for person in self.to_link if not process.is_linked(person)]
         for person in self.to_link:
@@ -376,8 +374,7 @@ class IdentitySimulation(Simulation):
         self._observe()
         system = self.systems["gosuslugi"]
         arrived = {system.doc("results", ref)["Наименование"] for ref in system.live_refs("results")}
-        unread = set(self.emias.live_refs("results")) - self.process.known_results()
-        return [f"out-of-sync: the result {ref} has not been read" for ref in sorted(unread)] + [
+        return self._unread_changes() + [
             f"out-of-sync: {label} of a linked person has not arrived"
             for label, (person, number) in self.expected.items()
             if label not in arrived
@@ -385,6 +382,17 @@ class IdentitySimulation(Simulation):
             and person.number == number
             and self.process.is_linked(person)
             and self.process.card(person.ref)[1] == "level"
+        ]
+
+    def _unread_changes(self) -> list[str]:
+        """Report visits and results that medmost has yet to poll, because they may still cause a write."""
+        assert self.process is not None
+        known = {side: self.process.known_versions(side) for side in BOTH}
+        return [
+            f"out-of-sync: {collection} {ref} at {side} has not been read"
+            for side, collection in (("emias", "results"), ("emias", "visits"), ("gosuslugi", "visits"))
+            for ref in self.systems[side].live_refs(collection)
+            if known[side].get(ref) != self.systems[side].records_in(collection)[ref].version
         ]
 
     def _check_erasure(self) -> list[str]:

@@ -19,6 +19,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.link_review import report_death
 from medmost.sync.pairs.replan import (
     _competing_pairs,
     drop_past_creates,
@@ -238,6 +239,18 @@ def test_nothing_is_stored_or_sent_without_link(work: UnitOfWork) -> None:
     assert not work.open_conflicts.get(differing.pair.id)
     policy = pair(work, "policy", emias=here("e4", example("policy", policy_number=BORIS)))
     assert policy.pair.emias.current is not None
+
+
+def test_suspended_link_drops_planned_delivery_and_adds_none(work: UnitOfWork) -> None:
+    row = synced_pair(work, "visit")
+    row.pair.emias.current = example("visit", room="404")
+    replan(work, row)
+    assert behind(work, row) == [G]
+    report_death(work.tx, work.context, 1)
+    work.patients_merged()  # invalidates the cached link
+    row.pair.emias.sent = unconfirmed = sent("put")
+    replan(work, row)
+    assert (behind(work, row), row.behind, row.pair.emias.sent) == ([], "", unconfirmed)
 
 
 def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> None:

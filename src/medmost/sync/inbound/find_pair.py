@@ -286,12 +286,14 @@ def _is_number_of_other_policy(work: UnitOfWork, record: MappedObservation, read
 def _vacate(pair: Pair, side: Side, ref: str | None = None) -> None:
     """Detach the current record on this side, so that the pair can accept a new record.
 
-    An unconfirmed update or delete of the previous record is discarded. An unconfirmed create is retained,
-    because it may have created the new record.
+    An unconfirmed update or delete of the previous record is discarded, but the new record may have inherited
+    its values (rule: late-write-is-no-change). An unconfirmed create is retained, because it may have created
+    the new record.
     """
     state = pair.side(side)
     state.ref, state.version = ref, -1
     if state.sent is not None and state.sent.op != "create":
+        pairing.record_late_values(state, state.sent.fields)
         state.sent = None
 
 

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 
 from medmost.domain.errors import Transient
+from medmost.domain.merge import merge
 from medmost.domain.reassignment import detach_record
 from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
 from medmost.store import rollback, settings
@@ -18,6 +19,7 @@ from medmost.store.controls import brakes
 from medmost.store.records.links import patient_index
 from medmost.sync.inbound.find_pair import _is_same_occurrence, is_for_other_patient
 from medmost.sync.inbound.ingest import ingest_mapped
+from medmost.sync.outbound.claim import claim
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from simulation.stepped_systems import Behavior
@@ -560,6 +562,28 @@ def test_time_freed_by_a_moved_visit_can_be_booked_again(bench: Bench, copy: str
     bench.receive(moved if copy == "moved" else msgspec.structs.replace(moved, doc=None))
     bench.receive(visit(bench, G, "b"))
     assert (refs(bench), bench.rows()[1].pair.hold) == ([("a", "1"), ("b", None)], None)
+
+
+@pytest.mark.parametrize("order", ["12", "21"])
+def test_unconfirmed_value_in_a_moved_visit_does_not_overwrite_a_later_edit(bench: Bench, order: str) -> None:
+    """EMIAS owns the room, but it only copied medmost's own write (rule: late-write-is-no-change)."""
+    bench.poll_both("visit")
+    bench.receive(visit(bench, E, "1", room="old"))
+    bench.receive(visit(bench, G, "a", room="old"))
+    bench.receive(msgspec.structs.replace(visit(bench, G, "a", room="sent"), version=2))
+    assert len(bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 1)).requests) == 1
+    bench.receive(msgspec.structs.replace(visit(bench, G, "a", room="latest"), version=3))
+    successor = visit(bench, E, "2", room="sent", **bench.users.time_slot())
+    observations = {
+        "1": moved_away(bench, version=3),
+        "2": msgspec.structs.replace(successor, doc={**(successor.doc or {}), "movedFrom": "1"}),
+    }
+    for ref in order:
+        bench.receive(observations[ref])
+    writes = merge(bench.row.pair, bench.context.kind("visit")).writes
+    assert {side: write.fields["room"] for side, write in writes.items() if "room" in write.fields} == {
+        E: "latest"
+    }
 
 
 def test_visit_moved_twice_during_its_create_leaves_one_booking(bench: Bench) -> None:

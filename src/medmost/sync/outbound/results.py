@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 
+import msgspec
+
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.held_records import RECORD_FAILED
@@ -310,13 +312,19 @@ def _handle_read_back(
     observation = observed.observation
     if request.op == "create":
         reconcile_history(work, observed)  # a restored system may have reused another pair's ID
+        owner_id, gone_version = work.holder(observation.kind, side, observation.ref)
+        # The record was deleted after the search, and its tombstone arrived first (rule: tombstones-stay).
+        if owner_id is None and gone_version is not None and gone_version > observation.version:
+            if observation.origin != request.origin:  # a user's record, so the create is still needed
+                _handle_duplicate_key(work, row, request, delivery)
+                return
+            observation = msgspec.structs.replace(observation, version=gone_version, doc=None)
         if observation.gone:
             work.bind(observation.kind, side, observation.ref, pair.id)
             pairing.created_then_deleted(pair, side, observation)
             work.drop_delivery(pair.id, side)
             replan(work, row)
             return
-        owner_id, _ = work.holder(observation.kind, side, observation.ref)
         if owner_id not in (None, pair.id):
             wait(work, row, delivery, work.now + 1.0, WaitReason.BOUND)
             return

@@ -207,6 +207,31 @@ def test_tombstone_before_response_applies_unless_older(
     assert (bench.row.pair.emias.presence, bench.due()) == (presence, due)
 
 
+def read_back_before_known_tombstone(bench: Bench, *, own: bool, version: int = 1) -> None:
+    """Apply the search result of a create after the tombstone of the record, which has version 2."""
+    request = created(bench)
+    found = msgspec.structs.replace(response(bench, request), origin=request.origin if own else None)
+    bench.receive(msgspec.structs.replace(found, version=2, doc=None, origin=None))
+    apply_result(bench, request, SendResult.SEEN, observation=msgspec.structs.replace(found, version=version))
+
+
+@pytest.mark.parametrize(
+    ("version", "presence", "due"), [(1, Presence.GONE, [("gosuslugi", "due")]), (3, Presence.HERE, [])]
+)
+def test_read_back_does_not_revive_a_deleted_copy(
+    bench: Bench, version: int, presence: Presence, due: list[tuple[str, str]]
+) -> None:
+    """rule: tombstones-stay"""
+    read_back_before_known_tombstone(bench, own=True, version=version)
+    assert (bench.row.pair.emias.presence, bench.due()) == (presence, due)
+
+
+def test_search_result_that_a_user_has_since_deleted_is_not_adopted(bench: Bench) -> None:
+    """rule: tombstones-stay"""
+    read_back_before_known_tombstone(bench, own=False)
+    assert (bench.row.pair.emias.ref, waiting(bench)) == (None, (DeliveryState.WAITING, WaitReason.TWIN))
+
+
 def test_accepted_write_waits_for_result(bench: Bench) -> None:
     apply_result(bench, created(bench), SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.AWAITING, WaitReason.ACCEPTED)

@@ -232,6 +232,18 @@ def test_search_result_that_a_user_has_since_deleted_is_not_adopted(bench: Bench
     assert (bench.row.pair.emias.ref, waiting(bench)) == (None, (DeliveryState.WAITING, WaitReason.TWIN))
 
 
+def test_read_back_does_not_take_the_deleted_record_of_another_pair(bench: Bench) -> None:
+    """rule: one-pair-per-record"""
+    first = created(bench)
+    bench.receive(msgspec.structs.replace(response(bench, first), version=2, doc=None, origin=None))
+    apply_result(bench, first, SendResult.OK, observation=response(bench, first))
+    bench.enter(G, "7756410834100001")
+    bench.poll_policies(G)
+    second = claimed(bench)
+    apply_result(bench, second, SendResult.SEEN, observation=response(bench, second))
+    assert waiting(bench, second.pair) == (DeliveryState.WAITING, WaitReason.BOUND)
+
+
 def test_accepted_write_waits_for_result(bench: Bench) -> None:
     apply_result(bench, created(bench), SendResult.ACCEPTED)
     assert waiting(bench) == (DeliveryState.AWAITING, WaitReason.ACCEPTED)

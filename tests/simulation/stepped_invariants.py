@@ -16,7 +16,7 @@ from medmost.store.records import refs as record_refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from simulation.stepped_users import KINDS, casefolded, synced_fields
-from simulation.stepped_world import CIPHER, MAPPINGS, World
+from simulation.stepped_world import CIPHER, MAPPINGS, World, blocking_reasons
 from support.console.conflicts import listed_conflicts
 
 REVIEW_STATES = {"conflict", "invalid", "refused", "ambiguous", "quarantined", "no_consent", "foreign"}
@@ -47,9 +47,15 @@ def _check_deliveries(world: World) -> list[str]:
     remaining = world.database.read_sync(
         lambda tx: tx.execute("SELECT pair, side, state, reason FROM delivery").fetchall()
     )
-    # These wait until a user fixes the record.
-    remaining = [row for row in remaining if row[3] != WaitReason.UNREADABLE]
-    return [f"stuck: {row}" for row in remaining]
+    blocked = world.database.read_sync(blocking_reasons)
+    return [f"stuck: {row}" for row in remaining if row[3] not in blocked]
+
+
+def _waits_for_policy(world: World, row: PairRow) -> bool:
+    """Return whether the pair waits for a policy. `_check_deliveries` verifies that the wait is justified."""
+    query = "SELECT 1 FROM delivery WHERE pair = ? AND reason LIKE ?"
+    parameters = (row.pair.id, f"{WaitReason.PREVIOUS_HOLDER}:%")
+    return world.database.read_sync(lambda tx: tx.execute(query, parameters).fetchone()) is not None
 
 
 def remote_fields(world: World, kind: str, side: Side, ref: str | None) -> Fields | None:
@@ -75,7 +81,8 @@ def _check_pair(world: World, row: PairRow, recorded: set[str]) -> list[str]:
     ]
     kind = MAPPINGS[pair.kind].kind
     problems += _check_own_delete(world, row)
-    if row.state in REVIEW_STATES and not (row.state == "conflict" and kind.name == "policy"):
+    needs_review = row.state in REVIEW_STATES and not (row.state == "conflict" and kind.name == "policy")
+    if needs_review or _waits_for_policy(world, row):
         return problems
     if g is None or e is None:
         existing = g or e

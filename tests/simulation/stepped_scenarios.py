@@ -414,7 +414,7 @@ class ScenarioRunner:
                     world.finish(world.poll(side, kind))
             pending_reads = read_pending_records(world.context, world.database, world.pollers)
             world.finish(world.start_task("pending records", pending_reads))
-            busy = self._deliver_all() and not world.only_unreadable_pending()
+            busy = self._deliver_all() and not world.only_blocked_pending()
             if not busy and before == self._writes():
                 return before
             world.clock.at += 700.0

@@ -295,12 +295,12 @@ class World:
         ingest = self.receivers[webhook.side]._ingest(webhook.id, webhook.kind, webhook.payload)
         return self.start_task(f"hook {webhook.id}", ingest)
 
-    def only_unreadable_pending(self) -> bool:
-        """Return whether all remaining deliveries wait for an unreadable record to be fixed."""
+    def only_blocked_pending(self) -> bool:
+        """Return whether deliveries remain, and all of them wait for a user."""
         reasons = self.database.read_sync(
             lambda tx: {reason for (reason,) in tx.execute("SELECT reason FROM delivery")}
         )
-        return reasons == {WaitReason.UNREADABLE}
+        return bool(reasons) and reasons <= self.database.read_sync(blocking_reasons)
 
     # ------------------------------------------------------------ user operations in medmost
     def link(self, patient: str) -> None:
@@ -494,11 +494,17 @@ def database_template() -> bytes:
         return path.read_bytes()
 
 
+def blocking_reasons(tx: sqlite3.Connection) -> set[str]:
+    """Return the wait reasons that last until a user fixes an invalid record or reviews a policy."""
+    query = "SELECT id FROM pair WHERE kind = 'policy' AND state IN ('invalid', 'ambiguous', 'quarantined')"
+    return {WaitReason.UNREADABLE, *(f"{WaitReason.PREVIOUS_HOLDER}:{id_}" for (id_,) in tx.execute(query))}
+
+
 def next_wake(tx: sqlite3.Connection) -> float | None:
-    """Return the next wake-up time like `deliveries.next_wake`, but ignore unreadable records."""
+    """Return the next wake-up time like `deliveries.next_wake`, but ignore deliveries that need a user."""
     query = (
-        "SELECT MIN(CASE state WHEN 'in_flight' THEN lease_until ELSE not_before END) FROM delivery "
-        "WHERE state IN ('waiting', 'in_flight', 'awaiting_answer') AND reason != ?"
+        "SELECT CASE state WHEN 'in_flight' THEN lease_until ELSE not_before END, reason FROM delivery "
+        "WHERE state IN ('waiting', 'in_flight', 'awaiting_answer')"
     )
-    wake_at: float | None = tx.execute(query, (WaitReason.UNREADABLE,)).fetchone()[0]
-    return wake_at
+    blocked = blocking_reasons(tx)
+    return min((at for at, reason in tx.execute(query) if reason not in blocked), default=None)

@@ -54,6 +54,11 @@ def test_scenarios_from_configurable_seed_converge(result_of: Callable[[int], Sc
             pytest.fail(_describe_failure(seed))
 
 
+@pytest.mark.parametrize("seed", [1798379388, 1798379542, 1798381145, 1798383222, 1798390325])
+def test_long_scenario_that_once_failed_converges(seed: int) -> None:
+    assert run_scenario(random_scenario(seed, 40, 120)).problems == []
+
+
 def test_scenarios_contain_writes_and_faults(result_of: Callable[[int], ScenarioResult]) -> None:
     results = [result_of(seed) for seed in range(40)]
     fault_names = {name for result in results for name in result.faults}

@@ -154,11 +154,14 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
     """
     source = pair.side(target.other)
     assert source.current is not None
-    pending_fields = {
-        name: decision.value
-        for name, decision in pair.pending_decisions.items()
-        if target.other in decision.pending_sides and not changed(source, name)
-    }
+    pending_fields = {}
+    for name, decision in pair.pending_decisions.items():
+        if target.other not in decision.pending_sides:
+            continue
+        if changed(source, name):
+            result.superseded.append(name)  # otherwise, the create's new baselines would revive it
+        else:
+            pending_fields[name] = decision.value
     if pending_fields:
         result.writes[target.other] = PlannedWrite("put", pending_fields)
     elif target in kind.asks or is_rejected_record(kind, source.current):

@@ -114,6 +114,7 @@ def resolve_unconfirmed_write(
         return
     # The origin ID differs, so this is the system's own record. It is merged as on a first comparison.
     if sent.op == "create" and state.origin != sent.origin:
+        record_late_values(state, {} if in_flight else sent.fields)  # the create may still replace the record
         state.sent = sent if in_flight else None
         return
     if sent.op != "create" and state.version == sent.expected:
@@ -403,10 +404,16 @@ def confirm_delete(pair: Pair, target: Side, version: int) -> None:
 
 
 def recreate_side(pair: Pair, target: Side) -> None:
-    """Reset the state of `target` so that the record is created there again."""
+    """Reset the state of `target` so that the record is created there again.
+
+    The other side retains only the baselines that its pending decisions need to remain valid.
+    """
     state, other = pair.side(target), pair.side(target.other)
     pair.put(target, SideState(incarnation=state.incarnation + 1))
-    other.baseline = None
+    decided = [name for name, item in pair.pending_decisions.items() if target.other in item.pending_sides]
+    other.baseline = {
+        name: value for name, value in (other.baseline or {}).items() if name in decided
+    } or None
 
 
 def reset_side(pair: Pair, side: Side) -> None:
@@ -414,8 +421,8 @@ def reset_side(pair: Pair, side: Side) -> None:
 
     This also clears the fields marked for review, the pending decisions and a rejection by that side.
     """
-    recreate_side(pair, side)
     pair.review_fields, pair.pending_decisions, pair.recent_flips = [], {}, {}
+    recreate_side(pair, side)
     if (pair.rejection or "").startswith(side.value):
         pair.rejection = None
 

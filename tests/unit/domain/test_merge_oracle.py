@@ -197,7 +197,9 @@ def test_record_on_one_side_matches_oracle(record_property: Callable[[str, objec
         )
         if WHOLE_RECORD in merged.conflicts:
             assert merged.conflicts == {WHOLE_RECORD: (pair.gosuslugi.current, pair.emias.current)}
-        assert (merged.finished, merged.in_sync, merged.decided, merged.superseded) == (False, [], [], [])
+        assert (merged.finished, merged.in_sync, merged.decided) == (False, [], [])
+        decided_for_source = missing_presence == "never" and wanted == {"f": ("z", (present_side,))}
+        assert merged.superseded == (["f"] if decided_for_source and not (ever and now == before) else [])
     record_property("merges equal to the oracle", count)
 
 

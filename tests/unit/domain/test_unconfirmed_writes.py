@@ -95,7 +95,7 @@ OUTCOMES: dict[str, tuple[Any, dict[str, Any], str, str]] = {
         "create",
         {"current": {"f": "b"}, "origin": None},
         "returned ended",
-        "",
+        "late",
     ),
     "a create that is gone": ("create", DELETED, "ended", ""),
     "a delete that is done": ("delete", DELETED, "in_flight returned ended", "recreate_side"),
@@ -341,6 +341,27 @@ def test_recreated_side_is_reset(target: Side) -> None:
     assert pair.side(target.other).baseline is None
     assert pair.side(target.other).incarnation == 4
     assert merge(pair, kind()).writes[target].op == "create"
+
+
+def test_decision_for_the_remaining_side_is_written_before_the_copy_is_recreated() -> None:
+    """Otherwise, the copy would receive the losing value, and the systems would differ permanently."""
+    pair = Pair(id=1, kind="thing", gosuslugi=side("a"), emias=side("b"))
+    pair.gosuslugi.baseline = {"f": "a", "other": "x"}
+    pair.pending_decisions = {"f": PendingDecision("b", [G]), "other": PendingDecision("y", [E])}
+    pairing.recreate_side(pair, E)
+    assert pair.gosuslugi.baseline == {"f": "a"}
+    writes = merge(pair, kind()).writes
+    assert {target: (plan.op, plan.fields) for target, plan in writes.items()} == {G: ("put", {"f": "b"})}
+    pairing.reset_side(pair, E)
+    assert pair.gosuslugi.baseline is None
+
+
+def test_edit_of_the_remaining_side_supersedes_a_decision_before_the_copy_is_recreated() -> None:
+    pair = Pair(id=1, kind="thing", gosuslugi=side("edited"), emias=side("b"))
+    pair.pending_decisions = {"f": PendingDecision("b", [G])}
+    pairing.recreate_side(pair, E)
+    merged = merge(pair, kind())
+    assert (merged.superseded, merged.writes[E].fields) == (["f"], {"f": "edited"})
 
 
 @pytest.mark.parametrize("op", ["create", "put", None])

@@ -352,8 +352,9 @@ def test_decision_for_the_remaining_side_is_written_before_the_copy_is_recreated
     assert pair.gosuslugi.baseline == {"f": "a"}
     writes = merge(pair, kind()).writes
     assert {target: (plan.op, plan.fields) for target, plan in writes.items()} == {G: ("put", {"f": "b"})}
-    pairing.reset_side(pair, E)
-    assert pair.gosuslugi.baseline is None
+    for _ in range(2):  # the second reset finds no baseline
+        pairing.reset_side(pair, E)
+        assert pair.gosuslugi.baseline is None
 
 
 def test_edit_of_the_remaining_side_supersedes_a_decision_before_the_copy_is_recreated() -> None:

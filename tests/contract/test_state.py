@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Pair, PendingDecision, Sent, Side, SideState, packed
-from medmost.domain.states import PairState, Presence
+from medmost.domain.states import DeliveryState, PairState, Presence
 from medmost.features.assignments import store as assignments
 from medmost.store import retention, settings
 from medmost.store.backends.postgresql import PostgresqlDatabase
@@ -416,6 +416,33 @@ async def test_clock_rollback_shifts_only_earlier_rows(state: Database) -> None:
             (1000.0, 1060.0, 0.0),
             (0.0, None, 3500.0),
         ]
+
+
+@pytest.mark.parametrize("interim", list(DeliveryState))
+async def test_delivery_is_published_each_time_it_becomes_due(
+    state: Database, interim: DeliveryState
+) -> None:
+    publish = partial(broker_marks.mark_published, side="emias", kinds=["policy"], now=1000.0, limit=9)
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None)]))
+    await state.write(lambda tx: deliveries.save(tx, [due(1)]))
+    assert await state.write(publish) == [1]
+    if interim is DeliveryState.DEAD:
+        await state.write(lambda tx: deliveries.mark_dead(tx, 1, "emias", "failed", None))
+    else:
+        await state.write(lambda tx: deliveries.save(tx, [msgspec.structs.replace(due(1), state=interim)]))
+    await state.write(lambda tx: deliveries.save(tx, [due(1)]))
+    assert await state.write(publish) == ([] if interim is DeliveryState.DUE else [1])
+
+
+async def test_delivery_whose_wait_ended_early_is_claimed_without_the_broker(state: Database) -> None:
+    overdue = partial(broker_marks.overdue_ids, side="emias", kind="policy", now=1000.0, limit=9)
+    waiting = msgspec.structs.replace(due(1), state=DeliveryState.WAITING, not_before=1060.0, reason="parent")
+    recent = msgspec.structs.replace(due(2), not_before=999.0)
+    await state.write(lambda tx: pairs.save(tx, CIPHER, [row(1, None), row(2, None)]))
+    await state.write(lambda tx: deliveries.save(tx, [waiting, recent]))
+    assert await state.read(overdue) == []
+    await state.write(lambda tx: deliveries.release_waiting(tx, "emias", ["parent"]))
+    assert await state.read(overdue) == [1]
 
 
 async def test_clock_rollback_does_not_delay_republishing(state: Database) -> None:

@@ -1,7 +1,7 @@
 """Track which due deliveries are in the message broker, and find those to claim without it.
 
-A delivery is in the broker while it is due and its `relayed_until` is in the future. Claiming it clears that
-column, so it is published again the next time it becomes due. Rows are selected by state, never by "ID
+A delivery is in the broker while it is due and its `relayed_until` is in the future. Any other state clears
+that column, so it is published again the next time it becomes due. Rows are selected by state, never by "ID
 greater than the last one", because a transaction that started earlier may commit later.
 """
 
@@ -87,14 +87,18 @@ def still_due(
 
 
 def overdue_ids(tx: Transaction, side: str, kind: str, *, now: float, limit: int) -> list[int]:
-    """Return the IDs of pairs of a kind whose delivery has been due for at least `OVERDUE_SECONDS`."""
+    """Return the IDs of pairs of a kind whose delivery has been due for at least `OVERDUE_SECONDS`.
+
+    If a wait ended early, `not_before` is still in the future and the time since then is unknown, so the
+    delivery counts as overdue.
+    """
     if not limit:
         return []
     query = (
-        "SELECT pair FROM delivery WHERE state = 'due' AND side = ? AND kind = ? AND not_before <= ? "
-        "ORDER BY rank, pair LIMIT ?"
+        "SELECT pair FROM delivery WHERE state = 'due' AND side = ? AND kind = ? "
+        "AND (not_before <= ? OR not_before > ?) ORDER BY rank, pair LIMIT ?"
     )
-    rows = tx.execute(query, (side, kind, now - OVERDUE_SECONDS, limit))
+    rows = tx.execute(query, (side, kind, now - OVERDUE_SECONDS, now, limit))
     return [row[0] for row in rows.fetchall()]
 
 

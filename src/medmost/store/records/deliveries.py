@@ -50,8 +50,8 @@ _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split("
 _SAVE = (
     f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?) "  # noqa: S608  # interpolates only constants
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
-    # Claiming a row clears its published mark.
-    "relayed_until = CASE excluded.state WHEN 'in_flight' THEN NULL ELSE delivery.relayed_until END"
+    # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
+    "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
 )
 
 
@@ -308,7 +308,7 @@ def mark_dead(tx: Transaction, pair: int, side: str, reason: str, token: int | N
         ("state = 'due'", ()) if token is None else ("state = 'in_flight' AND token = ?", (token,))
     )
     row = tx.execute(
-        "UPDATE delivery SET state = 'dead', lease_until = NULL, reason = ? "  # noqa: S608  # interpolates only constants
+        "UPDATE delivery SET state = 'dead', lease_until = NULL, relayed_until = NULL, reason = ? "  # noqa: S608  # interpolates only constants
         f"WHERE pair = ? AND side = ? AND {condition} RETURNING kind",
         (reason, pair, side, *values),
     ).fetchone()

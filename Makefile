@@ -53,7 +53,7 @@ system: ## install Debian packages (as root): GOST engine, Chromium, PostgreSQL,
 demo: setup ## run the simulator, the sync and the console; ARGS="--once --people 1000 --seed 7" runs once
 	$(BIN)/python -m medmost_demo.demo $(ARGS)
 
-JOBS := $(shell expr $$(nproc) + 2) # end-to-end tests spend much of their time waiting
+JOBS := $(shell expr $$(nproc) + 3) # end-to-end tests spend much of their time waiting
 test: setup-dev ## run all tests
 	$(BIN)/python -m pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder $(ARGS)
 

@@ -14,9 +14,11 @@ from contextlib import suppress
 
 import pytest
 from hatch_build import compile_catalogs
+from xdist.remote import Producer
 
 from services import brokers
 from support.databases import FreshDatabase, databases
+from support.scheduling import MixedScheduling
 from support.unexpected import log_failure, raise_unexpected_errors
 
 TMPFS, MIN_FREE_BYTES = "/dev/shm", 4 << 30  # noqa: S108  # only private directories are created in it
@@ -50,6 +52,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker(pytest.mark.skip(reason="long test: `make test-full` runs it"))
     slow = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in slow)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> MixedScheduling | None:
+    return MixedScheduling(config, log) if config.getoption("dist") == "loadfile" else None
 
 
 def pytest_configure(config: pytest.Config) -> None:

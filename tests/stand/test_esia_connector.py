@@ -6,10 +6,7 @@ The client runs in its own virtual environment.
 import asyncio
 import io
 import os
-import shutil
-import subprocess
 import sys
-import tempfile
 import zipfile
 from pathlib import Path
 from typing import Any
@@ -21,6 +18,7 @@ from medmost_stand.auth.credentials import gost_pair
 from medmost_stand.auth.signature import public_key_pem
 from stand.esia_client import REDIRECT_URI, rsa_pair
 from stand.harness import running_simulator
+from support.installs import UV, run
 
 SCRIPT = Path(__file__).with_name("connector_script.py")
 # The package declares no dependencies, and its `decode(verify=False)` call fails with PyJWT 2.
@@ -34,31 +32,16 @@ def skip_or_fail(reason: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def python() -> Path:
-    """Return the interpreter of the client's environment, which is cached in the temporary directory."""
-    directory = Path(tempfile.gettempdir()) / f"medmost-clients-{os.getuid()}" / "esia-connector-0.16"
-    if not directory.exists():
-        staging = directory.with_name(f"{directory.name}.{os.getpid()}")
-        subprocess.run([sys.executable, "-m", "venv", "--without-pip", staging], check=True)
-        pip = [
-            sys.executable,
-            "-m",
-            "pip",
-            "--python",
-            str(staging / "bin" / "python"),
-            "install",
-            "-q",
-            *PACKAGES,
-        ]
-        result = subprocess.run(pip, check=False, capture_output=True, text=True, timeout=280)
-        if result.returncode != 0:
-            shutil.rmtree(staging)
-            skip_or_fail("the package index does not give esia-connector: " + result.stderr.strip()[-200:])
-        try:
-            staging.rename(directory)
-        except OSError:  # a concurrent run created it first
-            shutil.rmtree(staging)
-    return directory / "bin" / "python"
+def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Install the client in its own environment, and return the interpreter."""
+    directory = tmp_path_factory.mktemp("connector") / "venv"
+    run(UV, "venv", "--quiet", "--python", sys.executable, directory, cwd=directory.parent)
+    interpreter = directory / "bin" / "python"
+    try:
+        run(UV, "pip", "install", "--quiet", "--python", interpreter, *PACKAGES, cwd=directory)
+    except AssertionError as error:
+        skip_or_fail(f"esia-connector cannot be installed: {error}")
+    return interpreter
 
 
 async def run_connector(

@@ -5,16 +5,15 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from support.e2e import prefork
 from support.e2e.processes import Process, command, simulator_process, until, wait_until_ready
 from support.e2e.production import FAST, TIMEOUT_SECONDS, Load, link_and_migrate
 
@@ -34,15 +33,10 @@ def volume(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, int
         yield path, process.pid
 
 
-class InNamespace(Process):
-    holder = 0
-
-    async def start(self, **environ: str) -> None:
-        program = ("nsenter", "--mount", f"--target={self.holder}", sys.executable, "-m", *self._arguments)
-        with self.log.open("ab") as log:
-            self._process = await asyncio.create_subprocess_exec(
-                *program, env=self._environ | environ, stdout=log, stderr=log
-            )
+def in_namespace(holder: int) -> dict[str, str]:
+    """Return the environment variable that moves a forked program into the mount namespace of a process."""
+    namespace = f"os.open('/proc/{holder}/ns/mnt', os.O_RDONLY)"
+    return prefork.setup(f"import ctypes, os; assert ctypes.CDLL(None).setns({namespace}, 0) == 0")
 
 
 def fill(path: Path) -> None:
@@ -57,8 +51,8 @@ async def test_full_disk_is_reported_and_loses_nothing(tmp_path: Path, volume: t
     async with simulator_process(tmp_path, people=10, seed=46) as systems:
         systems.environ |= {"MEDMOST_STATE__URL": f"sqlite:///{path}/state.db", "MEDMOST_NOTICES__QUIET": "1"}
         environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder), **systems.environ, **FAST}
-        service = InNamespace("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
-        service.holder = holder
+        environ |= in_namespace(holder)
+        service = Process("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
 
         async def warned() -> bool:
             return "MM-NTF-DISK" in service.log.read_text()
@@ -95,8 +89,8 @@ async def test_backup_reaches_a_directory_that_the_service_cannot_see(
     path, holder = volume
     async with simulator_process(tmp_path, people=10) as systems:
         environ = {**os.environ, "MEDMOST_CONFIG": str(systems.folder)}
-        service = InNamespace("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
-        service.holder = holder
+        environ |= in_namespace(holder)
+        service = Process("medmost", ["medmost.cli.main", "run"], tmp_path / "medmost.log", environ)
         await service.start()
         try:
             await wait_until_ready(f"{systems.console}/health/live", service, TIMEOUT_SECONDS)

@@ -39,7 +39,8 @@ OMS = "https://fhir.ru/ig/core/systems/oms"
 ORIGIN_SYSTEM = "urn:medmost:origin"
 ROUND = 20
 """The maximum number of kills between two verifications. Each kill needs two policies of its own."""
-FAST = {"MEDMOST_POLL__MIN": "1", "MEDMOST_POLL__MAX": "1"}
+FAST = {"MEDMOST_POLL__MIN": "1", "MEDMOST_POLL__MAX": "1", "MEDMOST_SYSTEMS__EMIAS__OVERLAP": "10"}
+"""With the default overlap, each polling cycle of the first two minutes would read the entire server."""
 
 
 @dataclass
@@ -208,7 +209,7 @@ async def run_scenario(
             number = min(ROUND, kills - stats.kills, len(policies) // 2)
             kill_round = Round(systems, clinic, policies, stats.kills)
             await kill_round.kill(number, rng, folder / "killed.log")
-            async with medmost(systems, poll=(1, 1)) as service:
+            async with medmost(systems, **FAST) as service:
                 await until(kill_round.arrived, "every change at the other side", within=240)
                 await service.wait_until_idle()
             stats.kills += number

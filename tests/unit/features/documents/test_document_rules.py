@@ -22,6 +22,11 @@ MIN_FIRED_RULES = {"186": 290, "170": 185, "174": 255, "110": 155}
 PEOPLE, SEED = int(os.environ.get("MEDMOST_PEOPLE", "20")), int(os.environ.get("MEDMOST_SEED", "7"))
 
 
+@pytest.fixture(scope="module")
+def official() -> dict:
+    return {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
+
+
 def test_official_samples_pass_and_a_corrupted_sample_fails() -> None:
     assert validation_errors("186", (FOLDER / "semd-186-lab.xml").read_bytes()) == ([], 310)
     assert validation_errors("170", (FOLDER / "semd-170-vaccination.xml").read_bytes()) == ([], 193)
@@ -60,8 +65,9 @@ def test_random_records_become_valid_documents() -> None:
     ("kind", "other"),
     [("result", {}), ("result", {"category": "diagnostic", "study_code": "7014145"}), ("vaccination", {})],
 )
-def test_simulator_codes_are_in_the_official_dictionaries(kind: str, other: dict[str, str]) -> None:
-    official = {dictionary.oid: dictionary for dictionary in read_dictionaries([DICTIONARIES])}
+def test_simulator_codes_are_in_the_official_dictionaries(
+    official: dict, kind: str, other: dict[str, str]
+) -> None:
     edition, document = make(kind, example(kind, **other), dictionaries=samples() | official)
     assert (document.problems, validation_errors(edition.number, document.body)[0]) == ((), [])
 

@@ -167,7 +167,7 @@ async def _cancel_double_bookings(systems: Systems, stats: FaultCounts) -> None:
     )
     duplicates = [pair["gosuslugi"]["ref"] for pair in held_pairs if pair["emias"]["ref"] is None]
     if duplicates:
-        stats.others["visit booked twice and called off"] += len(duplicates)
+        stats.others["visit booked twice and canceled"] += len(duplicates)
         await cancel_visits(systems, duplicates)
 
 

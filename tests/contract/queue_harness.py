@@ -106,18 +106,18 @@ class QueueHarness:
         self.relays.append(Relay(self.env.context, self.env.database, queue, Wakeup()))
         return self.relays[-1]
 
-    async def relays_once(self) -> None:
+    async def publish_due(self) -> None:
         """Publish the due deliveries to the broker without consuming them."""
         if self.queue is not None:
             await self.relay(self.queue).publish_due(SIDE)
 
-    async def relay_dies(self, *, sent: bool) -> None:
+    async def crash_relay(self, *, sent: bool) -> None:
         if self.queue is not None:
             with pytest.raises(Killed):
                 await self.relay(CrashingQueue(self.queue, sent=sent)).publish_due(SIDE)
 
     @asynccontextmanager
-    async def works(self, *, relays: bool = True) -> AsyncIterator[None]:
+    async def running(self, *, relays: bool = True) -> AsyncIterator[None]:
         """Run a relay and a deliverer, and stop them gracefully as SIGTERM does."""
         stop, wakeup = asyncio.Event(), Wakeup()
         context, database, system = self.env.context, self.env.database, self.env.systems[SIDE]
@@ -147,14 +147,14 @@ class QueueHarness:
             assert time.monotonic() < deadline, f"not in sync: {pending}"
             await asyncio.sleep(0.02)
 
-    async def read_up(self) -> None:
+    async def wait_until_acknowledged(self) -> None:
         """Wait until every message has been acknowledged."""
         deadline = time.monotonic() + SYNC_TIMEOUT_SECONDS
-        while pending := await self.left():
+        while pending := await self.unacknowledged_count():
             assert time.monotonic() < deadline, f"{pending} messages are left"
             await asyncio.sleep(0.1)
 
-    def twice(self) -> list[str]:
+    def write_errors(self) -> list[str]:
         """Return the refs written more than once, plus "none" for each record that was never written."""
         written = Counter(effect.ref for effect in self.env.systems[SIDE].written(KIND))
         expected_count = len(self.env.emias.refs(KIND))
@@ -163,20 +163,20 @@ class QueueHarness:
         )
 
     # Broker failures.
-    async def wiped(self) -> None: ...
+    async def wipe(self) -> None: ...
 
-    async def poisoned(self) -> None: ...
+    async def publish_malformed(self) -> None: ...
 
     async def dead_letter_count(self) -> int:
         """Return the number of dead letters."""
         return 0
 
-    async def replayed(self) -> None:
+    async def replay(self) -> None:
         """Publish every previous reference again."""
         if self.queue is not None:
             await self.queue.publish(TOPIC, list(range(1, 1 + len(self.env.emias.refs(KIND)))))
 
-    async def left(self) -> int:
+    async def unacknowledged_count(self) -> int:
         """Return the number of unacknowledged messages."""
         return 0
 
@@ -184,7 +184,7 @@ class QueueHarness:
         """Return a variant of the queue that rejects further messages."""
         return None
 
-    def shut(self) -> Queue | None:
+    def with_invalid_password(self) -> Queue | None:
         """Return a variant of the queue with an invalid password."""
         return None
 
@@ -212,14 +212,14 @@ class RabbitHarness(QueueHarness):
         finally:
             await connection.close()
 
-    async def wiped(self) -> None:
+    async def wipe(self) -> None:
         async with self._channel() as channel:
             for name in (f"{self.prefix}.{TOPIC}", f"{self.prefix}.deliver.emias", f"{self.prefix}.dead"):
                 await channel.queue_delete(name)
             for name in (self.prefix, f"{self.prefix}.dead"):
                 await channel.exchange_delete(name)
 
-    async def poisoned(self) -> None:
+    async def publish_malformed(self) -> None:
         async with self._channel() as channel:
             exchange = await channel.get_exchange(self.prefix)
             for body in (b"{", b'{"v":9,"refs":[1]}', '{"v":1,"refs":["Иванов"]}'.encode()):
@@ -233,14 +233,14 @@ class RabbitHarness(QueueHarness):
     async def dead_letter_count(self) -> int:
         return await self._count(f"{self.prefix}.dead")
 
-    async def left(self) -> int:
+    async def unacknowledged_count(self) -> int:
         return await self._count(f"{self.prefix}.{TOPIC}")
 
     def full(self) -> Queue:
         self.prefix += "-small"
         return RabbitMQ(self.url, prefix=self.prefix, max_length=1, deadline=TIMEOUT_SECONDS)
 
-    def shut(self) -> Queue:
+    def with_invalid_password(self) -> Queue:
         return RabbitMQ(self.url.replace("://medmost:", "://medmost:x"), prefix=self.prefix, deadline=30.0)
 
     def with_short_timeout(self) -> Queue:
@@ -268,13 +268,13 @@ class KafkaHarness(QueueHarness):
         finally:
             await admin.close()
 
-    async def wiped(self) -> None:
+    async def wipe(self) -> None:
         async with self._admin() as admin:
             await admin.delete_topics(
                 [f"{self.prefix}.{TOPIC}", f"{self.prefix}.deliver.emias", f"{self.prefix}.dead"]
             )
 
-    async def poisoned(self) -> None:
+    async def publish_malformed(self) -> None:
         producer = AIOKafkaProducer(bootstrap_servers=self.hosts)
         await producer.start()
         try:
@@ -291,7 +291,7 @@ class KafkaHarness(QueueHarness):
         finally:
             await consumer.stop()
 
-    async def left(self) -> int:
+    async def unacknowledged_count(self) -> int:
         topic = f"{self.prefix}.{TOPIC}"
         consumer = AIOKafkaConsumer(topic, bootstrap_servers=self.hosts)
         await consumer.start()
@@ -313,7 +313,7 @@ class KafkaHarness(QueueHarness):
         self.prefix += "-small"
         return SizeLimitedKafka(self.url, prefix=self.prefix, partitions=1, deadline=2.0)
 
-    def shut(self) -> Queue:
+    def with_invalid_password(self) -> Queue:
         return Kafka(self.url.replace("://", "://medmost:x@"), prefix=self.prefix, partitions=3, deadline=2.0)
 
     def with_short_timeout(self) -> Queue:

@@ -54,84 +54,84 @@ async def pipeline(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncItera
 
 
 async def test_each_due_row_is_delivered_once(pipeline: QueueHarness) -> None:
-    async with pipeline.works():
+    async with pipeline.running():
         await pipeline.create_pending(130)
         await pipeline.wait_until_in_sync()
-        await pipeline.read_up()
-    assert pipeline.twice() == []
+        await pipeline.wait_until_acknowledged()
+    assert pipeline.write_errors() == []
 
 
 async def test_kill_before_publishing_loses_nothing(pipeline: QueueHarness) -> None:
     await pipeline.create_pending(30)
-    await pipeline.relay_dies(sent=False)
+    await pipeline.crash_relay(sent=False)
     pipeline.advance_clock(RELAY_SECONDS)
-    async with pipeline.works():
+    async with pipeline.running():
         await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_kill_before_confirmation_duplicates_nothing(pipeline: QueueHarness) -> None:
     await pipeline.create_pending(30)
-    await pipeline.relay_dies(sent=True)
+    await pipeline.crash_relay(sent=True)
     pipeline.advance_clock(RELAY_SECONDS)
-    await pipeline.relays_once()  # the same references again
-    async with pipeline.works():
+    await pipeline.publish_due()  # the same references again
+    async with pipeline.running():
         await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_wiped_broker_loses_nothing(pipeline: QueueHarness) -> None:
     await pipeline.create_pending(30)
-    await pipeline.relays_once()
-    await pipeline.wiped()
+    await pipeline.publish_due()
+    await pipeline.wipe()
     pipeline.advance_clock(RELAY_SECONDS)
-    async with pipeline.works():
+    async with pipeline.running():
         await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_full_broker_does_not_block_delivery(pipeline: QueueHarness) -> None:
     pipeline.queue = pipeline.full()
     await pipeline.create_pending(30)
-    async with pipeline.works():
+    async with pipeline.running():
         pipeline.advance_clock(OVERDUE_SECONDS)
         await pipeline.wait_until_in_sync()
         if pipeline.queue is not None:
             assert pipeline.relays[-1].status()["code"] in ("MM-QUEUE-FULL", None)
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_unacknowledged_batch_goes_to_another_consumer(pipeline: QueueHarness) -> None:
     await pipeline.create_pending(30)
-    await pipeline.relays_once()
+    await pipeline.publish_due()
     if pipeline.queue is not None:
         first = await pipeline.queue.consume(TOPIC)
         assert await first.take(20.0) is not None
         await first.close()  # without acknowledging the batch
-    async with pipeline.works(relays=False):
+    async with pipeline.running(relays=False):
         await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_consumers_can_join_during_delivery(pipeline: QueueHarness) -> None:
-    async with pipeline.works():
+    async with pipeline.running():
         await pipeline.create_pending(90)
-        async with pipeline.works():
+        async with pipeline.running():
             await pipeline.create_pending(90)
-            async with pipeline.works(relays=False):
+            async with pipeline.running(relays=False):
                 await pipeline.create_pending(90)
                 await pipeline.wait_until_in_sync()
             await pipeline.create_pending(20)
             await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_malformed_messages_become_dead_letters(pipeline: QueueHarness) -> None:
-    await pipeline.relays_once()
+    await pipeline.publish_due()
     if pipeline.queue is not None:
         await pipeline.queue.prepare()
-    await pipeline.poisoned()
-    async with pipeline.works():
+    await pipeline.publish_malformed()
+    async with pipeline.running():
         await pipeline.create_pending(30)
         await pipeline.wait_until_in_sync()
         if pipeline.queue is not None:
@@ -140,19 +140,19 @@ async def test_malformed_messages_become_dead_letters(pipeline: QueueHarness) ->
                     break
                 await asyncio.sleep(0.1)
             assert await pipeline.dead_letter_count() == 3
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_day_old_message_has_no_effect(pipeline: QueueHarness) -> None:
     await pipeline.create_pending(30)
-    async with pipeline.works():
+    async with pipeline.running():
         await pipeline.wait_until_in_sync()
         pipeline.advance_clock(24 * 3600)
-        await pipeline.replayed()
+        await pipeline.replay()
         await pipeline.create_pending(5)
         await pipeline.wait_until_in_sync()
-        await pipeline.read_up()
-    assert pipeline.twice() == []
+        await pipeline.wait_until_acknowledged()
+    assert pipeline.write_errors() == []
 
 
 @pytest.fixture
@@ -165,7 +165,7 @@ def _exclusive_brokers() -> Iterator[None]:
 @pytest.mark.usefixtures("_exclusive_brokers")
 async def test_unresponsive_broker_is_bypassed(pipeline: QueueHarness) -> None:
     pipeline.queue = pipeline.with_short_timeout()
-    async with pipeline.works():
+    async with pipeline.running():
         await pipeline.create_pending(10)
         await pipeline.wait_until_in_sync()
         async with pipeline.frozen():
@@ -174,16 +174,16 @@ async def test_unresponsive_broker_is_bypassed(pipeline: QueueHarness) -> None:
             await pipeline.wait_until_in_sync()
         await pipeline.create_pending(10)
         await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 async def test_revoked_password_does_not_block_delivery(pipeline: QueueHarness) -> None:
-    pipeline.queue = pipeline.shut()
+    pipeline.queue = pipeline.with_invalid_password()
     await pipeline.create_pending(30)
-    async with pipeline.works():
+    async with pipeline.running():
         pipeline.advance_clock(OVERDUE_SECONDS)
         await pipeline.wait_until_in_sync()
-    assert pipeline.twice() == []
+    assert pipeline.write_errors() == []
 
 
 # Broker setup and protocol.
@@ -281,7 +281,7 @@ def test_envelope_contains_only_numbers() -> None:
         b"",
         b"\xff",
     ):
-        with pytest.raises(ValueError):  # noqa: PT011  # whatever is wrong with it, that is what the reader catches
+        with pytest.raises(ValueError):  # noqa: PT011  # the consumer catches every ValueError
             decode_message(body)
 
 

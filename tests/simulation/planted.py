@@ -37,7 +37,7 @@ def create_retried_without_search(patch: Patch) -> None:
 
 def any_key_match_adopted(patch: Patch) -> None:
     async def faulty(*_: Any) -> str:
-        return "ours"
+        return "own"
 
     patch(Deliverer, "_classify_match", faulty)
 

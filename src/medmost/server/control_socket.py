@@ -23,9 +23,7 @@ from medmost.operations.progress import Operate
 from medmost.store.history.journal import CLI_UID
 from medmost.terminal.control_client import LINE_LIMIT, SOCKET, message_line, short_socket_path
 
-LAST_SECONDS = 2.0
-
-
+GRACE_SECONDS = 2.0
 """The grace period for commands at shutdown. A command that takes longer is canceled and must be rerun."""
 
 
@@ -80,7 +78,7 @@ def _peer_uid(writer: asyncio.StreamWriter) -> int | None:
 async def _end(tasks: set[asyncio.Task[Any]]) -> None:
     """Wait briefly for running commands and cancel the rest, because the database is about to close."""
     if tasks:
-        await asyncio.wait(tasks, timeout=LAST_SECONDS)
+        await asyncio.wait(tasks, timeout=GRACE_SECONDS)
     for task in tasks:
         task.cancel()
     if tasks:

@@ -33,7 +33,7 @@ def with_head_support(app: Any) -> Any:
             return
         request_read, responded = False, False
 
-        async def first_then_gone() -> Any:
+        async def receive_once() -> Any:
             nonlocal request_read
             if request_read:
                 return {"type": "http.disconnect"}
@@ -48,7 +48,7 @@ def with_head_support(app: Any) -> Any:
                 responded = True
                 await send({"type": "http.response.body", "body": b"", "more_body": False})
 
-        await app({**scope, "method": "GET"}, first_then_gone, headers_only)
+        await app({**scope, "method": "GET"}, receive_once, headers_only)
 
     return middleware
 

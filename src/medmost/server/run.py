@@ -69,11 +69,13 @@ async def run(config: Config) -> None:
         await prepare_broker(app)
         await serve_app(app, stop)
 
-    await serve_through_outages(config, open_once_key_is_there, perform, stop_on_signals, has_console=True)
+    await serve_through_outages(
+        config, open_when_key_is_available, perform, stop_on_signals, has_console=True
+    )
 
 
 @asynccontextmanager
-async def open_once_key_is_there(config: Config) -> AsyncIterator[App]:
+async def open_when_key_is_available(config: Config) -> AsyncIterator[App]:
     """Open the application like `open_app`, retrying while the key service is unavailable.
 
     After a power failure, all services start together, and an operator may have to unseal the vault.

@@ -18,7 +18,7 @@ from medmost.server.recovering import serve_through_outages
 from medmost.server.run import (
     citizens_page,
     console_ports,
-    open_once_key_is_there,
+    open_when_key_is_available,
     operation_runner,
     prepare_broker,
     run_until_stop,
@@ -50,7 +50,7 @@ async def work(config: Config, roles: frozenset[str]) -> None:
         await _perform(app, stop, roles)
 
     await serve_through_outages(
-        config, open_once_key_is_there, perform, stop_on_signals, has_console=bool(roles & SERVES)
+        config, open_when_key_is_available, perform, stop_on_signals, has_console=bool(roles & SERVES)
     )
 
 

@@ -22,9 +22,9 @@ from medmost.store import settings
 log = structlog.get_logger()
 AGAIN_SECONDS = 60.0
 """The interval between attempts to bind the metrics port."""
-YIELDS_SECONDS = 1.0
+RESERVATION_CHECK_SECONDS = 1.0
 """The interval at which a worker checks whether a console has reserved its port."""
-CONSOLE_WAITS = 10.0
+RELEASE_TIMEOUT_SECONDS = 10.0
 """The number of seconds that a console waits for a worker to release its port."""
 
 
@@ -54,14 +54,14 @@ async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
     deadline = asyncio.get_running_loop().time()
     if app.database.shared:  # otherwise, there are no workers
         await app.database.write(lambda tx: settings.set_setting(tx, _port_setting(app), app.context.writer))
-        deadline = asyncio.get_running_loop().time() + CONSOLE_WAITS
+        deadline = asyncio.get_running_loop().time() + RELEASE_TIMEOUT_SECONDS
     while not stop.is_set():
         try:
             await serve(console, host, port, stop)
         except Fatal:
             if asyncio.get_running_loop().time() >= deadline:
                 raise
-            await paused(stop, YIELDS_SECONDS / 2)
+            await paused(stop, RESERVATION_CHECK_SECONDS / 2)
 
 
 def _only_metrics(numbers: Any) -> Any:
@@ -86,7 +86,7 @@ async def _serve_if_free(numbers: Any, app: App, port: int, stop: asyncio.Event)
 
 async def _leave_for_console(app: App, stop: asyncio.Event, leave: asyncio.Event) -> None:
     while not stop.is_set() and not await _console_wants_port(app):
-        await paused(stop, YIELDS_SECONDS)
+        await paused(stop, RESERVATION_CHECK_SECONDS)
     leave.set()
 
 

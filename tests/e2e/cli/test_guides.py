@@ -1,6 +1,6 @@
 """Run the rehearsal tutorial and the backup and upgrade guide as written, against the simulator.
 
-Only ports and directories are substituted. A shell function stands in for systemd.
+Only ports and directories are substituted. A shell function replaces systemd.
 """
 
 from __future__ import annotations

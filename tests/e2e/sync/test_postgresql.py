@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 TIMEOUT_SECONDS = 180.0
 
 
-async def only_planted_stays_apart(systems: Systems) -> None:
+async def assert_only_planted_differences(systems: Systems) -> None:
     seeded_gosuslugi, seeded_emias = [await systems.planted(system) for system in SYSTEMS]
     for collection, diff in (await compare_all(systems)).items():
         assert diff.only["gosuslugi"] == set(seeded_gosuslugi[collection]["foreign"]), collection
@@ -51,7 +51,7 @@ async def test_systems_synchronize_on_postgresql(tmp_path: Path, fresh_postgresq
         await link_all_citizens(systems)
         migrated = await command(systems, "migrate", "--json", within=TIMEOUT_SECONDS)
         assert migrated.code == 0, str(migrated)
-        await only_planted_stays_apart(systems)
+        await assert_only_planted_differences(systems)
         await one_write_per_difference(systems)
         for arguments in (
             ("audit", "--kind", "result", "--json"),
@@ -101,7 +101,7 @@ async def test_moved_state_causes_no_extra_writes(tmp_path: Path, fresh_postgres
         assert result.code == 0, str(result)
         written = await systems.effects("gosuslugi", before["gosuslugi"])
         assert [(effect["collection"], effect["method"]) for effect in written] == [("results", "PUT")]
-        await only_planted_stays_apart(systems)
+        await assert_only_planted_differences(systems)
 
 
 async def test_run_takes_the_console_port_from_a_worker_that_started_first(

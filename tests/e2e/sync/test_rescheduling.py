@@ -112,7 +112,7 @@ async def test_visit_moved_twice_keeps_portal_record_if_last_move_arrives_first(
         assert env.gosuslugi.written("visit")[-1].ref == portal
 
 
-@pytest.mark.parametrize("variant", ["called off", "both called off", "deleted", "moved on"])
+@pytest.mark.parametrize("variant", ["canceled", "both canceled", "deleted", "moved on"])
 async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Path, variant: str) -> None:
     """Move a visit in EMIAS to a time that the patient just booked on the portal, then free it."""
     async with memory_env(tmp_path) as env:
@@ -128,12 +128,12 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
         await env.synchronize()
         assert (await env.states("visit"))["ambiguous"] == 2
 
-        if variant == "both called off":
+        if variant == "both canceled":
             (moved,) = (
                 ref for ref in env.gosuslugi.refs("visit") if env.gosuslugi.doc("visit", ref) == before
             )
             env.gosuslugi.edit("visit", moved, **{"Статус записи": "Отменена"})
-        if variant.endswith("called off"):
+        if variant.endswith("canceled"):
             env.gosuslugi.edit("visit", portal_ref, **{"Статус записи": "Отменена"})
         elif variant == "deleted":
             env.gosuslugi.remove("visit", portal_ref)
@@ -147,8 +147,8 @@ async def test_two_bookings_of_same_time_wait_until_one_is_removed(tmp_path: Pat
         assert (
             portal_visits
             == {
-                "called off": [("11:00", "Записан"), ("11:00", "Отменена")],
-                "both called off": [("11:00", "Отменена"), ("11:00", "Отменена")],
+                "canceled": [("11:00", "Записан"), ("11:00", "Отменена")],
+                "both canceled": [("11:00", "Отменена"), ("11:00", "Отменена")],
                 "deleted": [("11:00", "Записан")],
                 "moved on": [("10:00", "Записан"), ("11:00", "Записан")],
             }[variant]

@@ -48,10 +48,10 @@ async def sync_differences(systems: Systems, linked: Collection[str]) -> list[st
                 differences.append(f"{collection} {g} / {e}: {', '.join(fields)} differ")
         for system in SYSTEMS:
             unlinked = _unlinked_refs(system, collection, exported[system][collection], linked)
-            at_home = unlinked | _moved_on(exported, collection) if system == "emias" else set()
+            emias_only = unlinked | _rescheduled_refs(exported, collection) if system == "emias" else set()
             differences += [
                 f"{collection} {ref}: only at {system}"
-                for ref in diff.only[system] - planted_refs[system] - at_home
+                for ref in diff.only[system] - planted_refs[system] - emias_only
             ]
             differences += [
                 f"{collection} {ref}: unreadable at {system}"
@@ -59,7 +59,7 @@ async def sync_differences(systems: Systems, linked: Collection[str]) -> list[st
             ]
             if system == "gosuslugi":
                 differences += [
-                    f"{collection} {ref}: crossed without a link" for ref in unlinked - planted_refs[system]
+                    f"{collection} {ref}: sent without a link" for ref in unlinked - planted_refs[system]
                 ]
     return differences
 
@@ -77,7 +77,7 @@ def _unlinked_refs(
     return {ref for ref, body in live.items() if body.get(OWNER[system]) not in linked}
 
 
-def _moved_on(exported: dict[str, dict[str, dict[str, Body]]], collection: str) -> set[str]:
+def _rescheduled_refs(exported: dict[str, dict[str, dict[str, Body]]], collection: str) -> set[str]:
     """Return the visits that EMIAS rescheduled. Each is represented by its replacement."""
     records = exported["emias"][collection]
     return {ref for ref, body in records.items() if body.get("movedTo") in records}

@@ -55,9 +55,9 @@ class RunResult:
 
     def __str__(self) -> str:
         return (
-            f"{self.kills} kills, {self.changes} changes of people, "
-            f"{self.marked} records made by medmost at the "
-            f"server, {self.seconds:.0f} s, {len(self.errors)} troubles"
+            f"{self.kills} kills, {self.changes} user changes, "
+            f"{self.marked} records created by medmost at the "
+            f"server, {self.seconds:.0f} s, {len(self.errors)} errors"
         )
 
 

@@ -56,11 +56,11 @@ class RunResult:
     def __str__(self) -> str:
         writes = ", ".join(f"{number} writes at {system}" for system, number in sorted(self.effects.items()))
         return (
-            f"{self.kills} kills, {self.unconfirmed} with a write on the wire; {self.user_actions} "
-            "acts of people, "
-            f"{self.verified} of them followed by value; {writes}; "
+            f"{self.kills} kills, {self.unconfirmed} with a write in flight; {self.user_actions} "
+            "user actions, "
+            f"{self.verified} of them verified; {writes}; "
             f"in sync {self.sync_seconds:.1f} s after the last "
-            f"fault; {self.seconds:.0f} s in all; {len(self.errors)} troubles"
+            f"fault; {self.seconds:.0f} s in total; {len(self.errors)} errors"
         )
 
 
@@ -286,7 +286,7 @@ async def main() -> int:
         prog="make chaos", description="SIGKILLs of medmost between two faulty systems"
     )
     parser.add_argument("--kills", type=int, default=100)
-    parser.add_argument("--seconds", type=float, default=0.0, help="go on for at least so long")
+    parser.add_argument("--seconds", type=float, default=0.0, help="the minimum duration of the run")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--people", type=int, default=150)
     args = parser.parse_args()

@@ -62,8 +62,8 @@ class RunResult:
         steps = ", ".join(f"{number} {step}" for step, number in self.kills_by_step.items())
         return (
             f"{self.objects} objects in {self.records} records, {self.kills} kills ({steps}), "
-            f"peak {self.peak_mb:.0f} MB, {writes}, {self.seconds:.0f} s, {self.processor:.0f} of them "
-            f"processor seconds of medmost, {len(self.errors)} troubles"
+            f"peak {self.peak_mb:.0f} MB, {writes}, {self.seconds:.0f} s, {self.processor:.0f} "
+            f"CPU seconds in medmost, {len(self.errors)} errors"
         )
 
 

@@ -1,4 +1,4 @@
-"""The client of the prefork server. As a script, it stands in for the program that it starts.
+"""The client of the prefork server. As a script, it is a proxy for the program that it starts.
 
     python prefork_client.py DESCRIPTOR MODULE ARGUMENTS...
 

@@ -40,7 +40,7 @@ async def test_running_command_completes_during_shutdown(tmp_path: Path) -> None
 
 async def test_long_command_ends_with_the_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The operation is canceled before the database closes, and the client gets an error so it can retry."""
-    monkeypatch.setattr(control_socket, "LAST_SECONDS", 0.05)
+    monkeypatch.setattr(control_socket, "GRACE_SECONDS", 0.05)
     started, finished = asyncio.Event(), asyncio.Event()
 
     async def handler(_: str, __: dict[str, Any], ___: Progress) -> tuple[int, Any]:

@@ -266,7 +266,7 @@ def gate(program: TrialStatistics, profile: Profile) -> list[Condition]:
         _never(program, profile),
         _fidelity(program, profile),
         *_fields(program, profile),
-        _people(program, profile),
+        _accuracy_against_users(program, profile),
         *(_at_least("cover", name, profile.cover, program.cover.get(name, 0)) for name in profile.covered),
         _at_least("duration", "", profile.days, program.days, cases=False),
         *(() if program.step is None else (_at_least("step", "", profile.step, program.step, cases=False),)),
@@ -349,7 +349,7 @@ def _fields(program: TrialStatistics, profile: Profile) -> list[Condition]:
     return conditions
 
 
-def _people(program: TrialStatistics, profile: Profile) -> Condition:
+def _accuracy_against_users(program: TrialStatistics, profile: Profile) -> Condition:
     """Check that medmost is no less accurate than the users who enter the same records manually."""
     medmost_errors, user_errors = program.whole.ours, program.whole.people
     present = mcnemar_p(medmost_errors, user_errors) if medmost_errors else 0.0

@@ -40,7 +40,7 @@ async def clear(
             retry = retry or bool(unclear)
             remaining += [f"{side} {kind} ?" for kind in unclear]
             for kind, ref in sorted(system.created, key=lambda item: rank(item[0]), reverse=True):
-                gone = await _removed(system, kind, ref)
+                gone = await _try_delete(system, kind, ref)
                 if gone:
                     system.created.pop((kind, ref))
                 else:
@@ -84,7 +84,7 @@ def _same_key(mapping: KindMapping, fields: Fields, observation: Observation) ->
     )
 
 
-async def _removed(end: TestRecordsOnly, kind: str, ref: str) -> bool | None:
+async def _try_delete(end: TestRecordsOnly, kind: str, ref: str) -> bool | None:
     """Delete a record. Return True on success, False on a permanent failure, or None to retry later."""
     known, absent = end.versions.get((kind, ref), 0), False
     versions = list(range(known, known + MAX_VERSION_GUESSES))

@@ -37,7 +37,7 @@ def check(
     _check_with_mappings(system, file)
     limits = [message.as_dict() for message in limits_of(system)]
     title = {"ru": system.title.ru, "en": system.title.en}
-    finish((0, {"system": system.system, "title": title, "limits": limits}), json, _checked)
+    finish((0, {"system": system.system, "title": title, "limits": limits}), json, _print_validation)
 
 
 def _check_with_mappings(system: SystemFile, file: Path) -> None:
@@ -69,17 +69,17 @@ def try_(
     if system not in tuple(Side):
         raise typer.BadParameter(localized(_("specify gosuslugi or emias")))
     request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
-    run_and_print(config, request, json, _tried)
+    run_and_print(config, request, json, _print_probe)
 
 
-def _checked(result: dict[str, Any]) -> None:
+def _print_validation(result: dict[str, Any]) -> None:
     title = localized(Message.from_dict(result["title"]))
     print_localized(_("{title}: the file is valid").format(title=title))
     for limit in result["limits"]:
         out.print(f"– {localized(Message.from_dict(limit))}")
 
 
-def _tried(result: dict[str, Any]) -> None:
+def _print_probe(result: dict[str, Any]) -> None:
     for step in result["steps"]:
         mark = ("✓", "green") if step["kept"] else ("✗", "red") if step["promised"] else ("–", "yellow")
         reason = localized(Message(step["why_ru"], step["why"]))

@@ -82,17 +82,17 @@ class SystemProbe:
         await self.read_only()
         if not all(step.kept for step in self.steps):
             return
-        record = await self._created()
+        record = await self._probe_create()
         if record is None:
             return
         try:
             record = await self._found(record)
-            record = await self._changed(record)
-            await self._deleted(record)
+            record = await self._probe_update(record)
+            await self._probe_delete(record)
         finally:
             await self._remove(record.ref)
 
-    async def _created(self) -> Observation | None:
+    async def _probe_create(self) -> Observation | None:
         system, side = self._system, self._system.side
         doc = self._mapping.write(side, self._fields, None)
         origin = f"medmost-try-{self._tag}"
@@ -153,7 +153,7 @@ class SystemProbe:
         )
         return read if isinstance(read, Observation) else record
 
-    async def _changed(self, record: Observation) -> Observation:
+    async def _probe_update(self, record: Observation) -> Observation:
         change = next(
             (
                 {name: value}
@@ -194,7 +194,7 @@ class SystemProbe:
             if made.stamp.microsecond == 0:
                 await asyncio.sleep(60.0 if to_the_minute else 1.0)
 
-    async def _deleted(self, record: Observation) -> None:
+    async def _probe_delete(self, record: Observation) -> None:
         system = self._system
         now = await system.read(self._kind, record.ref)
         if now is None:

@@ -17,8 +17,6 @@ from medmost.web.ports import ConsolePorts
 from medmost.web.responses import response_specs, route_options
 
 _PART: Final = 500
-
-
 """The number of links per read. Other tasks can run between reads."""
 
 

@@ -38,8 +38,6 @@ Values = Annotated[bool, typer.Option("--values", help="show policy numbers (per
 
 
 PART_BYTES = 32 * 1024 * 1024
-
-
 """The maximum size of one request to the running process. A longer list is split."""
 
 

@@ -74,7 +74,7 @@ def about(amendment: Amendment) -> tuple[str, ...]:
     )
 
 
-async def _heed(app: App) -> None:
+async def _reload_and_remap(app: App) -> None:
     """Reload the amendments, remap the stored records and deliver the resulting changes."""
     await app.amended_mappings.check()
     await check_mapping_versions(app.context, app.database)
@@ -135,7 +135,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
 
     approved = await app.database.write(accept)
     if approved:
-        await _heed(app)
+        await _reload_and_remap(app)
     for change in approved:
         if change.what == "code":
             await _end_findings(app, change)

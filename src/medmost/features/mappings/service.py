@@ -51,18 +51,20 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
     """
     if not request.other:
         await remap.finish(app.context, app.database)  # so that all resulting writes are planned
-        waiting = await app.database.read(lambda tx: _waiting(tx, app))
+        waiting = await app.database.read(lambda tx: _awaiting_approval(tx, app))
         for difference in waiting:
             _add_descriptions(difference, app.context.kind(difference.kind))
         proposed = await app.database.read(lambda tx: proposed_mappings(tx, app))
-        changes = await _compared(app, app.context.mappings | proposed, progress)
+        changes = await _compare_with_active(app, app.context.mappings | proposed, progress)
         for change in changes:
             change.proposed = True
         return waiting + changes
-    return await _compared(app, load_mappings(_kinds_of(Path(request.other))), progress)
+    return await _compare_with_active(app, load_mappings(_kinds_of(Path(request.other))), progress)
 
 
-async def _compared(app: App, new: dict[str, KindMapping], progress: Progress) -> list[KindDifference]:
+async def _compare_with_active(
+    app: App, new: dict[str, KindMapping], progress: Progress
+) -> list[KindDifference]:
     """Return the differences between `new` and the active mappings, with their effects on records."""
     differences = []
     for done, difference in enumerate(rule_differences(app.context.mappings, new)):
@@ -101,19 +103,21 @@ def _kinds_of(folder: Path) -> Path:
     return folder / "kinds" if (folder / "kinds").is_dir() else folder
 
 
-def _waiting(tx: Transaction, app: App) -> list[KindDifference]:
+def _awaiting_approval(tx: Transaction, app: App) -> list[KindDifference]:
     """Return the versions that await approval, with the writes that they have already planned."""
     approved, differences = mapping_versions.in_state(tx, "approved"), []
     for kind, version in mapping_versions.in_state(tx, "waiting").items():
         was = approved[kind]
         rules = changes(msgspec.json.decode(was.rule), msgspec.json.decode(version.rule))
         differences.append(
-            _planned(tx, app, KindDifference(kind=kind, was=was.hash, now=version.hash, rules=rules))
+            _add_planned_writes(
+                tx, app, KindDifference(kind=kind, was=was.hash, now=version.hash, rules=rules)
+            )
         )
     return differences
 
 
-def _planned(tx: Transaction, app: App, found: KindDifference) -> KindDifference:
+def _add_planned_writes(tx: Transaction, app: App, found: KindDifference) -> KindDifference:
     """Add the pending writes to `found`. Stored records were remapped with the new version at startup."""
     kind, totals = app.context.kind(found.kind), dict[str, int]()
     rows = tx.execute("SELECT DISTINCT pair FROM delivery WHERE kind = ?", (found.kind,)).fetchall()

@@ -43,8 +43,6 @@ TITLES = {
     "bookings": _("bookings from Gosuslugi"),
     "ended_records": _("expired records"),
 }
-
-
 """Russian and English titles of the retention classes in `store.retention`."""
 
 
@@ -189,12 +187,12 @@ async def _query(config: Settings, query: Callable[[Transaction], T]) -> T:
 def back_up_state(folder: Path | None, file: Path, as_json: bool) -> None:
     """Write the backup from this process, because a sandboxed service sees a different file system."""
     from medmost.store.backends.sqlite_backup import back_up
-    from medmost.store.backends.sqlite_errors import by_its_own_means
+    from medmost.store.backends.sqlite_errors import pg_dump_required
     from medmost.terminal.results import print_confirmation
 
     config, target = load_command_config(folder), file.resolve()
     if config.state.on_server:
-        raise by_its_own_means()
+        raise pg_dump_required()
     if config.state.path.exists():
         with show_progress("backup") as progress:
             back_up(config.state.path, target, progress)

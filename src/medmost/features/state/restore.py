@@ -22,7 +22,7 @@ from medmost.features.keys.key_file import KeyFile
 from medmost.files.access import inherit_owner, reason, to_file_error
 from medmost.mapping import load_mappings
 from medmost.store import key_ring, settings
-from medmost.store.backends.sqlite_errors import by_its_own_means, translate_file_error
+from medmost.store.backends.sqlite_errors import pg_dump_required, translate_file_error
 from medmost.store.backends.sqlite_lock import StateLock
 from medmost.store.recovery_files import WithdrawalEntry
 from medmost.store.schema import upgrade
@@ -59,7 +59,7 @@ def restore_state(config: Config, backup: Path) -> RestoreResult:
         Fatal: The file is not a state database for this key, or a running process has locked the database.
     """
     if config.state.on_server:
-        raise by_its_own_means()
+        raise pg_dump_required()
     state = config.state.path
     lock = StateLock(state)
     lock.acquire()

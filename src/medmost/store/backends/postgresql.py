@@ -51,7 +51,7 @@ from medmost.store.backends.postgresql_connection import (
     unknown_commit,
 )
 from medmost.store.backends.postgresql_sql import PostgresqlTransaction
-from medmost.store.backends.sqlite_errors import by_its_own_means
+from medmost.store.backends.sqlite_errors import pg_dump_required
 from medmost.store.database import Database, Keys, T, Work, close_on_thread
 from medmost.store.key_ring import VERSION_QUERY
 from medmost.store.records import counts
@@ -88,7 +88,7 @@ class _RetryExclusive(Exception):
     """The transaction must be retried with the exclusive lock."""
 
 
-class _KeysExchanged(Exception):
+class _KeysChanged(Exception):
     """The database keys have changed, so the transaction must be retried with the new keys."""
 
 
@@ -230,20 +230,22 @@ class PostgresqlDatabase(Database):
 
     # ---------------------------------------------------------------- writing
     def _transaction(self, work: Work[T]) -> T:
-        conflicts, alone, stale_keys = 0, False, False
+        conflicts, exclusive, stale_keys = 0, False, False
         while True:
             try:
                 if stale_keys:
-                    self._once(self._follow_keys, alone=False, keys=None)
+                    self._attempt(self._follow_keys, exclusive=False, keys=None)
                     stale_keys = False
-                return self._once(work, alone, self.keys)
+                return self._attempt(work, exclusive, self.keys)
             except _RetryExclusive:
-                alone = True
-            except _KeysExchanged:
+                exclusive = True
+            except _KeysChanged:
                 stale_keys = True
             except _CONTENTION_ERRORS as error:
                 conflicts += 1
-                alone = alone or isinstance(error, errors.UniqueViolation)  # a row was wrongly assumed absent
+                exclusive = exclusive or isinstance(
+                    error, errors.UniqueViolation
+                )  # a row was wrongly assumed absent
                 if isinstance(error, errors.UniqueViolation) and conflicts == SAME_KEY_TRIES:
                     raise
                 if conflicts == MAX_ATTEMPTS or (
@@ -266,7 +268,7 @@ class PostgresqlDatabase(Database):
         with suppress(psycopg.OperationalError):
             end_silent(self._writing.connection(), self._silence)
 
-    def _once(self, work: Work[T], alone: bool, keys: Keys | None) -> T:
+    def _attempt(self, work: Work[T], exclusive: bool, keys: Keys | None) -> T:
         """Attempt the transaction once.
 
         If this raises an exception, either nothing was committed or the outcome is unknown (Unusable).
@@ -281,16 +283,16 @@ class PostgresqlDatabase(Database):
             if locked.fetchone() != (True,) or snapshot != first_snapshot.fetchone():
                 raise _RetryExclusive
 
-        lock = "pg_advisory_xact_lock" if alone else "pg_advisory_xact_lock_shared"
+        lock = "pg_advisory_xact_lock" if exclusive else "pg_advisory_xact_lock_shared"
         mark, ending, position = None, False, None
         try:
             with connection.pipeline() as pipeline:
                 connection.execute("BEGIN")
                 first_snapshot = connection.execute(f"{_SNAPSHOT} FROM {lock}({WRITE_LOCK})")
                 statements = PostgresqlTransaction(
-                    connection, pipeline, take_roll, exclusive=alone, old_releases=old_releases
+                    connection, pipeline, take_roll, exclusive=exclusive, old_releases=old_releases
                 )
-                result = _by_keys(keys, statements, work)
+                result = _run_with_key_check(keys, statements, work)
                 tracked = statements.wrote and self.recovery_files is not None
                 fetch_position = rollback.query_position(statements, self.writer) if tracked else None
                 mark, ending = statements.mark(), True
@@ -394,13 +396,13 @@ class PostgresqlDatabase(Database):
                 try:
                     with connection.pipeline() as pipeline:
                         connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-                        result = _by_keys(keys, PostgresqlTransaction(connection, pipeline), work)
+                        result = _run_with_key_check(keys, PostgresqlTransaction(connection, pipeline), work)
                         connection.execute("COMMIT")
                 except BaseException:
                     self._reading.roll_back()
                     raise
                 return result
-            except _KeysExchanged:
+            except _KeysChanged:
                 self._run_read(self._follow_keys, keys=None)
             except psycopg.Error as error:
                 self._await_reconnect(self._reading, error)
@@ -416,7 +418,7 @@ class PostgresqlDatabase(Database):
 
     # ---------------------------------------------------------------- backup and shutdown
     async def backup(self, target: Path) -> None:  # noqa: ARG002  # required by the interface
-        raise by_its_own_means()
+        raise pg_dump_required()
 
     async def close(self) -> None:
         if self._closing.is_set():
@@ -427,8 +429,8 @@ class PostgresqlDatabase(Database):
         await close_on_thread(self._writer_thread, self._writing.close)
 
 
-def _by_keys(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
-    """Run `work`, and raise _KeysExchanged if the database keys differ from the ones it used.
+def _run_with_key_check(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
+    """Run `work`, and raise _KeysChanged if the database keys differ from the ones it used.
 
     The version query is pipelined with the other statements, so it needs no extra round trip.
     """
@@ -436,7 +438,7 @@ def _by_keys(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
         return work(tx)
     known, stored_version = keys.version, tx.execute(VERSION_QUERY)
 
-    def exchanged() -> bool:
+    def keys_changed() -> bool:
         return not known == keys.version == int(stored_version.fetchone()[0])
 
     try:
@@ -444,11 +446,11 @@ def _by_keys(keys: Keys | None, tx: Transaction, work: Work[T]) -> T:
     except (psycopg.Error, _RetryExclusive):
         raise
     except Exception as error:  # outdated keys return incomplete results, which can cause any error
-        if exchanged():
-            raise _KeysExchanged from error
+        if keys_changed():
+            raise _KeysChanged from error
         raise
-    if exchanged():
-        raise _KeysExchanged
+    if keys_changed():
+        raise _KeysChanged
     return result
 
 

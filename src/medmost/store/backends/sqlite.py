@@ -27,7 +27,7 @@ from medmost.store.schema import upgrade
 WRITER_CACHE, READER_CACHE = 24_576, 8_192
 """Page cache sizes in KiB. Other pages come from the OS cache, at a microsecond or two per page."""
 
-CHECKED_AT_OPENING = 64 * 1024**2
+MAX_STARTUP_CHECK_BYTES = 64 * 1024**2
 """The largest database, in bytes, that is checked at startup. Larger ones are checked in the background."""
 
 
@@ -50,7 +50,7 @@ class SqliteDatabase(Database):
             Fatal: The file is corrupt, or its schema is newer than this program.
         """
         loop = asyncio.get_running_loop()
-        await loop.run_in_executor(self._writer_thread, self._named, self._open)
+        await loop.run_in_executor(self._writer_thread, self._translate_errors, self._open)
         return self
 
     def _open(self) -> None:
@@ -63,7 +63,7 @@ class SqliteDatabase(Database):
         self._writer = self._connect(WRITER_CACHE)
         self._reader = self._connect(READER_CACHE)
         self._reader.execute("PRAGMA query_only = on")
-        if self.path.stat().st_size <= CHECKED_AT_OPENING:
+        if self.path.stat().st_size <= MAX_STARTUP_CHECK_BYTES:
             self._check(self._writer)
 
     def _check(self, connection: sqlite3.Connection) -> None:
@@ -71,11 +71,11 @@ class SqliteDatabase(Database):
             raise damaged(self.path)
 
     async def check(self) -> None:
-        def read_through() -> None:
+        def check_file() -> None:
             with closing(self._connect(READER_CACHE)) as connection:
                 self._check(connection)
 
-        await asyncio.to_thread(self._named, read_through)
+        await asyncio.to_thread(self._translate_errors, check_file)
 
     def _connect(self, cache: int) -> sqlite3.Connection:
         connection = sqlite3.connect(self.path, isolation_level=None, check_same_thread=False, timeout=30)
@@ -102,7 +102,7 @@ class SqliteDatabase(Database):
         context = copy_context()  # the journal reads the caller's context variables
 
         def run() -> T:
-            return self._named(lambda: context.run(lambda: self._transaction(work)))
+            return self._translate_errors(lambda: context.run(lambda: self._transaction(work)))
 
         return await asyncio.get_running_loop().run_in_executor(self._writer_thread, run)
 
@@ -124,7 +124,7 @@ class SqliteDatabase(Database):
                 self._failed = translate_file_error(self.path, error)
             if connection.in_transaction:
                 connection.execute("ROLLBACK")
-            _let_go(error)
+            _release_cursors(error)
             raise
         if files is not None:
             files.save_position(position)
@@ -133,10 +133,10 @@ class SqliteDatabase(Database):
     async def read(self, work: Work[T]) -> T:
         """Run `work` on a consistent snapshot without waiting for the writer. Errors are as for `write`."""
         return await asyncio.get_running_loop().run_in_executor(
-            self._reader_thread, self._named, self._run_read, work
+            self._reader_thread, self._translate_errors, self._run_read, work
         )
 
-    def _named(self, run: Callable[..., T], *args: Work[T]) -> T:
+    def _translate_errors(self, run: Callable[..., T], *args: Work[T]) -> T:
         """Call `run` and translate file errors to Unusable. Other errors are bugs and propagate unchanged."""
         try:
             return run(*args)
@@ -157,7 +157,7 @@ class SqliteDatabase(Database):
                     keys = self.keys.version
                 result = work(connection)
             except BaseException as error:
-                _let_go(error)
+                _release_cursors(error)
                 if keys in (None, self.keys_version()):
                     raise
             else:
@@ -202,6 +202,6 @@ class SqliteDatabase(Database):
         await close_on_thread(self._writer_thread, close_writer)
 
 
-def _let_go(error: BaseException) -> None:
+def _release_cursors(error: BaseException) -> None:
     """Release the cursors in the traceback. A partly read cursor would pin later reads to an old snapshot."""
     clear_frames(error.__traceback__)

@@ -53,7 +53,7 @@ def damaged(path: Path) -> Unusable:
     )
 
 
-def by_its_own_means() -> Fatal:
+def pg_dump_required() -> Fatal:
     return Fatal(
         "MM-STATE-DUMP",
         _("the database is in PostgreSQL: use pg_dump and pg_restore to back it up and restore it"),

@@ -98,7 +98,7 @@ def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow |
     # A held pair is skipped because it is already awaiting manual review.
     if not (row.pair.closed or row.pair.hold or work.linked(row.patient_index)):
         for other in others:
-            if other.pair.hold or not _is_extensible(work, other) or _decided(work, row, other):
+            if other.pair.hold or not _is_extensible(work, other) or _is_excluded_by_user(work, row, other):
                 continue
             verdict = _verdict(row, other).answer
             if verdict == "same" and _matches_consenter(work, row, other):
@@ -129,7 +129,7 @@ def _matches_consenter(work: WorkingSet, row: PairRow, linked: PairRow) -> bool:
     return link is not None and (link.holder is None or shares_snils_with_consenter(link.holder, person))
 
 
-def _decided(work: UnitOfWork, row: PairRow, linked: PairRow) -> bool:
+def _is_excluded_by_user(work: UnitOfWork, row: PairRow, linked: PairRow) -> bool:
     """Return whether a user has already decided that the link does not apply to this policy."""
     relation = patients.relation(work.tx, row.pair.id, linked.pair.id)
     return relation == "another" or (relation == "beside" and not (ended(row) or ended(linked)))
@@ -280,7 +280,7 @@ def extend_confirmed_link(
     if (
         work.linked(row.patient_index)
         or not work.linked(linked_row.patient_index)
-        or _decided(work, row, linked_row)
+        or _is_excluded_by_user(work, row, linked_row)
     ):
         return None
     holder, linked_holder = (person_of(policy.pair.emias.current or {}) for policy in (row, linked_row))

@@ -176,20 +176,20 @@ class Deliverer:
         owner_id = await self.database.read(partial(self._owner_pair_id, record=record))
         available = owner_id in (None, request.pair)
         if available and record.origin is not None and record.origin == request.origin:
-            return "ours"
+            return "own"
         mapping = self.context.mappings[request.kind]
         if record.doc is not None and request.doc is not None:
             local_fields, remote_fields = (
                 mapping.read(request.side, doc).fields for doc in (request.doc, record.doc)
             )
             if any(local_fields[name] != remote_fields[name] for name in mapping.kind.key):
-                return "stranger"  # some systems search by only part of the key
+                return "unrelated"  # some systems search by only part of the key
             if mapping.kind.key_released(local_fields) or mapping.kind.key_released(remote_fields):
                 same_status = mapping.kind.key_released(local_fields) == mapping.kind.key_released(
                     remote_fields
                 )
-                return "ours" if same_status and available else "stranger"
-        return "ours" if available else "twin"
+                return "own" if same_status and available else "unrelated"
+        return "own" if available else "duplicate"
 
     def _owner_pair_id(self, tx: Transaction, record: Observation) -> int | None:
         """Return the ID of the pair that owns a record, even if the result of its create is uncommitted."""

@@ -69,16 +69,14 @@ def not_sent(request: OutboundRequest) -> Outcome:
     return Outcome(request=request, result=SendResult.WAIT, error=local_limit_error(request.side))
 
 
-MatchType = Literal["ours", "twin", "stranger"]
+MatchType = Literal["own", "duplicate", "unrelated"]
 
 
 MatchClassifier = Callable[[OutboundRequest, Observation], Awaitable[MatchType]]
-
-
 """A function that classifies a record returned by a search.
 
 A record that is bound to another pair is never adopted (rule: one-pair-per-record). It is a duplicate
-("twin") for as long as it has the natural key that the create would use.
+for as long as it has the natural key that the create would use.
 """
 
 
@@ -167,15 +165,15 @@ async def _find_existing(
     """
     if request.unconfirmed and request.origin:
         for record in await system.find(request.kind, origin=request.origin):
-            if await classify(request, record) == "ours":
+            if await classify(request, record) == "own":
                 return Outcome(request=request, result=SendResult.SEEN, observation=record)
     has_duplicate = False
     if request.natural_key is not None:
         for record in await system.find(request.kind, natural=request.natural_key):
-            match_type = "stranger" if record.gone else await classify(request, record)
-            if match_type == "ours":
+            match_type = "unrelated" if record.gone else await classify(request, record)
+            if match_type == "own":
                 return Outcome(request=request, result=SendResult.SEEN, observation=record)
-            has_duplicate = has_duplicate or match_type == "twin"
+            has_duplicate = has_duplicate or match_type == "duplicate"
     return Outcome(request=request, result=SendResult.TWIN) if has_duplicate else None
 
 

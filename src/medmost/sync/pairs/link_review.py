@@ -218,7 +218,7 @@ class LinkReview:
         others = [id_ for id_ in patients.of_same_patient(work.tx, primary.pair.id) if id_ != primary.pair.id]
         return [
             primary,
-            *(row for row in self._policies(others) if self._keeps(link, row, inherited=inherited)),
+            *(row for row in self._policies(others) if self._still_covers(link, row, inherited=inherited)),
         ]
 
     def _find_primary(self, link: StoredLink) -> PairRow | None:
@@ -258,7 +258,7 @@ class LinkReview:
         if link.holder and person and compare_with_consenter(link.holder, person).answer == "same":
             link.holder = completed(link.holder, person)
 
-    def _keeps(self, link: StoredLink, row: PairRow, *, inherited: bool) -> bool:
+    def _still_covers(self, link: StoredLink, row: PairRow, *, inherited: bool) -> bool:
         """Return whether the link still covers an additional policy. If not, separate the policy from it.
 
         `inherited` is true at the first review. An earlier release did not record who confirmed a policy.

@@ -135,7 +135,7 @@ def with_ports(app: Any, *, numbers: int | None = None, console: int = 0) -> Any
 
 async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker without its own metrics port uses the console port until the console starts."""
-    monkeypatch.setattr("medmost.server.worker_metrics.YIELDS_SECONDS", 0.05)
+    monkeypatch.setattr("medmost.server.worker_metrics.RESERVATION_CHECK_SECONDS", 0.05)
     port, stop = free_port(), asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:

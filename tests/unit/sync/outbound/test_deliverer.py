@@ -186,12 +186,12 @@ async def test_record_created_by_another_pair_is_not_adopted(tmp_path: Path) -> 
                 side=Side.GOSUSLUGI, kind="policy", ref="new", version=1, doc=first.doc, origin=mark
             )
 
-        assert await deliverer._classify_match(first, created_by(first.pair)) == "ours"
-        assert await deliverer._classify_match(first, created_by(other.pair)) == "twin"
-        assert await deliverer._classify_match(first, created_by(10**9)) == "ours"
+        assert await deliverer._classify_match(first, created_by(first.pair)) == "own"
+        assert await deliverer._classify_match(first, created_by(other.pair)) == "duplicate"
+        assert await deliverer._classify_match(first, created_by(10**9)) == "own"
         bound = ("policy", "gosuslugi", "new", other.pair, None)
         await env.database.write(lambda tx: record_refs.save(tx, [bound]))
-        assert await deliverer._classify_match(first, created_by(first.pair)) == "twin"
+        assert await deliverer._classify_match(first, created_by(first.pair)) == "duplicate"
 
 
 async def test_broad_search_does_not_adopt_unrelated_record(tmp_path: Path) -> None:

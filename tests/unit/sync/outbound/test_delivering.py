@@ -108,16 +108,16 @@ def visit(**changes: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("local_doc", "remote_doc", "bound", "match_type"),
     [
-        (visit(), visit(), None, "ours"),
-        (visit(), visit(), 1, "ours"),
-        (visit(), visit(), 2, "twin"),
-        (visit(), visit(starts_at="2026-12-03T09:00:00+03:00"), None, "stranger"),
-        (None, visit(starts_at="2026-12-03T09:00:00+03:00"), None, "ours"),
-        (visit(), None, 2, "twin"),
-        (visit(**CANCELLED), visit(**CANCELLED), None, "ours"),
-        (visit(**CANCELLED), visit(**CANCELLED), 2, "stranger"),
-        (visit(**CANCELLED), visit(**BOOKED), None, "stranger"),
-        (visit(**BOOKED), visit(**CANCELLED), None, "stranger"),
+        (visit(), visit(), None, "own"),
+        (visit(), visit(), 1, "own"),
+        (visit(), visit(), 2, "duplicate"),
+        (visit(), visit(starts_at="2026-12-03T09:00:00+03:00"), None, "unrelated"),
+        (None, visit(starts_at="2026-12-03T09:00:00+03:00"), None, "own"),
+        (visit(), None, 2, "duplicate"),
+        (visit(**CANCELLED), visit(**CANCELLED), None, "own"),
+        (visit(**CANCELLED), visit(**CANCELLED), 2, "unrelated"),
+        (visit(**CANCELLED), visit(**BOOKED), None, "unrelated"),
+        (visit(**BOOKED), visit(**CANCELLED), None, "unrelated"),
     ],
 )
 async def test_record_is_adopted_if_unbound_and_equally_active(
@@ -135,10 +135,10 @@ async def test_record_is_adopted_if_unbound_and_equally_active(
 @pytest.mark.parametrize(
     ("origin", "mark", "bound", "match_type"),
     [
-        ("mark", "mark", None, "ours"),
-        ("mark", "mark", 2, "stranger"),
-        ("mark", "other", None, "stranger"),
-        (None, None, None, "stranger"),
+        ("mark", "mark", None, "own"),
+        ("mark", "mark", 2, "unrelated"),
+        ("mark", "other", None, "unrelated"),
+        (None, None, None, "unrelated"),
     ],
 )
 async def test_origin_id_matches_record_with_changed_key(

@@ -96,10 +96,10 @@ def request(op: str, **more: Any) -> OutboundRequest:
 
 
 async def send_request(
-    system: ScriptedSystem, request: OutboundRequest, match_type: MatchType = "ours", **more: Any
+    system: ScriptedSystem, request: OutboundRequest, match_type: MatchType = "own", **more: Any
 ) -> Outcome:
     async def related(_request: OutboundRequest, existing: Observation) -> MatchType:
-        return "stranger" if existing.origin == OTHER_ORIGIN else match_type
+        return "unrelated" if existing.origin == OTHER_ORIGIN else match_type
 
     return await send(request, system, related, lambda: system.now, **more)  # type: ignore[arg-type]  # partial stub
 
@@ -160,10 +160,10 @@ async def test_read_back_only_request_does_not_write() -> None:
 
 async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> None:
     system = ScriptedSystem(
-        marked=[observed("theirs", origin=OTHER_ORIGIN), observed("ours", origin=OWN_ORIGIN)]
+        marked=[observed("theirs", origin=OTHER_ORIGIN), observed("own", origin=OWN_ORIGIN)]
     )
     outcome = await send_request(system, request("create", unconfirmed=True))
-    assert (outcome.result, outcome.observation) == (SendResult.SEEN, observed("ours", origin=OWN_ORIGIN))
+    assert (outcome.result, outcome.observation) == (SendResult.SEEN, observed("own", origin=OWN_ORIGIN))
     system = ScriptedSystem(marked=[observed("theirs", origin=OTHER_ORIGIN)])
     assert (await send_request(system, request("create", unconfirmed=True))).result == SendResult.OK
 
@@ -171,12 +171,12 @@ async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> 
 @pytest.mark.parametrize(
     ("key_matches", "match_type", "send_result"),
     [
-        ([observed("free")], "ours", SendResult.SEEN),
-        ([observed("bound")], "twin", SendResult.TWIN),
-        ([observed("bound"), observed("other", origin=OTHER_ORIGIN)], "twin", SendResult.TWIN),
-        ([observed("other")], "stranger", SendResult.OK),
-        ([GONE], "ours", SendResult.OK),
-        ([GONE], "twin", SendResult.OK),
+        ([observed("free")], "own", SendResult.SEEN),
+        ([observed("bound")], "duplicate", SendResult.TWIN),
+        ([observed("bound"), observed("other", origin=OTHER_ORIGIN)], "duplicate", SendResult.TWIN),
+        ([observed("other")], "unrelated", SendResult.OK),
+        ([GONE], "own", SendResult.OK),
+        ([GONE], "duplicate", SendResult.OK),
     ],
 )
 async def test_ownership_of_record_with_same_key_determines_result(

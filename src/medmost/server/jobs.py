@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import shutil
 from collections.abc import Collection, Coroutine
 from datetime import UTC, datetime
@@ -30,6 +29,7 @@ from medmost.features.stages.pauses import end_expired_pauses
 from medmost.features.status.collect import status
 from medmost.features.status.conditions import end_outage_from_last_run, save_activity
 from medmost.operations.progress import Operate
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import stages
 from medmost.store.history import activity, counters, throughput
 from medmost.store.records import overdue
@@ -103,7 +103,7 @@ async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
         if app.context.clock.now() - sized_at >= SIZES_SECONDS:
             sized_at = app.context.clock.now()
             app.metrics.set_sizes(await app.database.read(size_metrics))
-        await paused(stop, METRICS_SECONDS)
+        await sleep_unless_stopped(stop, METRICS_SECONDS)
 
 
 def _oldest_due(tx: Transaction, app: App) -> dict[str, float]:
@@ -119,7 +119,7 @@ async def save_throughput(app: App, stop: asyncio.Event, *, schedules: bool) -> 
     """
     downsampled_at, unchecked = 0.0, list(Side) if schedules else []
     while not stop.is_set():
-        await paused(stop, throughput.BUCKET_SECONDS)
+        await sleep_unless_stopped(stop, throughput.BUCKET_SECONDS)
         if counts := app.throughput.drain():
             await app.database.write(partial(throughput.add, counts=counts))
         await save_activity(app, samples_backlog=schedules)
@@ -141,7 +141,7 @@ async def check_certificate_and_disk(app: App, stop: asyncio.Event) -> None:
             disk_event(free, app.config.notices.disk_free, now),
         ):
             await app.notifier.event(event)
-        await paused(stop, ROUNDS_SECONDS)
+        await sleep_unless_stopped(stop, ROUNDS_SECONDS)
 
 
 def free_disk_bytes(config: Config) -> int:
@@ -161,7 +161,7 @@ async def end_pauses_in_time(app: App, stop: asyncio.Event) -> None:
     while not stop.is_set():
         if over := await end_expired_pauses(app):
             log.info("pause expired, sending resumed", of=over)
-        await paused(stop, PAUSES_SECONDS)
+        await sleep_unless_stopped(stop, PAUSES_SECONDS)
 
 
 async def link_what_waits(app: App, stop: asyncio.Event) -> None:
@@ -171,7 +171,7 @@ async def link_what_waits(app: App, stop: asyncio.Event) -> None:
         can_link = app.engine.reachable[Side.EMIAS] and await leader.is_leader()
         if can_link and (linked := await link_waiting(app)):
             log.info("linked the consents that were waiting for EMIAS", links=linked)
-        await paused(stop, WAITING_LINKS_SECONDS)
+        await sleep_unless_stopped(stop, WAITING_LINKS_SECONDS)
 
 
 async def consume_event_responses(app: App, stop: asyncio.Event) -> None:
@@ -201,10 +201,4 @@ async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
     while settings.heartbeat and not stop.is_set():
         await app.database.read(stages.stages)
         await send_heartbeat_request(settings.heartbeat)
-        await paused(stop, settings.heartbeat_every)
-
-
-async def paused(stop: asyncio.Event, seconds: float) -> None:
-    """Sleep for `seconds`, or until `stop` is set."""
-    with contextlib.suppress(TimeoutError):
-        await asyncio.wait_for(stop.wait(), seconds)
+        await sleep_unless_stopped(stop, settings.heartbeat_every)

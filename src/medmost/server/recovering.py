@@ -19,7 +19,7 @@ from medmost.app import App
 from medmost.config import Config, load_config
 from medmost.domain.errors import Fatal, MedmostError, Unusable
 from medmost.server.http import serve
-from medmost.server.jobs import paused
+from medmost.sleep import sleep_unless_stopped
 
 log = structlog.get_logger()
 RETRY_SECONDS: Final = 2.0
@@ -100,7 +100,7 @@ async def serve_through_outages(
                     await outage.enter_async_context(_unavailable_console(config))
                 waiting = True
                 incident.failed(error)
-            await paused(terminated, RETRY_SECONDS)
+            await sleep_unless_stopped(terminated, RETRY_SECONDS)
             with contextlib.suppress(MedmostError):  # the password or the key may have been rotated
                 config = load_config(config.folder, os.environ)
 

@@ -13,7 +13,7 @@ from medmost.console.app import make_console
 from medmost.domain.errors import Fatal
 from medmost.features.booking.runner import BookingRunner
 from medmost.server.control_socket import serve_control
-from medmost.server.jobs import SERVES, jobs, paused
+from medmost.server.jobs import SERVES, jobs
 from medmost.server.recovering import serve_through_outages
 from medmost.server.run import (
     citizens_page,
@@ -25,6 +25,7 @@ from medmost.server.run import (
     stop_on_signals,
 )
 from medmost.server.worker_metrics import serve_console, serve_metrics
+from medmost.sleep import sleep_unless_stopped
 from medmost.sync.engine.outages import PROBE_SECONDS
 from medmost.translation import gettext as _
 
@@ -59,7 +60,7 @@ async def probe_systems(app: App, stop: asyncio.Event) -> None:
     while not stop.is_set():
         for side, system in app.systems.items():
             app.engine.reachable[side] = (await system.probe()).reachable
-        await paused(stop, PROBE_SECONDS)
+        await sleep_unless_stopped(stop, PROBE_SECONDS)
 
 
 async def _perform(app: App, stop: asyncio.Event, roles: frozenset[str]) -> None:

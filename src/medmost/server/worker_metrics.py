@@ -16,11 +16,11 @@ from prometheus_client import make_asgi_app
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.server.http import serve
-from medmost.server.jobs import paused
+from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 
 log = structlog.get_logger()
-AGAIN_SECONDS = 60.0
+BIND_RETRY_SECONDS = 60.0
 """The interval between attempts to bind the metrics port."""
 RESERVATION_CHECK_SECONDS = 1.0
 """The interval at which a worker checks whether a console has reserved its port."""
@@ -41,7 +41,7 @@ async def serve_metrics(app: App, stop: asyncio.Event) -> None:
                 await _serve_if_free(metrics_app, app, app.config.console.port, leave)
             finally:
                 watch.cancel()
-        await paused(stop, AGAIN_SECONDS)
+        await sleep_unless_stopped(stop, BIND_RETRY_SECONDS)
 
 
 async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
@@ -61,7 +61,7 @@ async def serve_console(console: Any, app: App, stop: asyncio.Event) -> None:
         except Fatal:
             if asyncio.get_running_loop().time() >= deadline:
                 raise
-            await paused(stop, RESERVATION_CHECK_SECONDS / 2)
+            await sleep_unless_stopped(stop, RESERVATION_CHECK_SECONDS / 2)
 
 
 def _only_metrics(numbers: Any) -> Any:
@@ -86,7 +86,7 @@ async def _serve_if_free(numbers: Any, app: App, port: int, stop: asyncio.Event)
 
 async def _leave_for_console(app: App, stop: asyncio.Event, leave: asyncio.Event) -> None:
     while not stop.is_set() and not await _console_wants_port(app):
-        await paused(stop, RESERVATION_CHECK_SECONDS)
+        await sleep_unless_stopped(stop, RESERVATION_CHECK_SECONDS)
     leave.set()
 
 

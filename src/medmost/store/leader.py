@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Protocol
 
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.clock import StoreClock
 from medmost.store.database import Database
 from medmost.store.transaction import Transaction
@@ -147,10 +148,7 @@ class Leaders:
             self.delivery_process_count, self.polling_process_count = await self.database.read(
                 self._count_processes
             )
-            try:
-                await asyncio.wait_for(stop.wait(), RENEW_INTERVAL_SECONDS)
-            except TimeoutError:
-                continue
+            await sleep_unless_stopped(stop, RENEW_INTERVAL_SECONDS)
 
     def _count_processes(self, tx: Transaction) -> list[int]:
         prefixes = DELIVERY_LEASE_PREFIX, POLLER_LEASE_PREFIX

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from typing import Final
 
 from medmost.app import TEMPLATES_DIR, App, soap_client
@@ -14,6 +13,7 @@ from medmost.features.booking.codes import load_codes
 from medmost.features.booking.directory import Directory, load_posts
 from medmost.features.booking.endpoint import FerEndpoint
 from medmost.features.booking.protocol import ResponseRenderer
+from medmost.sleep import sleep_unless_stopped
 from medmost.systems.soap.envelope import Templates
 
 SWEEP_SECONDS: Final = 2.0
@@ -52,8 +52,7 @@ class BookingRunner:
         """Mark the calls of dead processes as lost, at startup and then periodically."""
         await self.bookings.sweep(alone=not self._app.database.shared)
         while not stop.is_set():
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), SWEEP_SECONDS)
+            await sleep_unless_stopped(stop, SWEEP_SECONDS)
             await self.bookings.sweep()
 
     async def close(self) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from functools import partial
 from typing import Final
 
@@ -13,6 +12,7 @@ from medmost.domain.errors import MedmostError, Unusable
 from medmost.features.insurance.client import DeferredResponse, FerzlClient
 from medmost.features.insurance.results import apply_response, records_to_read, store_token
 from medmost.features.insurance.schedule import PolicyQuery, find_link_changes, next_query, schedule_checks
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.database import Database
 from medmost.store.leader import Leadership
 from medmost.sync.inbound.poll import Poller
@@ -52,8 +52,7 @@ class PolicyChecker:
         try:
             while not stop.is_set():
                 queried = await leader.is_leader() and await self.run_next_query()
-                with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(stop.wait(), self._next_delay() if queried else IDLE_POLL_SECONDS)
+                await sleep_unless_stopped(stop, self._next_delay() if queried else IDLE_POLL_SECONDS)
         finally:
             await self._client.close()
 

@@ -28,6 +28,7 @@ from medmost.features.journal.checkpoint_file import add_checkpoints, read_check
 from medmost.features.journal.checkpoints import Checkpoint, key_fingerprint
 from medmost.features.journal.rfc3161 import StampUnavailable, request_timestamp
 from medmost.features.notifications.state import Event
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.history.journal_chain import ConfirmedHead
 from medmost.store.transaction import Transaction
 from medmost.translation import EMPTY, Message
@@ -86,10 +87,7 @@ class CheckpointService:
                 if error is not None:
                     event = Event(kind="anchor", at=at, system="", code=error.code)
                 await app.notifier.event(event)
-            try:
-                await asyncio.wait_for(stop.wait(), CHECK_INTERVAL_SECONDS)
-            except TimeoutError:
-                continue
+            await sleep_unless_stopped(stop, CHECK_INTERVAL_SECONDS)
 
     async def _run_cycle(self, *, sign: bool) -> MedmostError | None:
         """Run one cycle and return its error, if any.

@@ -21,6 +21,7 @@ from medmost.config.secret_reload import known_secrets, with_reloaded_secrets
 from medmost.domain.record import Side
 from medmost.features.checks.schemas import CheckFinding
 from medmost.features.notifications.state import Event
+from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
@@ -63,10 +64,7 @@ class SecretReloader:
             ):
                 await notify_of_old_secrets(self._app)
                 notified_at = now
-            try:
-                await asyncio.wait_for(stop.wait(), CHECK_INTERVAL_SECONDS)
-            except TimeoutError:
-                continue
+            await sleep_unless_stopped(stop, CHECK_INTERVAL_SECONDS)
 
     async def check(self) -> bool:
         """Reload the secrets and apply any changes. Return whether a secret changed."""

@@ -17,6 +17,7 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.schemas import AuditNow, Migrate
 from medmost.features.runs.schemas import Progress as RunProgress
 from medmost.operations.progress import Progress
+from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.history import events
 from medmost.store.transaction import Transaction
@@ -170,8 +171,7 @@ async def send_notifications(app: App) -> AsyncIterator[None]:
     async def watch() -> None:
         while not stop.is_set():
             await app.database.write(partial(report_stall, now=app.context.clock.now()))
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), STALL_CHECK_SECONDS)
+            await sleep_unless_stopped(stop, STALL_CHECK_SECONDS)
 
     tasks = [
         asyncio.create_task(watch()),

@@ -243,9 +243,8 @@ class PostgresqlDatabase(Database):
                 stale_keys = True
             except _CONTENTION_ERRORS as error:
                 conflicts += 1
-                exclusive = exclusive or isinstance(
-                    error, errors.UniqueViolation
-                )  # a row was wrongly assumed absent
+                # A unique violation means that a row was wrongly assumed to be absent.
+                exclusive = exclusive or isinstance(error, errors.UniqueViolation)
                 if isinstance(error, errors.UniqueViolation) and conflicts == SAME_KEY_TRIES:
                     raise
                 if conflicts == MAX_ATTEMPTS or (

@@ -21,6 +21,7 @@ from medmost.domain.rollout.stages import Stage
 from medmost.operations.progress import Progress, no_progress
 from medmost.queue.contract import Queue
 from medmost.queue.embedded import Wakeup
+from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.database import Database, timed_read
@@ -336,10 +337,7 @@ class Engine:
                 self.wakeup.notify("notify")
             for side in BOTH if is_leader else ():
                 await self._read_pending_records(side)
-            try:
-                await asyncio.wait_for(stop.wait(), CHECKPOINT_SECONDS)
-            except TimeoutError:
-                continue
+            await sleep_unless_stopped(stop, CHECKPOINT_SECONDS)
 
     async def _read_pending_records(self, side: Side, requested: set[tuple[str, str]] | None = None) -> bool:
         """Run pending single-record reads for one side, and return whether more may remain.

@@ -17,6 +17,7 @@ from medmost.config.system_files import systems_of
 from medmost.domain.brakes import Limit, fingerprint
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Side
+from medmost.sleep import sleep_unless_stopped
 from medmost.store import settings
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
@@ -133,10 +134,7 @@ class LiveSettings:
             if self._mappings is not None:
                 await self._mappings.check()
             await self._engine.database.write(lambda tx: reload_holds(tx, self._engine.context))
-            try:
-                await asyncio.wait_for(stop.wait(), every)
-            except TimeoutError:
-                continue
+            await sleep_unless_stopped(stop, every)
 
 
 def canaries_of(config: Config, kinds: Iterable[str]) -> dict[Side, Canary]:

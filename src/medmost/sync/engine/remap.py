@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 
 import msgspec
@@ -22,6 +21,7 @@ import structlog
 from medmost.domain.record import Reading, Side
 from medmost.domain.states import PairState
 from medmost.mapping.version import encoded, kind_hash, widens
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.database import Database
 from medmost.store.records import pairs
@@ -76,8 +76,7 @@ async def run(context: Context, database: Database, stop: asyncio.Event) -> None
     """Remap pending records, including those affected by later amendments, until `stop` is set."""
     while not stop.is_set():
         if not await remap_next_batch(context, database):
-            with suppress(TimeoutError):
-                await asyncio.wait_for(stop.wait(), POLL_SECONDS)
+            await sleep_unless_stopped(stop, POLL_SECONDS)
 
 
 async def finish(context: Context, database: Database) -> None:

@@ -19,6 +19,7 @@ from medmost.domain.record import Side
 from medmost.domain.traffic.rate_limits import OUTAGE
 from medmost.queue.contract import Batch, Consumer, Queue
 from medmost.queue.embedded import Wakeup
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.records import broker_marks
 from medmost.store.records.deliveries import Delivery
 from medmost.store.transaction import Transaction
@@ -195,11 +196,3 @@ class BrokerFeed:
             )
         self.disconnected = True
         self._wakeup.notify(self.topic)
-
-
-async def sleep_unless_stopped(stop: asyncio.Event, seconds: float) -> None:
-    """Sleep for `seconds`, or until `stop` is set."""
-    try:
-        await asyncio.wait_for(stop.wait(), seconds)
-    except TimeoutError:
-        return

@@ -19,11 +19,12 @@ from medmost.domain.rollout.stages import Stage
 from medmost.domain.traffic.rate_limits import OUTAGE
 from medmost.queue.contract import Queue
 from medmost.queue.embedded import Wakeup
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.records import broker_marks, deliveries
 from medmost.store.transaction import Transaction
-from medmost.sync.outbound.broker_consumer import MIN_RECONNECT_SECONDS, sleep_unless_stopped
+from medmost.sync.outbound.broker_consumer import MIN_RECONNECT_SECONDS
 from medmost.sync.pairs.context import Context
 
 log = structlog.get_logger()

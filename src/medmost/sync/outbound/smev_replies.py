@@ -7,7 +7,6 @@ history of the service request, so only rejections need processing here.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
@@ -17,6 +16,7 @@ import structlog
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState, SendResult
+from medmost.sleep import sleep_unless_stopped
 from medmost.store.database import Database
 from medmost.store.leader import Leadership
 from medmost.store.records import deliveries, inbox, pairs
@@ -55,8 +55,7 @@ class SmevReplyConsumer:
             while not stop.is_set():
                 if await leader.is_leader():
                     await self.check()
-                with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(stop.wait(), POLL_SECONDS)
+                await sleep_unless_stopped(stop, POLL_SECONDS)
         finally:
             await self._events.close()
 

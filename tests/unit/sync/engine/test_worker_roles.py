@@ -170,7 +170,7 @@ async def test_metrics_server_yields_port_to_console(tmp_path: Path, monkeypatch
 
 async def test_metrics_server_waits_for_its_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A port that is in use neither stops the worker nor disturbs the process that holds it."""
-    monkeypatch.setattr("medmost.server.worker_metrics.AGAIN_SECONDS", 0.02)
+    monkeypatch.setattr("medmost.server.worker_metrics.BIND_RETRY_SECONDS", 0.02)
     port, stop, other = free_port(), asyncio.Event(), asyncio.Event()
 
     async def console(scope: Any, receive: Any, send: Any) -> None:

@@ -47,12 +47,12 @@ from medmost.translation import gettext as _
 MAX_SILENCE_MINUTES: Final = 7 * 24 * 60  # minutes
 
 
-async def list_incidents(app: App, _: ListTroubles) -> list[Trouble]:
+async def list_troubles(app: App, _: ListTroubles) -> list[Trouble]:
     """Return the incidents that have been announced and are still open."""
     return msgspec.convert(await app.notifier.open_incidents(), list[Trouble])
 
 
-async def acknowledge_incidents(app: App, request: AcknowledgeTroubles) -> Acknowledged:
+async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknowledged:
     """Acknowledge the open incidents, so that they are not escalated to the next contact."""
     incidents, now = await app.notifier.unacknowledged(), _now(app)
 
@@ -68,7 +68,7 @@ async def acknowledge_incidents(app: App, request: AcknowledgeTroubles) -> Ackno
     return Acknowledged(incidents)
 
 
-async def send_test_notifications(app: App, _: SendTestNotices) -> list[Taken]:
+async def send_test_notices(app: App, _: SendTestNotices) -> list[Taken]:
     """Send a test notification to every address, and return which addresses accepted it."""
     return msgspec.convert(await app.notifier.send_test(), list[Taken])
 
@@ -149,7 +149,7 @@ async def remove_contact(app: App, request: RemoveContact) -> dict[str, str]:
     return {"removed": name}
 
 
-async def create_silence(app: App, request: BeginSilence) -> dict[str, str]:
+async def begin_silence(app: App, request: BeginSilence) -> dict[str, str]:
     """Create a silence that postpones notifications for an event group, system and kind.
 
     Raises:

@@ -151,7 +151,7 @@ async def test_pair_round_trips(state: Database) -> None:
     pair = Pair(
         id=7,
         kind="policy",
-        hold="duplicate",
+        holds={"duplicate"},
         rejection="no",
         review_fields=["f"],
         pending_decisions={"g": PendingDecision("z", [Side.EMIAS])},

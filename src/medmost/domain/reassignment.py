@@ -25,13 +25,14 @@ def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     pair.put(side, SideState(presence=Presence.GONE, incarnation=pair.side(side).incarnation))
     if not copied:
         pair.side(side.other).baseline = None
-    pair.hold, pair.rejection, pair.review_fields = Hold.REASSIGNED, None, []
+    pair.holds, pair.rejection, pair.review_fields = {Hold.REASSIGNED}, None, []
 
 
 def recreate_copy(pair: Pair, side: Side) -> None:
     """Detach a modified copy from its pair so that it is recreated from the unchanged source."""
     recreate_side(pair, side)
-    pair.hold, pair.rejection, pair.review_fields = None, None, []
+    pair.holds -= {Hold.QUARANTINED, Hold.REASSIGNED}
+    pair.rejection, pair.review_fields = None, []
 
 
 def side_to_delete(pair: Pair, kind: Kind) -> Side | None:
@@ -57,7 +58,7 @@ def end_quarantine(pair: Pair, side: Side, *, known: bool) -> None:
     other = pair.side(side.other)
     if other.mismatched:
         return
-    pair.hold = None
+    pair.holds.discard(Hold.QUARANTINED)
     never_read = other.ref is not None and other.version < 0
     if never_read:
         other.presence = Presence.HERE  # the record exists but has not been loaded yet

@@ -236,7 +236,7 @@ class Pair(msgspec.Struct, kw_only=True):
     pending_decisions: dict[str, PendingDecision] = msgspec.field(default_factory=dict)
     # The values recently propagated for each field.
     recent_flips: dict[str, list[FieldFlip]] = msgspec.field(default_factory=dict)
-    hold: Hold | None = None
+    holds: set[Hold] = msgspec.field(default_factory=set)  # ending one leaves the others in force
     rejection: str | None = None
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link
@@ -245,6 +245,11 @@ class Pair(msgspec.Struct, kw_only=True):
     closed: bool = False
     disputed: bool = False  # the citizen reported that the record is not theirs, so it is not sent or shown
     undo_until: float = 0.0  # no write is sent before this time, so that a decision can be undone
+
+    @property
+    def hold(self) -> Hold | None:
+        """The most urgent hold, or None."""
+        return next(hold for hold in Hold if hold in self.holds) if self.holds else None
 
     def side(self, side: Side) -> SideState:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias

@@ -84,16 +84,8 @@ class PairState(DescribedEnum):
 
 
 class Hold(DescribedEnum):
-    """The reason why writes for a pair are blocked or limited to a delete."""
+    """A reason why writes for a pair are blocked or limited to a delete. The most urgent comes first."""
 
-    DUPLICATE = (
-        "duplicate",
-        _("another pair has the same key, until one of them releases it or an operator decides"),
-    )
-    SURPLUS = (
-        "surplus",
-        _("one side has two records for this pair, until one is deleted and an operator releases the pair"),
-    )
     QUARANTINED = (
         "quarantined",
         _(
@@ -104,6 +96,14 @@ class Hold(DescribedEnum):
     IDENTITY = (
         "identity",
         _("two patients may share one policy number, until the record is corrected or an operator decides"),
+    )
+    SURPLUS = (
+        "surplus",
+        _("one side has two records for this pair, until one is deleted and an operator releases the pair"),
+    )
+    DUPLICATE = (
+        "duplicate",
+        _("another pair has the same key, until one of them releases it or an operator decides"),
     )
     REASSIGNED = (
         "reassigned",

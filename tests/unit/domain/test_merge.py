@@ -207,7 +207,7 @@ def test_latest_change_wins_unless_within_two_seconds(g_after_e: timedelta | Non
 def test_copy_is_deleted_after_reassignment() -> None:
     """The copy is deleted regardless of its content, even if it is unreadable (rule: patient-stays)."""
     pair = Pair(id=1, kind="thing", emias=deleted(), gosuslugi=SideState(ref="r", presence="here"))
-    pair.hold = Hold.REASSIGNED
+    pair.holds = {Hold.REASSIGNED}
     assert merge(pair, kind(Field(name="f"), source=E)).writes == {G: PlannedWrite("delete", {})}
 
 
@@ -605,14 +605,16 @@ def test_conflict_blocks_entire_clinical_record() -> None:
         assert bool(merged.writes) is not clinical
 
 
-@pytest.mark.parametrize("problem", ["hold", "rejection"])
-def test_held_or_rejected_pair_is_not_merged(problem: str) -> None:
+@pytest.mark.parametrize(
+    "problem", [{"holds": {Hold.DUPLICATE}}, {"rejection": "x"}], ids=["hold", "rejection"]
+)
+def test_held_or_rejected_pair_is_not_merged(problem) -> None:
     pair = Pair(
         id=1,
         kind="thing",
         gosuslugi=live({"f": "b"}, BASE),
         emias=live(BASE, BASE),
-        **{problem: "why"},
+        **problem,
     )
     assert merge(pair, PLAIN) == MergeResult()
 

@@ -203,14 +203,14 @@ def test_unreadable_copy_of_a_reassigned_record_ends_its_unconfirmed_update(
 ) -> None:
     """An unconfirmed update would prevent the deletion of the previous patient's copy."""
     pair = pending_pair()
-    pair.hold = hold
+    pair.holds = {hold} - {None}
     pairing.apply_version(pair, kind(), make_observation(2, "b")[0], None, in_flight=in_flight)
     assert (pair.emias.sent is None) is resolved
 
 
 def test_readable_copy_of_a_reassigned_record_confirms_its_update() -> None:
     pair = pending_pair()
-    pair.hold = "reassigned"
+    pair.holds = {"reassigned"}
     pairing.apply_version(pair, kind(), *make_observation(2, "b"))
     assert (pair.emias.sent, pair.emias.baseline) == (None, {"f": "b"})
 

@@ -103,7 +103,8 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
         _reject_duplicates(rows)
         work.preload(kind.name, observations)
         for row in held:
-            row.pair.hold = row.pair.rejection = None
+            row.pair.holds -= {row.pair.hold}
+            row.pair.rejection = None
             if row.pair.disputed:  # only a decision on the citizen's report ends this block
                 reports = citizen_reports.of_pair(tx, app.context.cipher, row.pair.id)
                 row.pair.disputed = any(report.blocks_record for report in reports)

@@ -64,6 +64,7 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES):
     undo_until: float = 0.0
     read_by: str = ""
     disputed: bool = False
+    holds: list[Hold] | None = None  # None if `hold`, which is all that earlier releases store, is complete
 
 
 _NO_DECISIONS = Decisions()
@@ -168,7 +169,7 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
         emias=unpack_side(stored.emias),
         review_fields=decisions.review_fields,
         pending_decisions=decisions.pending_decisions,
-        hold=decisions.hold,
+        holds=set(filter(None, [decisions.hold]) if decisions.holds is None else decisions.holds),
         rejection=decisions.rejection,
         recent_flips=decisions.recent_flips,
         may_follow=decisions.may_follow,
@@ -521,6 +522,7 @@ def _encrypt_row(
         pair.undo_until,
         row.read_by,
         pair.disputed,
+        holds=sorted(pair.holds) if pair.hold else None,
     )
     has_no_decisions = decisions == _NO_DECISIONS
     return (

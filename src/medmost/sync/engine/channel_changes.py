@@ -97,11 +97,8 @@ def _reset_batch(tx: Transaction, context: Context, kind: str, after: int) -> tu
     for row in (work.rows[id_] for id_ in ids):
         reset_side(row.pair, G)
         row.observed_at.pop(G.value, None)
-        if row.pair.hold in (
-            Hold.DUPLICATE,
-            Hold.SURPLUS,
-        ):  # the duplicate may have existed only in Gosuslugi; otherwise the hold is set again
-            row.pair.hold = None
+        # The duplicate may have existed only in Gosuslugi. Otherwise, the hold is set again.
+        row.pair.holds -= {Hold.DUPLICATE, Hold.SURPLUS}
         work.drop_delivery(row.pair.id, G)
         replan(work, row)
     if ids:

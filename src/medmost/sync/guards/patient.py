@@ -105,7 +105,7 @@ def check_same_person(work: UnitOfWork, row: PairRow, mapped: MappedObservation)
     if other.presence == Presence.HERE and may_be_different_patients(
         work.context.is_person(kind), other.current, new_fields
     ):
-        row.pair.hold = Hold.IDENTITY
+        row.pair.holds.add(Hold.IDENTITY)
         work.emit_event("ambiguous", mapped.observation.side.value, kind.name, "MM-IDENTITY")
 
 
@@ -133,7 +133,7 @@ def release_identity_hold(row: PairRow) -> None:
         and emias_fields is not None
         and not may_be_different_patients(True, gosuslugi_fields, emias_fields)
     ):
-        row.pair.hold = None
+        row.pair.holds.discard(Hold.IDENTITY)
 
 
 def response_has_other_patient(row: PairRow, side: Side, response: Reading | None) -> bool:
@@ -180,7 +180,7 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
     """
     row.pair.side(side).mismatched = work.context.is_person(work.context.kind(row.pair.kind))
     if row.pair.hold != Hold.QUARANTINED:
-        row.pair.hold = Hold.QUARANTINED
+        row.pair.holds.add(Hold.QUARANTINED)
         row.pair.side(side.other).mismatched = False  # it may remain from an earlier quarantine
         work.emit_event("quarantined", side.value, row.pair.kind, OTHER_PERSON)
         work.add_journal_note("incident", f"{OTHER_PERSON} {side.value}")

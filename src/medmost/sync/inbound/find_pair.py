@@ -40,7 +40,7 @@ def find_or_create_pair(work: UnitOfWork, record: MappedObservation) -> PairRow 
         work.bind(observation.kind, observation.side, observation.ref, origin_row.pair.id)
         if replace_adopted(work, origin_row, observation):
             return origin_row
-        origin_row.pair.hold = Hold.SURPLUS
+        origin_row.pair.holds.add(Hold.SURPLUS)
         replan(work, origin_row)
         return None
     # The pair has no record on this side, or there is no pair yet.
@@ -69,7 +69,7 @@ def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> boo
     adopted_row = work.new_pair(row.pair.kind)
     adopted_row.pair.put(side, pairing.replace_adopted(row.pair, side, created.ref))
     if not work.context.kind(row.pair.kind).key_released(adopted.current):
-        adopted_row.pair.hold = Hold.DUPLICATE  # until either record releases the shared natural key
+        adopted_row.pair.holds.add(Hold.DUPLICATE)  # until either record releases the shared natural key
     adopted_row.observed_at[side.value] = row.observed_at.get(side.value, work.now)
     work.bind(row.pair.kind, side, adopted.ref, adopted_row.pair.id)
     work.index_patient(adopted_row, row.patient_index)
@@ -148,9 +148,9 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
         return None
     row = work.new_pair(observation.kind)
     if _is_number_of_other_policy(work, record, reading):
-        row.pair.hold = Hold.IDENTITY
+        row.pair.holds.add(Hold.IDENTITY)
     if has_duplicate and not kind.key_released(reading.fields):
-        row.pair.hold = Hold.DUPLICATE
+        row.pair.holds.add(Hold.DUPLICATE)
     return row
 
 

@@ -117,7 +117,7 @@ def release_corrected(
         if row.pair.hold == Hold.QUARANTINED and all(
             _has_expected_patient(work, row, record) for record in reads
         ):
-            row.pair.hold = None
+            row.pair.holds.discard(Hold.QUARANTINED)
             replan(work, row)
     work.commit()
     return sum(row.state != PairState.QUARANTINED for row in pairs.by_ids(tx, context.cipher, ids).values())

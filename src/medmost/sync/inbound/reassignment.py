@@ -124,5 +124,5 @@ def _create_stray_pair(work: UnitOfWork, kind: str, side: Side) -> PairRow:
     """Create a pair for a copy that was assigned to the wrong patient, so that the copy is deleted."""
     stray = work.new_pair(kind)
     stray.pair.put(side.other, SideState(presence=Presence.GONE))
-    stray.pair.hold = Hold.REASSIGNED
+    stray.pair.holds.add(Hold.REASSIGNED)
     return stray

@@ -194,8 +194,10 @@ def _reconcile_previous_id(work: UnitOfWork, row: PairRow, record: MappedObserva
         return
     if is_for_other_patient(work, row, record):
         work.bind(kind.name, observation.side, observation.ref, None)
-    elif row.pair.hold is None and not _is_harmless_leftover(kind, row, record.reading, observation.side):
-        row.pair.hold = Hold.SURPLUS
+    elif Hold.SURPLUS not in row.pair.holds and not _is_harmless_leftover(
+        kind, row, record.reading, observation.side
+    ):
+        row.pair.holds.add(Hold.SURPLUS)
         replan(work, row)
 
 

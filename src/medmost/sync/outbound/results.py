@@ -216,7 +216,8 @@ def _bind_created(work: UnitOfWork, row: PairRow, side: Side, observation: Obser
     state = row.pair.side(side)
     if owner_id is not None and owner_id != row.pair.id:
         other = work.rows[owner_id]
-        row.pair.hold = other.pair.hold = Hold.DUPLICATE
+        row.pair.holds.add(Hold.DUPLICATE)
+        other.pair.holds.add(Hold.DUPLICATE)
         pairing.discard_unconfirmed_write(row.pair, side)  # its idempotency key has been used
         replan(work, row)
         replan(work, other)
@@ -228,7 +229,7 @@ def _bind_created(work: UnitOfWork, row: PairRow, side: Side, observation: Obser
         or replace_adopted(work, row, observation)
     ):
         return True
-    row.pair.hold = Hold.SURPLUS
+    row.pair.holds.add(Hold.SURPLUS)
     pairing.discard_unconfirmed_write(row.pair, side)
     replan(work, row)
     return False

@@ -32,8 +32,8 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     work.dirty.add(pair.id)
     if pair.closed:
         return
-    if pair.hold == Hold.REASSIGNED and all(pair.side(side).presence != Presence.GONE for side in BOTH):
-        pair.hold = None  # an operator chose to leave the record with this patient
+    if Hold.REASSIGNED in pair.holds and all(pair.side(side).presence != Presence.GONE for side in BOTH):
+        pair.holds.discard(Hold.REASSIGNED)  # an operator chose to leave the record with this patient
     _update_indexes(work, row, kind)
     if _rejoin_halves(work, row) or _handle_key_collision(work, row, kind):
         return
@@ -118,7 +118,7 @@ def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
             and not work.same_patient(row.patient_index, patient)
         ):
             # If a known record refers to a different patient, treat it as an incident and not as an update.
-            row.pair.hold = Hold.QUARANTINED
+            row.pair.holds.add(Hold.QUARANTINED)
             work.emit_event("quarantined", "", kind.name, "MM-OTHER-PERSON")
         else:
             if (
@@ -149,7 +149,7 @@ def _handle_key_collision(work: UnitOfWork, row: PairRow, kind: Kind) -> bool:
         if merge_halves(work, row, other) or merge_halves(work, other, row):
             return row.pair.closed
         for duplicate in (row, other):
-            duplicate.pair.hold = Hold.DUPLICATE
+            duplicate.pair.holds.add(Hold.DUPLICATE)
             duplicate.key_live = False
             duplicate.state = PairState.AMBIGUOUS
             work.dirty.add(duplicate.pair.id)
@@ -170,10 +170,10 @@ def _rejoin_halves(work: UnitOfWork, row: PairRow) -> bool:
     if len(others) != 1 or others[0].pair.hold != Hold.DUPLICATE:
         return False
     for half, other in ((row, others[0]), (others[0], row)):
-        other.pair.hold = None
+        other.pair.holds.discard(Hold.DUPLICATE)
         if merge_halves(work, half, other):
             return True
-        other.pair.hold = Hold.DUPLICATE
+        other.pair.holds.add(Hold.DUPLICATE)
     return False
 
 
@@ -184,9 +184,9 @@ def release_key_duplicates(work: UnitOfWork, kind: str, key: bytes) -> None:
     cancellation.
     """
     for row in work.with_key(kind, key):
-        if row.pair.hold == Hold.DUPLICATE:
+        if Hold.DUPLICATE in row.pair.holds:
             if not _competing_pairs(work, row):
-                row.pair.hold = None
+                row.pair.holds.discard(Hold.DUPLICATE)
             replan(work, row)
 
 

@@ -112,10 +112,10 @@ def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
         return
     work.preload_keys(row.pair.kind, [row.key_index])
     others = [other for other in work.with_key(row.pair.kind, row.key_index) if other is not row]
-    if len(others) != 1 or others[0].pair.hold != Hold.DUPLICATE:
+    if len(others) != 1 or Hold.DUPLICATE not in others[0].pair.holds:
         return
     if not work.same_patient(row.patient_index, others[0].patient_index):
         if not row.pair.closed:
             yield_key(work, row, side)
-        others[0].pair.hold = None
+        others[0].pair.holds.discard(Hold.DUPLICATE)
         replan(work, others[0])

@@ -46,7 +46,7 @@ async def test_remd_gets_no_file_during_a_quarantine(
         def quarantine_record(tx: Transaction) -> None:
             work = UnitOfWork(tx, env.context, "incident")
             work.load([document.pair])
-            work.rows[document.pair].pair.hold = Hold.QUARANTINED
+            work.rows[document.pair].pair.holds = {Hold.QUARANTINED}
             work.dirty.add(document.pair)
             work.commit()
 

@@ -152,7 +152,7 @@ def test_quarantine_ends_when_record_is_deleted(
         work = UnitOfWork(tx, bench.context, "test")
         work.load([1])
         work.rows[1].pair.emias.presence = Presence(presence)
-        work.rows[1].pair.hold = Hold.QUARANTINED if held else Hold.SURPLUS
+        work.rows[1].pair.holds = {Hold.QUARANTINED if held else Hold.SURPLUS}
         work.dirty.add(1)
         work.commit()
         _release_deleted(tx, bench.context, [1])
@@ -188,7 +188,7 @@ def test_read_does_not_end_other_holds(bench: Bench) -> None:
     def change(tx: Transaction) -> None:
         work = UnitOfWork(tx, bench.context, "test")
         work.load([row.pair.id])
-        work.rows[row.pair.id].pair.hold = Hold.SURPLUS
+        work.rows[row.pair.id].pair.holds = {Hold.SURPLUS}
         work.dirty.add(row.pair.id)
         work.commit()
         release_corrected(tx, bench.context, [row.pair.id], [mapped], "way")

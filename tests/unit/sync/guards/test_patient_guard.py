@@ -82,9 +82,9 @@ def test_changed_number_alone_does_not_make_policy_another_person(work: UnitOfWo
     other = next_version(work, "policy", **OTHER_PERSON)
     assert refers_to_other_patient(work, row, other)
     assert not refers_to_other_patient(work, row, next_version(work, "policy", policy_number=BORIS))
-    row.pair.hold = Hold.IDENTITY
+    row.pair.holds = {Hold.IDENTITY}
     assert not refers_to_other_patient(work, row, other), "the identity is already under review"
-    row.pair.hold, row.pair.emias.current = None, None
+    row.pair.holds, row.pair.emias.current = set(), None
     assert not refers_to_other_patient(work, row, other)
     organization = synced_pair(work, "organization")
     assert not refers_to_other_patient(work, organization, next_version(work, "organization", oid="1.2"))
@@ -159,7 +159,7 @@ def test_record_that_becomes_valid_is_compared_once(
     work: UnitOfWork, change: dict[str, Any], first: bool, needs_review: bool
 ) -> None:
     row, other = half_pair(work), next_version(work, "policy", **OTHER_PERSON)
-    row.pair.hold = change.get("hold")
+    row.pair.holds = {change.get("hold")} - {None}
     other.identity_confirmed = "confirmed" in change
     if "baseline" in change:
         row.pair.gosuslugi.baseline = example("policy")
@@ -182,7 +182,12 @@ def test_corrected_record_ends_identity_hold(
 ) -> None:
     sides = [None if changes is None else example("policy", **changes) for changes in (gosuslugi, emias)]
     row = pair(
-        work, "policy", plan=False, gosuslugi=here("g", sides[0]), emias=here("e", sides[1]), hold=hold
+        work,
+        "policy",
+        plan=False,
+        gosuslugi=here("g", sides[0]),
+        emias=here("e", sides[1]),
+        holds={hold} - {None},
     )
     release_identity_hold(row)
     assert row.pair.hold == expected_hold
@@ -287,7 +292,7 @@ def test_patient_of_a_kind_that_is_not_personal_may_change(work: UnitOfWork) -> 
 
 def test_identity_hold_of_a_visit_is_not_released_by_comparing_its_records(work: UnitOfWork) -> None:
     row = synced_pair(work, "visit", **OTHER_PERSON | {"policy_number": ANNA})
-    row.pair.hold = Hold.IDENTITY
+    row.pair.holds = {Hold.IDENTITY}
     release_identity_hold(row)
     assert row.pair.hold == Hold.IDENTITY
 

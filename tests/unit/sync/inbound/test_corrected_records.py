@@ -159,7 +159,7 @@ def test_body_of_another_known_record_is_a_mix_up(
         competitor.pair.emias.presence = Presence.GONE if "gone" in other else Presence.HERE
         competitor.pair.emias.ref = "rival"
         work.index_key(competitor, record.key_index, live=other.get("key_live", True) and "hold" not in other)
-        competitor.pair.hold = other.get("hold")
+        competitor.pair.holds = {other.get("hold")} - {None}
         return is_correction(work, work.rows[1], record)
 
     assert in_work(bench, action) is free

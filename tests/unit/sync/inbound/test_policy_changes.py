@@ -56,7 +56,11 @@ def policy(work: UnitOfWork, number: str, *, plan: bool = True, **changes: Any) 
     hold = changes.pop("hold", None)
     fields = example("policy", **PERSON | {"policy_number": number} | changes)
     row = pair(
-        own, "policy", gosuslugi=here(f"g{number}", fields), emias=here(f"e{number}", fields), hold=hold
+        own,
+        "policy",
+        gosuslugi=here(f"g{number}", fields),
+        emias=here(f"e{number}", fields),
+        holds={hold} - {None},
     )
     own.commit()
     return row.pair.id
@@ -377,7 +381,7 @@ def test_register_does_not_confirm_ineligible_policy(work: UnitOfWork) -> None:
     link(work, BORIS)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([other])
-    own.rows[other].pair.hold = Hold.SURPLUS
+    own.rows[other].pair.holds = {Hold.SURPLUS}
     own.dirty.add(other)
     own.commit()
     assert confirm(work.tx, work.context, other, THIRD, "register") is None, "old policy is held"
@@ -467,7 +471,7 @@ def test_link_that_moved_to_a_number_covers_it_unless_suspended(
 
 @pytest.mark.parametrize(("hold", "reason"), [(None, "disputed"), (Hold.SURPLUS, Hold.SURPLUS)])
 def test_hold_takes_precedence_over_a_dispute(hold: Hold | None, reason: str) -> None:
-    assert review_reason(Pair(id=1, kind="result", disputed=True, hold=hold)) == reason
+    assert review_reason(Pair(id=1, kind="result", disputed=True, holds={hold} - {None})) == reason
 
 
 @pytest.mark.parametrize(

@@ -60,7 +60,7 @@ def test_only_patient_may_differ(day: str, same: bool) -> None:
 
 @pytest.mark.parametrize("source", [None, E])
 def test_copy_created_by_medmost_is_deleted(source: Side | None) -> None:
-    stored_pair = pair(hold="quarantined", rejection="emias X")
+    stored_pair = pair(holds={"quarantined"}, rejection="emias X")
     detach_record(stored_pair, E, copied=True)
     assert (stored_pair.hold, stored_pair.rejection, stored_pair.emias.presence, stored_pair.emias.ref) == (
         Hold.REASSIGNED,
@@ -93,14 +93,14 @@ def test_copy_is_deleted_even_without_stored_body() -> None:
 
 
 def test_altered_copy_is_recreated() -> None:
-    stored_pair = pair(hold="quarantined")
+    stored_pair = pair(holds={"quarantined"})
     recreate_copy(stored_pair, G)
     assert (stored_pair.hold, stored_pair.gosuslugi.ref, stored_pair.gosuslugi.incarnation) == (None, None, 1)
     assert writes(stored_pair, kind(E)) == {G: "create"}
 
 
 def test_deleting_record_ends_quarantine() -> None:
-    stored_pair = pair(hold="quarantined")
+    stored_pair = pair(holds={"quarantined"})
     stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
     assert writes(stored_pair, kind(E)) == {}
     end_quarantine(stored_pair, E, known=True)
@@ -108,7 +108,7 @@ def test_deleting_record_ends_quarantine() -> None:
 
 
 def test_deleting_the_correct_record_does_not_end_quarantine() -> None:
-    stored_pair = pair(hold="quarantined")
+    stored_pair = pair(holds={"quarantined"})
     stored_pair.gosuslugi.mismatched = True
     stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
     end_quarantine(stored_pair, E, known=True)
@@ -117,21 +117,21 @@ def test_deleting_the_correct_record_does_not_end_quarantine() -> None:
 
 def test_deleting_unrelated_record_does_not_delete_the_other() -> None:
     """The records were matched only by key, so deleting one implies nothing about the other."""
-    stored_pair = pair(hold="quarantined")
+    stored_pair = pair(holds={"quarantined"})
     stored_pair.emias = SideState(ref="e1", version=4, presence="gone")
     end_quarantine(stored_pair, E, known=False)
     assert (stored_pair.emias.presence, writes(stored_pair, kind(E))) == ("never", {})
 
 
 def test_side_without_record_stays_empty() -> None:
-    stored_pair = Pair(id=1, kind="thing", hold="quarantined")
+    stored_pair = Pair(id=1, kind="thing", holds={"quarantined"})
     stored_pair.gosuslugi = SideState(ref="g1", version=4, presence="gone")
     end_quarantine(stored_pair, G, known=True)
     assert (stored_pair.emias.presence, stored_pair.gosuslugi.presence) == ("never", "gone")
 
 
 def test_unread_record_is_read_once_the_other_is_deleted() -> None:
-    stored_pair = Pair(id=1, kind="thing", hold="quarantined", emias=SideState(ref="e1"))
+    stored_pair = Pair(id=1, kind="thing", holds={"quarantined"}, emias=SideState(ref="e1"))
     stored_pair.gosuslugi = SideState(ref="g1", version=4, presence="gone")
     end_quarantine(stored_pair, G, known=True)
     assert (stored_pair.emias.presence, stored_pair.gosuslugi.presence) == ("here", "never")

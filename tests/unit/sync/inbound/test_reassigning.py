@@ -228,7 +228,7 @@ async def quarantined(env: MemoryEnv, kind: str) -> str:
             row[0] for row in tx.execute("SELECT id FROM pair WHERE kind = ? AND state != 'closed'", (kind,))
         ]
         row = pairs.by_ids(tx, env.context.cipher, [id_])[id_]
-        row.pair.hold, row.state, row.key_live = "quarantined", "quarantined", False
+        row.pair.holds, row.state, row.key_live = {"quarantined"}, "quarantined", False
         pairs.save(tx, env.context.cipher, [row])
 
     await env.database.write(hold)

@@ -357,7 +357,7 @@ def test_lost_create_is_retried_only_while_still_needed(bench: Bench, meanwhile:
     elif meanwhile == "visit cancelled":
         bench.systems[G].edit("visit", ref, **{"Статус записи": "Отклонена"})
     elif meanwhile == "pair held":
-        edit_pair(bench, lambda row: setattr(row.pair, "hold", Hold.QUARANTINED))
+        edit_pair(bench, lambda row: row.pair.holds.add(Hold.QUARANTINED))
     elif meanwhile == "disputed":
         edit_pair(bench, lambda row: setattr(row.pair, "disputed", True))
     bench.poll_both("visit")

@@ -185,14 +185,16 @@ def test_pair_without_records_is_closed_permanently(work: UnitOfWork) -> None:
 def test_reassigned_pair_with_both_records_resumes(work: UnitOfWork) -> None:
     """An operator chose to leave the record with this patient. Other holds do not end this way."""
     fields = example("visit")
-    held_row = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.REASSIGNED)
+    held_row = pair(
+        work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), holds={Hold.REASSIGNED}
+    )
     assert (held_row.pair.hold, held_row.state) == (None, PairState.LEVEL)
     fields = example("visit", starts_at="2026-12-02T09:00:00+03:00")
-    held = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
+    held = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), holds={Hold.SURPLUS})
     assert (held.pair.hold, held.state) == (Hold.SURPLUS, PairState.AMBIGUOUS)
     fields = example("visit", starts_at="2026-12-03T09:00:00+03:00")
     deleted_side = SideState(presence=Presence.GONE)
-    previous = pair(work, "visit", gosuslugi=here("g", fields), emias=deleted_side, hold=Hold.REASSIGNED)
+    previous = pair(work, "visit", gosuslugi=here("g", fields), emias=deleted_side, holds={Hold.REASSIGNED})
     assert previous.pair.hold == Hold.REASSIGNED
 
 
@@ -260,7 +262,7 @@ def test_copy_for_wrong_patient_is_deleted_without_link(work: UnitOfWork) -> Non
         "result",
         gosuslugi=here("g", fields),
         emias=SideState(presence=Presence.GONE),
-        hold=Hold.REASSIGNED,
+        holds={Hold.REASSIGNED},
     )
     assert (row.state, behind(work, row)) == (PairState.NO_CONSENT, [G])
 
@@ -278,7 +280,7 @@ def test_record_with_other_patient_is_quarantined(work: UnitOfWork) -> None:
 def test_policy_is_also_known_by_previous_number(work: UnitOfWork, hold: Hold | None, follows: bool) -> None:
     """A held policy is excluded because it may belong to another person."""
     row = synced_pair(work)
-    previous, row.pair.hold = row.patient_index, hold
+    previous, row.pair.holds = row.patient_index, {hold} - {None}
     replan(work, row)
     assert work._previous_policy_numbers == []
     row.pair.emias.current = row.pair.gosuslugi.current = example("policy", policy_number=BORIS)
@@ -297,7 +299,7 @@ def test_only_policies_record_previous_numbers(work: UnitOfWork, monkeypatch: py
 def test_only_complete_key_of_active_pair_is_live(work: UnitOfWork) -> None:
     fields = example("policy", policy_number=BORIS)
     assert synced_pair(work).key_live
-    held = pair(work, "policy", gosuslugi=here("g", fields), emias=here("e", fields), hold=Hold.SURPLUS)
+    held = pair(work, "policy", gosuslugi=here("g", fields), emias=here("e", fields), holds={Hold.SURPLUS})
     assert not held.key_live
     assert not synced_pair(work, "visit", starts_at=None).key_live
 
@@ -374,7 +376,7 @@ def test_held_half_is_not_merged(work: UnitOfWork) -> None:
 def test_released_key_can_be_reused(work: UnitOfWork) -> None:
     """A held pair claims no key, and a canceled visit has released its slot."""
     held, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
-    held.pair.hold = Hold.SURPLUS
+    held.pair.holds = {Hold.SURPLUS}
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
     assert (other.pair.hold, other.state) == (None, PairState.LEVEL)
@@ -463,7 +465,7 @@ def test_only_policy_holders_are_compared(work: UnitOfWork) -> None:
 # ---------------------------------------------------------------- duplicate key holds
 def held_for_key(work: UnitOfWork, *rows: PairRow) -> None:
     for row in rows:
-        row.pair.hold, row.key_live = Hold.DUPLICATE, False
+        row.pair.holds, row.key_live = {Hold.DUPLICATE}, False
 
 
 def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None:
@@ -480,10 +482,10 @@ def test_held_halves_are_merged_after_unapplied_create(work: UnitOfWork) -> None
     replan(work, first)
     assert first.pair.hold == Hold.DUPLICATE
     third.pair.closed = True
-    other.pair.hold = Hold.SURPLUS
+    other.pair.holds = {Hold.SURPLUS}
     replan(work, first)
     assert first.pair.hold == Hold.DUPLICATE
-    other.pair.hold = Hold.DUPLICATE
+    other.pair.holds = {Hold.DUPLICATE}
     replan(work, first)
     assert [row.pair.hold for row in (first, other) if not row.pair.closed] == [None]
 
@@ -516,7 +518,7 @@ def test_pair_resumes_once_competitor_releases_key(work: UnitOfWork) -> None:
 def test_pair_waits_while_held_competitor_has_key(work: UnitOfWork) -> None:
     first, other = synced_pair(work), synced_pair(work, policy_number=BORIS)
     held_for_key(work, first)
-    other.pair.hold = Hold.SURPLUS
+    other.pair.holds = {Hold.SURPLUS}
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
     assert first.key_index is not None
@@ -565,7 +567,7 @@ def test_pair_with_possibly_same_record_is_a_competitor(
 
 def test_releasing_key_does_not_end_other_holds(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    row.pair.hold = Hold.SURPLUS
+    row.pair.holds = {Hold.SURPLUS}
     assert row.key_index is not None
     release_key_duplicates(work, "policy", row.key_index)
     assert row.pair.hold == Hold.SURPLUS
@@ -579,8 +581,8 @@ BAD = (Problem("phone", "format", "text"),)
     ("kind", "change", "expected"),
     [
         ("policy", {"may_follow": 1}, PairState.AMBIGUOUS),
-        ("policy", {"hold": Hold.IDENTITY}, PairState.AMBIGUOUS),
-        ("policy", {"hold": Hold.QUARANTINED}, PairState.QUARANTINED),
+        ("policy", {"holds": {Hold.IDENTITY}}, PairState.AMBIGUOUS),
+        ("policy", {"holds": {Hold.QUARANTINED}}, PairState.QUARANTINED),
         ("policy", {"rejection": "emias X"}, PairState.REFUSED),
         ("policy", {"emias": {"problems": BAD}}, PairState.INVALID),
         ("policy", {"gosuslugi": {"problems": BAD}}, PairState.INVALID),

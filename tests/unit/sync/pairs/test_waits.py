@@ -89,7 +89,7 @@ def test_children_resume_once_parent_exists(
     monkeypatch.setattr(waits, "PRECHECK_THRESHOLD", 0 if many else 50)
     parent = pair(work, kind, plan=False)
     waiting_for(work, parent)
-    parent.pair.gosuslugi.presence, parent.pair.hold = presence, hold
+    parent.pair.gosuslugi.presence, parent.pair.holds = presence, {hold} - {None}
     work.due_sides.clear()
     work.dirty = {parent.pair.id}
     release_children(work)

@@ -26,7 +26,7 @@ def report(work: UnitOfWork) -> None:
 
 def hold_each(work: UnitOfWork, records: Iterable[PairRow]) -> None:
     for row in records:
-        row.pair.hold = Hold.IDENTITY
+        row.pair.holds.add(Hold.IDENTITY)
         replan(work, row)
         work.add_journal_note("incident", NUMBER_REUSED)
 
@@ -46,7 +46,7 @@ def hold_policy(work: UnitOfWork, policy: PairRow) -> bool:
     """Hold a policy for review, and return True unless it is closed or is already held."""
     if policy.pair.hold or policy.pair.closed:
         return False
-    policy.pair.hold = Hold.IDENTITY
+    policy.pair.holds.add(Hold.IDENTITY)
     replan(work, policy)
     return True
 
@@ -56,7 +56,7 @@ def hold_records(work: UnitOfWork, numbers: Iterable[bytes]) -> list[PairRow]:
     records = personal_records(work, numbers)
     for row in records:
         if row.pair.hold not in (Hold.QUARANTINED, Hold.REASSIGNED):
-            row.pair.hold = Hold.IDENTITY
+            row.pair.holds.add(Hold.IDENTITY)
         replan(work, row)
     return records
 

@@ -53,9 +53,12 @@ system: ## install Debian packages (as root): GOST engine, Chromium, PostgreSQL,
 demo: setup ## run the simulator, the sync and the console; ARGS="--once --people 1000 --seed 7" runs once
 	$(BIN)/python -m medmost_demo.demo $(ARGS)
 
-JOBS := $(shell expr $$(nproc) + 3) # end-to-end tests spend much of their time waiting
-test: setup-dev ## run all tests
-	$(BIN)/python -m pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder $(ARGS)
+PYTEST := $(BIN)/python -m pytest --dist loadfile --no-loadscope-reorder
+# Use more workers than cores, because end-to-end tests spend much of their time waiting.
+test: JOBS ?= $(shell expr $$(nproc) + 1)
+test-full: JOBS ?= $(shell expr $$(nproc) + 3)
+test: setup-dev ## run the quick tests, which need no servers; ARGS="PATH" runs the tests in PATH instead
+	$(PYTEST) -n $(JOBS) --suite quick $(ARGS)
 
 # Scan for accidentally committed keys and tokens. Findings are not validated with any external service.
 SECRETS := $(BIN)/kingfisher scan --quiet --no-validate --no-update-check --git-history none \
@@ -131,9 +134,8 @@ $(FORMER)/medmost:
 former: setup-dev $(FORMER)/medmost ## test that the previous release still works with its database after an upgrade is rolled back
 	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest tests/e2e/cli/test_previous_release.py $(ARGS)
 
-FULL_TESTS = $(shell grep -rl --include='test_*.py' 'mark\.full' tests)
-test-full: setup-dev $(FORMER)/medmost ## run the long tests that `make test` skips: planted mistakes, incidents, rollback to a release
-	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest -n $(JOBS) -m full $(FULL_TESTS) $(ARGS)
+test-full: setup-dev $(FORMER)/medmost ## run all tests; ARGS="--suite rest" omits those of `make test`
+	MEDMOST_FORMER=$(FORMER) $(PYTEST) -n $(JOBS) --suite all $(ARGS)
 
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header
 lock: setup-dev ## regenerate the hashed lock files; ARGS=--upgrade selects the latest versions

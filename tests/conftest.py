@@ -11,14 +11,14 @@ import tempfile
 from collections import Counter
 from collections.abc import Generator, Iterator
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 from hatch_build import compile_catalogs
-from xdist.remote import Producer
 
 from services import brokers
+from support import suites
 from support.databases import FreshDatabase, databases
-from support.scheduling import MixedScheduling
 from support.unexpected import log_failure, raise_unexpected_errors
 
 TMPFS, MIN_FREE_BYTES = "/dev/shm", 4 << 30  # noqa: S108  # only private directories are created in it
@@ -41,22 +41,41 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Skip `full` tests unless `MEDMOST_FULL` is set, and run files with slow tests first.
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--suite",
+        choices=("quick", "rest", "all"),
+        help="quick: the tests of `make test` (ignored if paths are given); rest: the others; all: both",
+    )
 
-    A slow file that started last would occupy one worker while the others are idle.
+
+def _suite(config: pytest.Config) -> str | None:
+    suite = config.getoption("suite")
+    return None if suite == "quick" and config.getoption("file_or_dir") else suite
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    if _suite(config) == "quick" and collection_path.match("test_*.py"):
+        return not suites.may_have_quick_tests(collection_path) or None
+    return None
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Select the suite, and run files with long tests first.
+
+    A long file that started last would occupy one worker while the others are idle.
     """
-    if not os.environ.get("MEDMOST_FULL"):
+    suite = _suite(config)
+    if suite in {"quick", "rest"}:
+        selected = {item for item in items if suites.is_quick(item) == (suite == "quick")}
+        config.hook.pytest_deselected(items=[item for item in items if item not in selected])
+        items[:] = [item for item in items if item in selected]
+    elif suite is None and not os.environ.get("MEDMOST_FULL"):
         for item in items:
             if item.get_closest_marker("full"):
                 item.add_marker(pytest.mark.skip(reason="long test: `make test-full` runs it"))
-    slow = {item.path for item in items if item.get_closest_marker("slow")}
-    items.sort(key=lambda item: item.path not in slow)
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> MixedScheduling | None:
-    return MixedScheduling(config, log) if config.getoption("dist") == "loadfile" else None
+    long = {item.path for item in items if any(map(item.get_closest_marker, ("slow", "full", "smoke")))}
+    items.sort(key=lambda item: item.path not in long)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -107,6 +126,8 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
                 terminalreporter.write_line(f"{name}: {value}")
     for name, number in sorted(totals.items()):
         terminalreporter.write_line(f"{name}: {number:,}")
+    if _suite(terminalreporter.config) == "quick":
+        terminalreporter.write_line(suites.FULL_SUITE_NOTE)
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:

@@ -54,7 +54,10 @@ def test_scenarios_from_configurable_seed_converge(result_of: Callable[[int], Sc
             pytest.fail(_describe_failure(seed))
 
 
-@pytest.mark.parametrize("seed", [1798379388, 1798379542, 1798381145, 1798383222, 1798390325])
+@pytest.mark.parametrize(
+    "seed",
+    [pytest.param(1798379388, marks=pytest.mark.smoke), 1798379542, 1798381145, 1798383222, 1798390325],
+)
 def test_long_scenario_that_once_failed_converges(seed: int) -> None:
     assert run_scenario(random_scenario(seed, 40, 120)).problems == []
 

@@ -50,6 +50,7 @@ def new_policy_run(directory: Path) -> RunResult:
     return run_plan(replace(plan, forced_faults=("new policy",), forced_rate=3.0), directory)
 
 
+@pytest.mark.smoke
 def test_link_follows_patient_to_new_policy(new_policy_run: RunResult) -> None:
     assert not new_policy_run.problems
     assert new_policy_run.faults["new policy"]

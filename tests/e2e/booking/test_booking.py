@@ -16,6 +16,7 @@ from support.e2e.processes import MedmostService, Systems, medmost, run_operatio
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.smoke
 async def test_booking_and_cancellation_work_and_abandoned_booking_is_undone(tmp_path: Path) -> None:
     async with (
         simulator_process(tmp_path, people=10) as systems,

@@ -152,6 +152,7 @@ async def test_pairs_show_hides_values_by_default(work: Workspace) -> None:
 
 
 # ---------------------------------------------------------------- conflicts
+@pytest.mark.smoke
 async def test_conflict_is_resolved_by_choosing_a_side(work: Workspace) -> None:
     number, gosuslugi_ref, emias_ref = work.policy()
     conflict = await work.create_conflict(number, gosuslugi_ref, emias_ref, "Первова", "Вторая")

@@ -20,6 +20,7 @@ STARTUP_TIMEOUT_SECONDS = 120.0
 EMPTY_SECTIONS = ("Предстоящих записей нет.", "Записей нет.", "Результатов нет.", "Прививок нет.")
 
 
+@pytest.mark.smoke
 async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) -> None:
     ports = [free_port() for _ in range(3)]
     environ = {

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import aiohttp
+import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
@@ -46,6 +47,7 @@ async def sign(systems: Systems, directory: Path, document: dict[str, Any]) -> N
     assert signed.code == 0, signed.err
 
 
+@pytest.mark.smoke
 async def test_running_medmost_registers_a_signed_document(tmp_path: Path) -> None:
     register = Register()
 

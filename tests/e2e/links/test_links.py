@@ -128,6 +128,7 @@ async def results_at_gosuslugi(systems: Systems, policy_number: str) -> set[str]
     return {record["Номер документа"] for record in records if record.get("Номер полиса") == policy_number}
 
 
+@pytest.mark.smoke
 async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
     status = await linking.running.status()
     assert all(status["kinds"][kind]["no_consent"] > 0 for kind in PERSONAL)
@@ -154,6 +155,7 @@ async def test_unlinked_bodies_are_never_stored(linking: Linking) -> None:
         ]
 
 
+@pytest.mark.smoke
 async def test_backlog_is_delivered_after_the_link(linking: Linking) -> None:
     systems, citizen = linking.systems, linking.citizen()
     number = citizen["policy_number"]

@@ -88,6 +88,7 @@ async def test_anonymous_user_is_redirected_to_sign_in(env: SignInEnv) -> None:
             assert (await response.json(content_type=None))["code"] == "MM-WEB-SIGN-IN"
 
 
+@pytest.mark.smoke
 async def test_user_signs_in_and_out(env: SignInEnv) -> None:
     async with env.browser() as client:
         assert await sign_in(client, "operator") == 303

@@ -68,6 +68,7 @@ async def measure(description: str, check: Callable[[], Awaitable[Any]]) -> Any:
     return result
 
 
+@pytest.mark.smoke
 async def test_visit_booked_at_gosuslugi_appears_at_emias(env: WebhookEnv) -> None:
     hour, number = env.hour(), env.linked[0]["policy_number"]
     await env.systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
@@ -85,6 +86,7 @@ async def test_visit_booked_at_gosuslugi_appears_at_emias(env: WebhookEnv) -> No
     assert slot["status"] == "BUSY"
 
 
+@pytest.mark.smoke
 async def test_cancellation_in_emias_reaches_gosuslugi(env: WebhookEnv) -> None:
     systems, hour, number = env.systems, env.hour(), env.linked[1]["policy_number"]
     booked = await systems.as_user("gosuslugi", "POST", "visits", hour.at_gosuslugi(number))
@@ -104,6 +106,7 @@ async def test_cancellation_in_emias_reaches_gosuslugi(env: WebhookEnv) -> None:
     await measure("cancelled at EMIAS, at Gosuslugi", cancelled)
 
 
+@pytest.mark.smoke
 async def test_lab_result_reaches_citizen_page(env: WebhookEnv) -> None:
     citizen = env.linked[2]
     oid = env.hours[0].schedule["lpuOid"]
@@ -118,6 +121,7 @@ async def test_lab_result_reaches_citizen_page(env: WebhookEnv) -> None:
     assert "25-гидроксивитамин D" not in other
 
 
+@pytest.mark.smoke
 async def test_vaccination_reaches_the_citizens_page(env: WebhookEnv) -> None:
     citizen = env.linked[4]
     oid = env.hours[0].schedule["lpuOid"]

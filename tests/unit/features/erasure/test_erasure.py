@@ -306,7 +306,9 @@ async def test_relinking_reads_only_the_records_of_that_patient(tmp_path: Path, 
         assert await env.database.read(lambda tx: tx.execute("SELECT * FROM pending_read").fetchall()) == []
 
 
-@pytest.mark.parametrize("backend", ["a file with patients' keys", "a file", "a server"])
+@pytest.mark.parametrize(
+    "backend", ["a file with patients' keys", "a file", pytest.param("a server", id="postgresql")]
+)
 async def test_erased_patient_is_not_ingested_again(
     tmp_path: Path, backend: str, request: pytest.FixtureRequest
 ) -> None:

@@ -1,0 +1,45 @@
+"""The rule that divides the tests into the quick suite (`make test`) and the rest."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from support.paths import ROOT
+
+QUICK_PATHS = ("unit", "contract")
+LONG_PATHS = (
+    "unit/project",
+    "unit/domain/test_merge_oracle.py",
+    "unit/files/test_malformed_input.py",
+)
+LONG_MARKERS = frozenset({"slow", "full", "browser", "gost"})
+FULL_SUITE_NOTE = (
+    "This was the quick suite. `make test-full` adds the remaining end-to-end tests and simulation seeds, "
+    "planted faults, fuzzing, the browser, PostgreSQL, brokers, FHIR servers, GOST, the simulator's tests, "
+    "crash and disk failures, packaging, and a rollback to the latest release."
+)
+
+
+def is_quick(item: pytest.Item) -> bool:
+    """Return whether a test is a smoke test, or a unit or contract test that needs no server."""
+    markers = {marker.name for marker in item.iter_markers()}
+    if "smoke" in markers:
+        return True
+    return _in_quick_path(item.path) and not markers & LONG_MARKERS and not _needs_postgresql(item)
+
+
+def may_have_quick_tests(file: Path) -> bool:
+    """Return whether the quick suite must import a test file. Every worker imports all such files."""
+    return _in_quick_path(file) or "mark.smoke" in file.read_text(encoding="utf-8")
+
+
+def _in_quick_path(file: Path) -> bool:
+    name = file.resolve().relative_to(ROOT / "tests").as_posix()
+    return name.startswith(QUICK_PATHS) and not name.startswith(LONG_PATHS)
+
+
+def _needs_postgresql(item: pytest.Item) -> bool:
+    parameters = item.name.partition("[")[2].removesuffix("]").split("-")
+    return "postgresql" in parameters or "postgresql_url" in getattr(item, "fixturenames", ())

@@ -48,7 +48,7 @@ class Suspension(DescribedEnum):
 
 
 AGE_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE})
-"""Suspensions in which there is no valid consent. Only a new consent ends them."""
+"""Suspensions in which there is no valid consent. A new consent or a confirmed birth date ends them."""
 
 
 class AgeLimits(msgspec.Struct, frozen=True):

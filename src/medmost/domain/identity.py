@@ -11,12 +11,12 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Collection
-from difflib import SequenceMatcher
 from typing import Any, Literal
 
 import msgspec
 from stdnum import luhn
 
+from medmost.domain.names import is_placeholder, is_respelling
 from medmost.domain.record import Fields
 
 Same = Literal["same", "different", "ambiguous"]
@@ -145,7 +145,7 @@ def same_holder(a: Person, b: Person) -> IdentityVerdict:
         for name, agreement in names.items()
         if agreement != "agree" and not (any_name_matches and getattr(a, name) is getattr(b, name) is None)
     )
-    if snils == "agree" and names["first_name"] == "unknown":
+    if snils == "agree" and not (_is_name(a.first_name) and _is_name(b.first_name)):
         mismatches["first_name"] = None  # newborn twins have no first names yet and use their mother's SNILS
     if _compare_names(a, b, "patronymic") == "differ":
         mismatches["patronymic"] = None
@@ -160,8 +160,8 @@ def compare_with_consenter(consenter: Person, current: Person) -> IdentityVerdic
     """Determine whether a policy still describes the person who consented. Its number is ignored.
 
     A new last name alone is permitted. An unchanged SNILS also permits a new patronymic, or one correction of
-    the sex, the birth date or the spelling of the first name. Every other change is `ambiguous`, or
-    `different` if it is too large to be a correction.
+    the sex, the birth date or the first name, even together with a new last name. Every other change is
+    `ambiguous`, or `different` if it is too large to be a correction. The comparison is symmetric.
     """
     snils = _compare_values(consenter.snils, current.snils)
     birth = _compare_values(consenter.birth_date, current.birth_date)
@@ -177,32 +177,61 @@ def compare_with_consenter(consenter: Person, current: Person) -> IdentityVerdic
         return IdentityVerdict("same")
     if snils != "agree":
         return IdentityVerdict("different" if len(contradictions) > 1 else "ambiguous", changed)
-    if not contradictions or (named and changed in (("sex",), ("birth_date",))):
-        return IdentityVerdict("same")
-    if changed == ("first_name",) and birth == "agree" and _is_respelling(consenter, current):
+    if not contradictions or _is_one_correction(consenter, current, contradictions, renamed):
         return IdentityVerdict("same")
     replaced = {"last_name", "first_name", "birth_date"}.issubset(changed)
+    replaced = replaced and not _has_swapped_names(consenter, current)
     return IdentityVerdict("different" if replaced else "ambiguous", changed)
 
 
-def _is_respelling(a: Person, b: Person) -> bool:
-    """Return whether two first names differ like Наталия and Наталья, and not like Марина and Карина."""
-    x, y = name_key(a.first_name or ""), name_key(b.first_name or "")
-    return x[:2] == y[:2] and SequenceMatcher(None, x, y).ratio() >= 0.8
+def _is_one_correction(a: Person, b: Person, contradictions: tuple[str, ...], renamed: list[str]) -> bool:
+    """Return whether one correction, and possibly a marriage, explains the differences under one SNILS."""
+    same_patronymic = "patronymic" not in renamed or _is_respelled(a.patronymic, b.patronymic)
+    if contradictions == ("first_name",):
+        return _compare_values(a.birth_date, b.birth_date) == "agree" and (
+            _has_swapped_names(a, b) or (same_patronymic and _is_respelled(a.first_name, b.first_name))
+        )
+    if len(contradictions) > 1 or not same_patronymic or _compare_names(a, b, "first_name") != "agree":
+        return False
+    # A stranger with the same first name would differ in the last name and in the entire birth date.
+    return contradictions == ("sex",) or not renamed or _is_date_typo(a.birth_date or "", b.birth_date or "")
+
+
+def _is_respelled(x: str | None, y: str | None) -> bool:
+    return _is_name(x) and _is_name(y) and is_respelling(name_key(x or ""), name_key(y or ""))
+
+
+def _has_swapped_names(a: Person, b: Person) -> bool:
+    """Return whether the first name of one record is in another name field of the other record."""
+    return any(
+        _compare_names(a, b, name) != "agree" and name_key(x.first_name) == name_key(getattr(y, name) or "")
+        for x, y in ((a, b), (b, a))
+        if x.first_name
+        for name in ("last_name", "patronymic")
+    )
+
+
+def _is_date_typo(x: str, y: str) -> bool:
+    """Return whether two dates differ in one part, or have the day and the month swapped."""
+    first, second = x.split("-"), y.split("-")
+    return sorted(first) == sorted(second) or sum(map(str.__ne__, first, second)) == 1
 
 
 def shares_snils_with_consenter(consenter: Person, other: Person) -> bool:
     """Return whether a link may cover another policy without an operator's confirmation."""
     return (
         _compare_values(consenter.snils, other.snils) == "agree"
+        and _is_name(other.first_name)
         and _compare_names(consenter, other, "first_name") == "agree"
         and compare_with_consenter(consenter, other).answer == "same"
     )
 
 
 def completed(person: Person, source: Person) -> Person:
-    """Return `person` with its missing attributes taken from `source`."""
+    """Return `person` with its missing attributes and a placeholder first name taken from `source`."""
     missing = {name: getattr(source, name) for name in ATTRIBUTES if getattr(person, name) is None}
+    if not _is_name(person.first_name) and _is_name(source.first_name):
+        missing["first_name"] = source.first_name
     return msgspec.structs.replace(person, **missing)
 
 
@@ -248,7 +277,14 @@ def _compare_names(a: Person, b: Person, name: str) -> Agreement:
     x, y = getattr(a, name), getattr(b, name)
     if x is None or y is None:
         return "unknown"
-    return "agree" if name_key(x) == name_key(y) else "differ"
+    if name_key(x) == name_key(y):
+        return "agree"
+    # Two different placeholders distinguish twins. A last name can look like a placeholder and be real.
+    return "unknown" if name != "last_name" and _is_name(x) != _is_name(y) else "differ"
+
+
+def _is_name(name: str | None) -> bool:
+    return name is not None and not is_placeholder(name_key(name))
 
 
 def name_key(name: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from itertools import permutations
 from typing import Any
 
 import pytest
@@ -48,7 +49,12 @@ def test_age_limits(
         ({"birth_date": "1985-03-16", "sex": "male"}, "ambiguous birth_date sex"),
         ({"first_name": "Алина"}, "same"),
         ({"first_name": "Алина", "birth_date": None}, "ambiguous first_name"),
-        ({"first_name": "Алина", "last_name": "Соколова"}, "ambiguous first_name last_name"),
+        ({"first_name": "Алина", "last_name": "Соколова"}, "same"),
+        ({"first_name": "Елена", "last_name": "Соколова"}, "ambiguous first_name last_name"),
+        ({"first_name": "Алина", "patronymic": "Олеговна"}, "ambiguous first_name patronymic"),
+        ({"birth_date": "1985-03-16", "last_name": "Соколова"}, "same"),
+        ({"birth_date": "1990-01-01", "last_name": "Соколова"}, "ambiguous birth_date last_name"),
+        ({"birth_date": "1985-03-16", "patronymic": "Олеговна"}, "ambiguous birth_date patronymic"),
         ({"first_name": "Алёнка"}, "same"),
         ({"first_name": "Алла"}, "ambiguous first_name"),
         ({"first_name": "Алевтина"}, "ambiguous first_name"),
@@ -66,6 +72,31 @@ def test_age_limits(
 def test_policy_is_compared_with_the_person_who_consented(changes: dict[str, Any], expected: str) -> None:
     verdict = compare_with_consenter(ALENA, variant(**changes))
     assert " ".join((verdict.answer, *verdict.reasons)) == expected
+    assert compare_with_consenter(variant(**changes), ALENA) == verdict
+
+
+@pytest.mark.parametrize(
+    "names", ["Иирна Ирина", "Риина Ирина", "Ивае Иван", "Мрина Ирина", "Иина Ирина", "Иирина Ирина"]
+)
+def test_typo_in_the_first_name_is_accepted_only_with_the_same_snils(names: str) -> None:
+    for first, second in permutations(names.split()):
+        for snils, answer in ((ALENA.snils, "same"), (None, "ambiguous"), (OTHER_SNILS, "different")):
+            people = variant(first_name=first), variant(first_name=second, snils=snils)
+            assert compare_with_consenter(*people).answer == answer
+
+
+@pytest.mark.parametrize(
+    "names", ["Марина Карина", "Арина Ирина", "Лина Алина", "Мила Мира", "Диана Лиана", "Девочка-1 Девочка-2"]
+)
+def test_twins_who_share_a_snils_are_not_one_person(names: str) -> None:
+    for twins in permutations(variant(first_name=name) for name in names.split()):
+        assert compare_with_consenter(*twins).answer == "ambiguous"
+
+
+def test_placeholder_name_is_replaced_once_and_identifies_no_other_policy() -> None:
+    newborn = variant(first_name="Новорождённая")
+    assert completed(completed(newborn, ALENA), variant(first_name="Вера")) == ALENA
+    assert not shares_snils_with_consenter(newborn, newborn)
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
+from msgspec.structs import replace
+
 from medmost.domain.consent import AGE_SUSPENSIONS, Suspension, age
 from medmost.domain.identity import (
     Person,
@@ -120,7 +122,7 @@ def report_death(tx: Transaction, context: Context, link_id: int) -> None:
 
 
 def confirm_link(tx: Transaction, context: Context, link_id: int, actor: str) -> list[PairRow]:
-    """Apply an operator's confirmation that the policy is the holder's, or that the holder is alive.
+    """Apply an operator's confirmation of the holder's identity or birth date, or that the holder is alive.
 
     The link stays suspended if another cause remains. Return the policies that it no longer covers.
     """
@@ -257,6 +259,8 @@ class LinkReview:
         # Attributes that were unknown at the time of consent, such as a newborn's name, are added once.
         if link.holder and person and compare_with_consenter(link.holder, person).answer == "same":
             link.holder = completed(link.holder, person)
+            if self.confirmed and link.suspension in AGE_SUSPENSIONS and person.birth_date:
+                link.holder = replace(link.holder, birth_date=person.birth_date)
 
     def _still_covers(self, link: StoredLink, row: PairRow, *, inherited: bool) -> bool:
         """Return whether the link still covers an additional policy. If not, separate the policy from it.

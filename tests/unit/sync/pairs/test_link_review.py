@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from datetime import datetime
 from typing import Any
 
@@ -43,6 +44,40 @@ EIGHTEENTH_BIRTHDAY = datetime(2027, 6, 1, tzinfo=MOSCOW).timestamp()
 )
 def test_correction_is_distinguished_from_another_patient(changes: dict[str, Any], verdict: str) -> None:
     assert compare_with_consenter(Person(**ANNA), Person(**ANNA | changes)).answer == verdict
+
+
+@pytest.mark.parametrize(
+    "mistake",
+    [
+        {"first_name": "Нана"},
+        {"first_name": "Ольхова", "last_name": "Анна"},
+        {"first_name": "Новорождённая"},
+        {"birth_date": "1991-10-12"},
+        {"sex": "male"},
+    ],
+)
+async def test_correction_and_later_marriage_need_no_operator(
+    clinic: Clinic, mistake: dict[str, str]
+) -> None:
+    card = await clinic.register(FIRST, ANNA | mistake)
+    await clinic.link(FIRST)
+    await clinic.edit(card, **ANNA)
+    assert await clinic.sends(FIRST, "corrected")
+    await clinic.edit(card, last_name="Зимина")
+    assert await clinic.sends(FIRST, "married")
+    assert (await clinic.env.states("policy"), await clinic.events()) == ({"level": 1}, [])
+
+
+@pytest.mark.parametrize(("born", "was_adult"), [("1986-06-01", True), ("2009-06-01", False)])
+async def test_operator_confirms_a_corrected_birth_date(clinic: Clinic, born: str, was_adult: bool) -> None:
+    card = await clinic.register(FIRST, ANNA | {"birth_date": "2026-06-01"})
+    await clinic.link(FIRST)
+    clinic.clock.at = EIGHTEENTH_BIRTHDAY
+    await clinic.edit(card, birth_date=born)
+    assert not await clinic.sends(FIRST, "new")
+    with nullcontext() if was_adult else pytest.raises(Fatal, match="cannot be resumed"):
+        await clinic.confirm()
+    assert clinic.has_sent("new") is was_adult
 
 
 async def test_nothing_leaves_under_a_quarantined_policy(clinic: Clinic, card: str) -> None:

@@ -124,7 +124,7 @@ class FhirData:
                     tally.held[localized(_("rejected by the FHIR server"))] += 1
                 elif key not in rows:  # withdrawn, not done, merged or expired
                     tally.not_applicable += 1
-                elif rows[key].state == PairState.LEVEL:
+                elif rows[key].state == PairState.IN_SYNC:
                     tally.synchronized += 1
                 elif rows[key].pair.id in withheld:
                     tally.held[HOLD_LABELS[lang()][suspended.REASON]] += 1

@@ -123,7 +123,13 @@ async def test_routine_work_scans_no_growing_table(large: LargeInstallation) -> 
     for name in ("status", "counts", "shift.show"):
         await large.operate(name)
     scans_by_job["status"] = large.scans()
-    for filters in ({}, {"act": "link.add"}, {"actor": "officer"}, {"way": "0a1b"}, {"by_people": True}):
+    for filters in (
+        {},
+        {"act": "link.add"},
+        {"actor": "officer"},
+        {"correlation_id": "0a1b"},
+        {"by_people": True},
+    ):
         await large.operate("journal.page", **filters)
     scans_by_job["journal"] = large.scans()
     await large.operate("person.erase", policy=ANNA, actor="officer")

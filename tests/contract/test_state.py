@@ -359,7 +359,7 @@ async def test_counters_track_rows(state: Database) -> None:
 
     def advance(tx: Transaction) -> None:
         (known,) = pairs.by_ids(tx, CIPHER, [2]).values()
-        known.state = PairState.LEVEL
+        known.state = PairState.IN_SYNC
         pairs.save(tx, CIPHER, [known])
         pairs.delete(tx, [3])
         conflicts.void(tx, [(2, "f")], 2.0)
@@ -769,7 +769,7 @@ async def test_pairs_without_body_are_found_by_state(state: Database) -> None:
             row(2, b"2", state=PairState.BEHIND, behind="E"),
             row(3, b"3", state=PairState.NO_CONSENT, patient_index=number),
             row(4, b"4", state=PairState.NO_CONSENT, patient_index=b"stranger"),
-            row(5, b"5", state=PairState.LEVEL, patient_index=number),
+            row(5, b"5", state=PairState.IN_SYNC, patient_index=number),
         ]
         pairs.save(tx, CIPHER, rows)
 

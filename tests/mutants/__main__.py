@@ -80,7 +80,7 @@ SYNC_MODULES = {
     "results": "sync/outbound/results",
     "waits": "sync/pairs/waits",
     "slot_waits": "sync/pairs/slot_waits",
-    "policy_changes": "sync/inbound/policy_changes",
+    "link_extension": "sync/inbound/link_extension",
     "quarantine": "sync/inbound/quarantine",
     "reassignment": "sync/inbound/reassignment",
     "replan": "sync/pairs/replan",
@@ -137,7 +137,7 @@ DEDICATED_TESTS = {
     "replan": ["unit/sync/pairs/test_replanning.py"],
     "waits": ["unit/sync/pairs/test_waits.py"],
     "slot_waits": ["unit/sync/pairs/test_slot_availability.py"],
-    "policy_changes": ["unit/sync/inbound/test_policy_changes.py"],
+    "link_extension": ["unit/sync/inbound/test_link_extension.py"],
     "deliver": ["unit/sync/outbound/test_delivering.py", "unit/sync/outbound/test_deliverer.py"],
     "patient_guard": ["unit/sync/guards/test_patient_guard.py", "unit/sync/guards/test_held_patients.py"],
     "quarantine": ["unit/sync/guards/test_held_patients.py"],
@@ -158,7 +158,7 @@ FEATURE_TESTS = {
     "send": ("create_search",),
     "results": ("restored_systems", "isolation", "swaps"),
     "slot_waits": ("swaps",),
-    "policy_changes": ("link_review", "reused_numbers"),
+    "link_extension": ("link_review", "reused_numbers"),
     "patient_guard": ("link_review", "reused_numbers", "overwritten_policies"),
 }
 """Additional tests for features that have branches in several modules."""
@@ -172,7 +172,7 @@ OWN_TESTS = {
     "claim": "claiming",
     "results": "applying_results",
     "slot_waits": "slot_availability",
-    "policy_changes": "policy_changes",
+    "link_extension": "link_extension",
     "patient_guard": "held_patients",
     "quarantine": "held_patients",
 }

@@ -56,8 +56,8 @@ from medmost.sync.engine.engine import Engine, PollInterval
 from medmost.sync.guards import brakes as brake_checks
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import restore_holds
+from medmost.sync.inbound.link_extension import compare_linked, record_holder_decision
 from medmost.sync.inbound.patient_links import close_link, read_backlog
-from medmost.sync.inbound.policy_changes import compare_linked, record_holder_decision
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork

@@ -595,7 +595,7 @@ MISTAKES: tuple[Mistake, ...] = (
     Mistake(
         "identity",
         "a link does not follow a new policy",
-        "sync/inbound/policy_changes.py",
+        "sync/inbound/link_extension.py",
         "    if policies and links.any_active(work.tx):\n",
         "    if False:\n",
         "visits",

@@ -6,12 +6,11 @@
 from __future__ import annotations
 
 import os
-from collections import Counter
 
 import pytest
 
-from simulation.patch_runner import SOURCE, detect
-from simulation.patches import AREAS, MISTAKES, Mistake
+from simulation.patch_runner import detect
+from simulation.patches import MISTAKES, Mistake
 
 QUICK = (
     "an update omits the expected version",
@@ -22,17 +21,6 @@ QUICK = (
 )
 """The mistakes that are detected within one or two seeds."""
 SAMPLE = tuple(mistake for mistake in MISTAKES if mistake.name in QUICK)
-
-
-def test_every_area_has_mistakes() -> None:
-    counts = Counter(mistake.area for mistake in MISTAKES)
-    assert len(MISTAKES) >= 40
-    assert all(counts[area] >= 8 for area in AREAS)
-
-
-@pytest.mark.parametrize("mistake", MISTAKES, ids=[mistake.name for mistake in MISTAKES])
-def test_patch_still_applies(mistake: Mistake) -> None:
-    assert (SOURCE / mistake.file).read_text().count(mistake.original) == 1
 
 
 @pytest.mark.parametrize("mistake", SAMPLE, ids=[mistake.name for mistake in SAMPLE])

@@ -67,7 +67,7 @@ def ports_for(user: SignedInUser | None, ports: ConsolePorts) -> ConsolePorts:
 
     async def run(request: Request[ResponseT]) -> ResponseT:
         if user is not None and isinstance(request, WriteOperation):
-            request.actor, request.alone = user.name, False
+            request.actor, request.from_cli = user.name, False
         return await ports.run(request)
 
     return replace(ports, run=run)

@@ -16,6 +16,8 @@ BUILTIN_KINDS = ("organization", "policy", "schedule", "slot", "visit", "result"
 """The built-in kinds, in display order. A deployment can define additional kinds in its own files."""
 SHIPPED = BUILTIN_KINDS
 """The released name, which the compatibility checks import."""
+POLICY: Final = "policy"
+"""The kind whose records identify patients."""
 
 
 DOUBLE_ENTRY_KINDS = ("policy", "visit", "request")

@@ -38,7 +38,7 @@ class DescribedEnum(FastStrEnum):
 class PairState(DescribedEnum):
     """The synchronization state of a pair."""
 
-    LEVEL = (
+    IN_SYNC = (
         "level",
         _("both sides are in sync, until one of them changes"),
     )
@@ -182,7 +182,7 @@ class SendResult(DescribedEnum):
         _("the system returns the record in a different format, so the request is rebuilt"),
     )
     NOTHING = ("nothing", _("the record that was to be created does not exist"))
-    TWIN = (
+    DUPLICATE_KEY = (
         "twin",
         _("a record of another pair has the same key in the system"),
     )

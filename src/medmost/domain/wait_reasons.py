@@ -35,7 +35,7 @@ class WaitReason(DescribedEnum):
         "number",
         _("the system still has another patient's policy with this number"),
     )
-    HOUR = ("slot", _("the appointment slot is still taken"))
+    SLOT_TAKEN = ("slot", _("the appointment slot is still taken"))
     HELD_FIELD = (
         "drift",
         _("a field is on hold because the system does not return it"),
@@ -90,7 +90,7 @@ class WaitReason(DescribedEnum):
         "organization",
         _("РЭМД is rejecting this organization's documents, so the others wait until it accepts them"),
     )
-    TWIN = (
+    DUPLICATE_KEY = (
         "twin",
         _("another record in the system has the same key"),
     )

@@ -139,14 +139,14 @@ def values_of(kind: Any) -> list[str]:
 
 
 # ---------------------------------------------------------------- mapping, system and document files
-def validate_file(located: YamlSource, root: type[T]) -> T:
+def validate_file(source: YamlSource, root: type[T]) -> T:
     """Convert a file to the struct `root`. Raise one `Fatal` that lists all validation errors."""
     try:
-        return msgspec.convert(located.plain, root)
+        return msgspec.convert(source.plain, root)
     except msgspec.ValidationError as error:
-        errors = [_to_error(located, violation) for violation in find_violations(located.plain, root)]
+        errors = [_to_error(source, violation) for violation in find_violations(source.plain, root)]
         message = _library_error(error)
-        raise combine_errors(errors or [located.error(located.codes.rule, 1, "", message)]) from None
+        raise combine_errors(errors or [source.error(source.codes.rule, 1, "", message)]) from None
 
 
 def _library_error(error: msgspec.ValidationError) -> Message:
@@ -158,15 +158,15 @@ def combine_errors(errors: Sequence[Fatal]) -> Fatal:
     return Fatal(errors[0].code, join("\n", {error.ru: error for error in errors}.values()))
 
 
-def _to_error(located: YamlSource, violation: SchemaViolation) -> Fatal:
+def _to_error(source: YamlSource, violation: SchemaViolation) -> Fatal:
     *parent_path, key = violation.path or ("",)
-    field = _field_at(located.plain, violation.path)
+    field = _field_at(source.plain, violation.path)
     if violation.what == "unknown":
         allowed = sorted(fields_of(violation.kind))
         message = suggest_spelling(str(key), allowed)
-        return located.error(
-            located.codes.word,
-            located.line_of_key(_format_path(parent_path), str(key)),
+        return source.error(
+            source.codes.word,
+            source.line_of_key(_format_path(parent_path), str(key)),
             field,
             _('unknown keyword "{key}"{reason}; allowed: {allowed}').format(
                 key=key, reason=message, allowed=", ".join(allowed)
@@ -174,9 +174,9 @@ def _to_error(located: YamlSource, violation: SchemaViolation) -> Fatal:
         )
     if violation.what == "missing":
         message = _('the required keyword "{key}" is missing').format(key=key)
-        return located.error(located.codes.rule, located.line(_format_path(parent_path)), field, message)
+        return source.error(source.codes.rule, source.line(_format_path(parent_path)), field, message)
     message = _explain_value(violation)
-    return located.error(located.codes.rule, located.line(_format_path(violation.path)), field, message)
+    return source.error(source.codes.rule, source.line(_format_path(violation.path)), field, message)
 
 
 def _explain_value(violation: SchemaViolation) -> Message:

@@ -24,7 +24,7 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         tone: The display style: `delivered`, `manual`, `blocked` or empty.
-        way: The correlation ID of the change.
+        correlation_id: The ID shared by all steps of the change.
     """
 
     at: float
@@ -33,7 +33,7 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True):
     state: str
     versions: str
     tone: str
-    way: str
+    correlation_id: str
     more: list[tuple[str, str]]
 
 
@@ -64,7 +64,7 @@ def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName
         state=PAIR_STATE_LABELS[lang].get(state, state),
         versions=_versions(summary, lang) if summary else "",
         tone=tone,
-        way=str(entry.get("correlation") or entry.get("ways", {}).get(pair, "")),
+        correlation_id=str(entry.get("correlation") or entry.get("ways", {}).get(pair, "")),
         more=details(
             {name: value for name, value in entry.items() if name not in _HIDDEN_KEYS}, lang, field_name, {}
         ),

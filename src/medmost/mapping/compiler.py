@@ -16,8 +16,8 @@ import msgspec
 
 from medmost import failures
 from medmost.domain.errors import Fatal
-from medmost.domain.held_records import HELD, RECORD_FAILED, problem_of
 from medmost.domain.kinds import Field, Kind, Owner, Style
+from medmost.domain.placeholders import HELD, RECORD_FAILED, problem_of
 from medmost.domain.record import BOTH, Doc, Fields, Problem, Reading, Side
 from medmost.domain.values import path_writer, paths
 from medmost.domain.values.normalize import amount

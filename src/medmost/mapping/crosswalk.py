@@ -158,34 +158,34 @@ def _row(
     return code, CodeRule(gosuslugi=wire_by_side["gosuslugi"], emias=wire_by_side["emias"])
 
 
-def with_codes(rule: KindRule, located: YamlSource, tables: Mapping[str, CrosswalkTable]) -> KindRule:
+def with_codes(rule: KindRule, source: YamlSource, tables: Mapping[str, CrosswalkTable]) -> KindRule:
     """Return the rule with its crosswalk references resolved. Raises Fatal if a table does not exist."""
     fields = [
-        _filled(field, located, f"$.fields[{number}]", tables) for number, field in enumerate(rule.fields)
+        _filled(field, source, f"$.fields[{number}]", tables) for number, field in enumerate(rule.fields)
     ]
     return msgspec.structs.replace(rule, fields=tuple(fields))
 
 
 def _filled(
-    field: FieldRule, located: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]
+    field: FieldRule, source: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]
 ) -> FieldRule:
     rows = tuple(
-        _with_table(row, located, f"{where}.rows[{number}]", tables) for number, row in enumerate(field.rows)
+        _with_table(row, source, f"{where}.rows[{number}]", tables) for number, row in enumerate(field.rows)
     )
-    filled = _with_table(field, located, where, tables)
+    filled = _with_table(field, source, where, tables)
     return msgspec.structs.replace(filled, rows=rows) if rows else filled
 
 
-def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]) -> F:
+def _with_table(field: F, source: YamlSource, where: str, tables: Mapping[str, CrosswalkTable]) -> F:
     name = field.crosswalk
     if name is None:
         return field
-    line = located.line(f"{where}.crosswalk")
+    line = source.line(f"{where}.crosswalk")
     if name not in tables:
         close = get_close_matches(name, tables, 1)
         guess = _(' (did you mean "{close}"?)').format(close=close[0]) if close else EMPTY
         available = ", ".join(tables)
-        raise located.error(
+        raise source.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
@@ -194,7 +194,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
             ),
         )
     if field.codes:
-        raise located.error(
+        raise source.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,
@@ -202,7 +202,7 @@ def _with_table(field: F, located: YamlSource, where: str, tables: Mapping[str, 
         )
     if not tables[name].codes:
         file = tables[name].file
-        raise located.error(
+        raise source.error(
             "MM-MAP-CROSSWALK",
             line,
             field.name,

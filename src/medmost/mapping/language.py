@@ -215,15 +215,15 @@ def load_rules(path: Path, *below: Path) -> tuple[KindRule, YamlSource]:
     `below` lists the other files for the same kind, nearest first. A file that uses ``extends`` is merged
     with the next one.
     """
-    located = _located(path, below)
-    return validate_file(located, KindRule), located
+    source = _read_source(path, below)
+    return validate_file(source, KindRule), source
 
 
-def _located(path: Path, below: tuple[Path, ...]) -> YamlSource:
-    located = YamlSource(path)
-    if "extends" in located.plain and below:
-        return layered(located, _located(below[0], below[1:]))
-    return located
+def _read_source(path: Path, below: tuple[Path, ...]) -> YamlSource:
+    source = YamlSource(path)
+    if "extends" in source.plain and below:
+        return layered(source, _read_source(below[0], below[1:]))
+    return source
 
 
 def schema() -> dict[str, Any]:

@@ -14,7 +14,7 @@ from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping import crosswalk
-from medmost.mapping.checks.run import KindChecker, family
+from medmost.mapping.checks.run import KindChecker, check_across_kinds
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_codes
 from medmost.mapping.example_times import with_canonical_times
@@ -94,7 +94,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
             loaded[name] = _load(files[name], names, tables, others, folders)
         except Fatal as error:
             errors.append(error)
-    errors += family((mapping.rule, located) for mapping, located in loaded.values())
+    errors += check_across_kinds((mapping.rule, source) for mapping, source in loaded.values())
     return _parents_first({name: mapping for name, (mapping, __) in loaded.items()}), errors
 
 
@@ -128,15 +128,15 @@ def _load(
     below: tuple[Path, ...],
     folders: KindFolders | None = None,
 ) -> tuple[KindMapping, YamlSource]:
-    rule, located = load_rules(path, *below)
+    rule, source = load_rules(path, *below)
     rule = with_canonical_times(rule)
     folders = folders or KindFolders()
     if (supported := folders.supported) is not None:  # do not wait for a parent kind that is not synchronized
         parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
         rule = msgspec.structs.replace(rule, parents=parents)
     return KindChecker(
-        with_codes(rule, located, tables), located, kinds, folders.metadata_paths
-    ).check(), located
+        with_codes(rule, source, tables), source, kinds, folders.metadata_paths
+    ).check(), source
 
 
 def kind_files(folder: Path | None) -> list[Path]:

@@ -42,6 +42,19 @@ def operation(name: str, right: Right) -> Callable[[type[R]], type[R]]:
     return declare
 
 
+def schema_name(name: str) -> Callable[[type[ResponseT]], type[ResponseT]]:
+    """Return a class decorator that sets the name of a response in the OpenAPI document.
+
+    Generated clients use these names, so a renamed class keeps the name that it was released with.
+    """
+
+    def rename(response: type[ResponseT]) -> type[ResponseT]:
+        response.__name__ = response.__qualname__ = name
+        return response
+
+    return rename
+
+
 class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
     """A request to run one operation. `ResponseT` is the type of its response.
 
@@ -61,12 +74,12 @@ class WriteOperation(Request[ResponseT], kw_only=True):
 
     Attributes:
         actor: The user who sent the request, as recorded in the journal.
-        alone: True for a CLI command, whose user has direct access to the database. A request from the
+        from_cli: True for a CLI command, whose user has direct access to the database. A request from the
             console may require approval by a second user.
     """
 
     actor: str = "operator"
-    alone: bool = True
+    from_cli: bool = msgspec.field(default=True, name="alone")
 
 
 def decode(request: type[R], args: dict[str, Any]) -> R:

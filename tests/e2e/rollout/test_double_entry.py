@@ -45,7 +45,11 @@ async def team(tmp_path: Path) -> AsyncIterator[Clerks]:
 async def test_equal_entries_produce_one_matching_comparison(team: Clerks) -> None:
     await team.enter_in_both("policy")
     (comparison,) = await team.comparisons("equal")
-    assert (comparison.way, comparison.differing, "phone" in comparison.fields) == ("create g->e", (), True)
+    assert (comparison.direction, comparison.differing, "phone" in comparison.fields) == (
+        "create g->e",
+        (),
+        True,
+    )
     assert team.env.emias.written() == team.env.gosuslugi.written() == []
 
 
@@ -114,9 +118,9 @@ async def test_update_is_compared_by_changed_fields(team: Clerks) -> None:
     await team.read()
     team.change(G, "policy", refs[G], phone="+79161112233")
     await team.read()
-    assert [(comparison.way, comparison.fields) for comparison in await team.comparisons("equal")][1:] == [
-        ("update e->g", ("phone",))
-    ]
+    assert [(comparison.direction, comparison.fields) for comparison in await team.comparisons("equal")][
+        1:
+    ] == [("update e->g", ("phone",))]
 
 
 async def test_record_entered_once_is_reported_missing(team: Clerks) -> None:
@@ -124,7 +128,7 @@ async def test_record_entered_once_is_reported_missing(team: Clerks) -> None:
     await team.read()
     await team.expire_grace_period()
     (comparison,) = await team.comparisons()
-    assert (comparison.way, comparison.differing) == ("create e->g", ("*",))
+    assert (comparison.direction, comparison.differing) == ("create e->g", ("*",))
     team.enter(G, "policy")  # late, but correct
     await team.read()
     assert await team.comparisons() == []

@@ -7,11 +7,11 @@ from datetime import UTC, datetime
 import pytest
 from msgspec.structs import replace
 
-from medmost.domain import held_records
-from medmost.domain.held_records import HELD
+from medmost.domain import placeholders
 from medmost.domain.horizon import DAY_SECONDS, Horizon, end_of_life
 from medmost.domain.kinds import Kind
 from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES, MB, InputLimit, is_too_deep
+from medmost.domain.placeholders import HELD
 from medmost.domain.record import Observation, Side
 from medmost.domain.values.pair_ids import format_pair_id, parse_pair_id
 from medmost.translation import EMPTY
@@ -38,25 +38,25 @@ def nested(depth: int) -> dict:
     ],
 )
 def test_placeholder_retains_only_the_usable_members(member, reason: str, code: str) -> None:
-    doc = held_records.within_limits({"id": "1", "extra": member()})
+    doc = placeholders.within_limits({"id": "1", "extra": member()})
     assert (doc.keys(), doc["id"]) == ({"id", HELD}, "1")
-    problem = held_records.problem_of(doc[HELD])
+    problem = placeholders.problem_of(doc[HELD])
     assert problem.reason == reason
     assert problem.value_class.startswith(code)
-    assert held_records.within_limits(doc) is doc
+    assert placeholders.within_limits(doc) is doc
 
 
 def test_record_within_the_limits_is_unchanged() -> None:
     doc = {"deep": nested(MAX_DEPTH - 1), "wide": [[] for _ in range(MAX_DEPTH)]}
-    assert held_records.within_limits(doc) is doc
+    assert placeholders.within_limits(doc) is doc
     assert not is_too_deep("text")
 
 
 @pytest.mark.parametrize(("doc", "members"), [({"id": "1"}, [{"id", HELD}, {HELD}]), (None, [{HELD}])])
 def test_failed_record_is_tried_with_fewer_members(doc, members) -> None:
-    forms = held_records.failed_forms(Observation(side=Side.EMIAS, kind="visit", ref="1", version=1, doc=doc))
+    forms = placeholders.failed_forms(Observation(side=Side.EMIAS, kind="visit", ref="1", version=1, doc=doc))
     assert [set(form.doc) for form in forms] == members
-    assert held_records.problem_of(forms[0].doc[HELD]).value_class == held_records.RECORD_FAILED
+    assert placeholders.problem_of(forms[0].doc[HELD]).value_class == placeholders.RECORD_FAILED
 
 
 @pytest.mark.parametrize(

@@ -60,12 +60,17 @@ def test_filters_find_entries_of_both_releases_in_order(tx: sqlite3.Connection) 
         append_as_earlier_release(tx, at + 0.5, {"act": "other", "actor": "medmost", "correlation": "0b"})
         journal.append(tx, "main", at + 1, criteria, [])
         journal.append(tx, "main", at + 1.5, {"act": "other", "actor": "medmost", "correlation": "0b"}, [])
-    for filters in ({"act": "link.add"}, {"actor": "operator"}, {"way": "0a"}, {"by_people": True}):
+    for filters in (
+        {"act": "link.add"},
+        {"actor": "operator"},
+        {"correlation_id": "0a"},
+        {"by_people": True},
+    ):
         for limit in (2, 3, 9):
             timestamps = [json.loads(entry)["at"] for entry in journal.newest(tx, limit=limit, **filters)]
             assert timestamps == [2005, 2004, 2002, 2001][:limit], filters
     journal.append(tx, "main", 2010.0, {"act": "claim", "ways": {"1": "0c", "2": "0d"}}, [1, 2])
-    assert len(journal.newest(tx, way="0d")) == 1
+    assert len(journal.newest(tx, correlation_id="0d")) == 1
     journal.append(tx, "main", 2011.0, {"act": "last"}, [])
     retention.purge_journal(tx, CIPHER, 3000.0)
     assert tx.execute("SELECT COUNT(*) FROM journal_way").fetchone() == (0,)

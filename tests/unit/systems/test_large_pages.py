@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from contract.system_harness import MemoryVault
 from medmost.domain.errors import Transient
-from medmost.domain.held_records import HELD
+from medmost.domain.placeholders import HELD
 from medmost.domain.record import Observation, Side
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record_headers import headers_only_for

@@ -86,7 +86,7 @@ def check_update(side: Side, kind: str, make_fields: Callable[[Sandbox], Fields]
 
 
 # ---------------------------------------------------------------- individual requirements
-async def _access(sandbox: Sandbox) -> list[Message]:
+async def check_access(sandbox: Sandbox) -> list[Message]:
     report = await check(sandbox.context.mappings, sandbox.unfiltered_systems, environment="stand")
     reachable = {finding.system for finding in report.findings if finding.code == "MM-CHECK-REACHABLE"}
     sandbox.unreachable_systems = [side for side in BOTH if side not in reachable]
@@ -97,7 +97,7 @@ async def _access(sandbox: Sandbox) -> list[Message]:
     ]
 
 
-async def _requests(sandbox: Sandbox) -> list[Message]:
+async def check_requests(sandbox: Sandbox) -> list[Message]:
     """Check that existing requests survive a mapping round trip, because only applicants can file them."""
     mapping, failures = sandbox.context.mappings["request"], []
     for side in BOTH:
@@ -132,7 +132,7 @@ async def _requests(sandbox: Sandbox) -> list[Message]:
     return failures
 
 
-async def _listed(sandbox: Sandbox) -> list[Message]:
+async def check_listed(sandbox: Sandbox) -> list[Message]:
     """Check that every test record appears in the change feed, on which synchronization depends."""
     failures = []
     for side, system in sandbox.systems.items():
@@ -145,7 +145,7 @@ async def _listed(sandbox: Sandbox) -> list[Message]:
     return failures
 
 
-async def _put_back(sandbox: Sandbox) -> list[Message]:
+async def check_overwrite_is_reverted(sandbox: Sandbox) -> list[Message]:
     """Check that a change to an organization in Gosuslugi is reverted, because EMIAS is authoritative."""
     (ref,) = await sandbox.find_records(G, "organization", sandbox.objects.organization())
     await sandbox.change(G, "organization", ref, {"short_name": "Не то"})
@@ -155,7 +155,7 @@ async def _put_back(sandbox: Sandbox) -> list[Message]:
     )
 
 
-async def _nothing_twice(sandbox: Sandbox) -> list[Message]:
+async def check_no_duplicates(sandbox: Sandbox) -> list[Message]:
     failures = []
     if writes := await sandbox.synchronize() + await sandbox.synchronize():
         failures.append(
@@ -183,7 +183,7 @@ async def _nothing_twice(sandbox: Sandbox) -> list[Message]:
     return failures
 
 
-async def _same_key(sandbox: Sandbox) -> list[Message]:
+async def check_same_key(sandbox: Sandbox) -> list[Message]:
     """Check that repeating a create with the same idempotency key produces a single record."""
     failures = []
     for side in BOTH:
@@ -216,7 +216,7 @@ def check_rejection(side: Side) -> CheckFunction:
     return check
 
 
-async def _slot_taken(sandbox: Sandbox) -> list[Message]:
+async def check_slot_taken(sandbox: Sandbox) -> list[Message]:
     """Check that booking a slot that is closed in EMIAS results in a rejected visit in Gosuslugi."""
     await sandbox.create_as_user(E, "slot", sandbox.objects.slot(10) | {"status": "closed"})
     ref = await sandbox.create_as_user(G, "visit", sandbox.objects.visit(sandbox.objects.other_patient, 10))
@@ -232,7 +232,7 @@ async def _slot_taken(sandbox: Sandbox) -> list[Message]:
     return []
 
 
-async def _conflict(sandbox: Sandbox) -> list[Message]:
+async def check_conflict(sandbox: Sandbox) -> list[Message]:
     """Check that conflicting changes to a field are held for manual review and overwrite nothing."""
     for side, name in ((G, "Первая"), (E, "Вторая")):
         (ref,) = await sandbox.find_records(side, "policy", sandbox.objects.policy(sandbox.objects.patient))
@@ -244,7 +244,7 @@ async def _conflict(sandbox: Sandbox) -> list[Message]:
     return []
 
 
-async def _no_consent(sandbox: Sandbox) -> list[Message]:
+async def check_no_consent(sandbox: Sandbox) -> list[Message]:
     entered = sandbox.objects.visit(sandbox.objects.unlinked, 5)
     await sandbox.create_as_user(E, "visit", entered)
     await sandbox.synchronize("visit")
@@ -253,7 +253,7 @@ async def _no_consent(sandbox: Sandbox) -> list[Message]:
     return []
 
 
-async def _outage(sandbox: Sandbox) -> list[Message]:
+async def check_outage(sandbox: Sandbox) -> list[Message]:
     """Check that a visit booked in Gosuslugi during an EMIAS outage is delivered exactly once afterward."""
     entered = sandbox.objects.visit(sandbox.objects.patient, 8)
     sandbox.systems[E].is_disconnected = True
@@ -267,7 +267,7 @@ async def _outage(sandbox: Sandbox) -> list[Message]:
     return await same_at_both(sandbox, "visit", entered)
 
 
-async def _delete(sandbox: Sandbox) -> list[Message]:
+async def check_delete(sandbox: Sandbox) -> list[Message]:
     ref = sandbox.refs[f"{E} vaccination"]
     await sandbox.systems[E].remove("vaccination", ref, f"acpt-{sandbox.objects.tag}-d")
     await sandbox.synchronize("vaccination")

@@ -69,7 +69,7 @@ def check_not_assigned_to_other(tx: Transaction, app: App, pair: int, request: W
     Raises:
         Fatal: MM-RECORD-TAKEN, with the name of that user and the start time of the assignment.
     """
-    if request.alone:
+    if request.from_cli:
         return
     current = assignments.get_for_pair(tx, pair, app.context.clock.now())
     if current is not None and current.person != request.actor:

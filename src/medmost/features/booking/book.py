@@ -112,15 +112,15 @@ class BookingHandler:
         """Cancel a visit by its booking ID."""
         return await self._handle(hub, lambda tx: self._start_cancellation(tx, hub, booking))
 
-    async def sweep(self, *, alone: bool = False) -> int:
+    async def sweep(self, *, only_process: bool = False) -> int:
         """Mark calls as lost if their process died before responding to the hub, and return their number.
 
-        Set `alone` at startup if no other process handles calls. Every unfinished call is then treated as
+        Set `only_process` at startup if no other worker is running. Unfinished calls are then treated as
         lost.
         """
 
         def expire(tx: Transaction) -> int:
-            overdue = bookings.overdue(tx, float("inf") if alone else self._context.clock.now())
+            overdue = bookings.overdue(tx, float("inf") if only_process else self._context.clock.now())
             for call in overdue:
                 if bookings.end(tx, call.id, CallOutcome.LOST, self._context.clock.now()):
                     self._roll_back(tx, call.pair, call.act)

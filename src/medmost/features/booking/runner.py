@@ -50,7 +50,7 @@ class BookingRunner:
 
     async def run(self, stop: asyncio.Event) -> None:
         """Mark the calls of dead processes as lost, at startup and then periodically."""
-        await self.bookings.sweep(alone=not self._app.database.shared)
+        await self.bookings.sweep(only_process=not self._app.database.shared)
         while not stop.is_set():
             await sleep_unless_stopped(stop, SWEEP_SECONDS)
             await self.bookings.sweep()

@@ -158,7 +158,7 @@ def _release_or_propose(tx: Transaction, app: App, request: ReleaseBrakes) -> Br
     # Until an administrator sets `console.api_approval`, the API behaves as it did before the upgrade.
     approval = app.config.console.api_approval
     previous_release = settings.setting(tx, UPGRADED_FROM) if approval is None else None
-    immediate = request.alone or (request.by_token and (approval is False or previous_release == "0.1.0"))
+    immediate = request.from_cli or (request.by_token and (approval is False or previous_release == "0.1.0"))
     if not immediate and (deletions := _deletions(tx, app, active, request)):
         result = BrakeReleased if previous_release == "0.2.0" else ReleaseAccepted
         return result([], proposal=_propose(tx, app, request, deletions), pending=True)

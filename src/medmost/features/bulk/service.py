@@ -290,7 +290,7 @@ async def _execute_batch(
     for id_ in items:
         # A release fetches the record from both systems first, so each needs its own transaction.
         try:
-            request = ReleasePair(pair=id_, actor=actor, alone=False)
+            request = ReleasePair(pair=id_, actor=actor, from_cli=False)
             if request.exit_code(await release_pair(app, request)):  # held again
                 failed.append({"id": id_, "code": "MM-DUPLICATE"})
         except MedmostError as error:

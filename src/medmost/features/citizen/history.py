@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import Fields, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, DocumentState, Hold, PairState, Presence
@@ -22,7 +23,6 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import personal_kinds
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.working_set import WorkingSet
 
 MAX_PAGE_RECORDS: Final = 100  # records on the page, newest first; the export includes all
@@ -202,7 +202,7 @@ def _delivery_status(
         sent_at = max((item.changed_at for item in stored if item.state in submitted), default=None)
     if row.state in _BY_PAIR_STATE:
         return _BY_PAIR_STATE[row.state], sent_at
-    if row.state == PairState.LEVEL:
+    if row.state == PairState.IN_SYNC:
         if pair.gosuslugi.presence != Presence.HERE:
             return "clinic_only", sent_at
         if pair.emias.presence != Presence.HERE:

@@ -16,6 +16,7 @@ import msgspec
 
 from medmost.app import App
 from medmost.domain.errors import Fatal, Refused
+from medmost.domain.kinds import POLICY
 from medmost.domain.states import PairState
 from medmost.features.citizen import history
 from medmost.features.citizen.history import SentRecord
@@ -30,7 +31,6 @@ from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder

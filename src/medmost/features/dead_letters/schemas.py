@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation, schema_name
 from medmost.operations.rights import Right
 
 
-class Dead(Struct):
+@schema_name("Dead")
+class DeadLetter(Struct):
     """A dead letter. `id` consists of the pair ID and the target system."""
 
     id: str
@@ -23,7 +24,7 @@ class Dead(Struct):
 
 
 @operation("dead.list", Right.RECORDS)
-class ListDead(Request[list[Dead]]):
+class ListDead(Request[list[DeadLetter]]):
     """List dead letters
 
     `clinic`, `older` and `assigned_to` filter as in the list of conflicts.

@@ -12,7 +12,7 @@ from medmost.features.common.service import (
     masked_key,
     resolve_kinds,
 )
-from medmost.features.dead_letters.schemas import CountDead, Dead, DropDead, ListDead, RetryDead
+from medmost.features.dead_letters.schemas import CountDead, DeadLetter, DropDead, ListDead, RetryDead
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.replan import replan
@@ -20,7 +20,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
 
-async def list_dead(app: App, request: ListDead) -> list[Dead]:
+async def list_dead(app: App, request: ListDead) -> list[DeadLetter]:
     """Return dead letters, each with the reason that its last attempt failed.
 
     `request.after` is a pair ID. The result can exceed `request.limit` by one, because the dead letters of a
@@ -30,7 +30,7 @@ async def list_dead(app: App, request: ListDead) -> list[Dead]:
     kinds = resolve_kinds(app, request.kind) if request.kind else []
     record_filter = build_record_filter(app, request.clinic, request.assigned_to, request.older)
 
-    def read(tx: Transaction) -> list[Dead]:
+    def read(tx: Transaction) -> list[DeadLetter]:
         # Fetch one extra row, because a pair can have a dead letter for each side.
         fetch_limit = request.limit + 1 if request.limit else None
         rows = deliveries.list_dead(tx, request.after or 0, fetch_limit, kinds, record_filter)
@@ -38,7 +38,7 @@ async def list_dead(app: App, request: ListDead) -> list[Dead]:
             rows = [row for row in rows if row.pair <= rows[request.limit - 1].pair]
         pair_rows = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
         return [
-            Dead(
+            DeadLetter(
                 f"{row.pair}.{row.side}",
                 row.pair,
                 row.side,

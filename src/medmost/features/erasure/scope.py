@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from medmost.domain.identity import person_of, same_holder
+from medmost.domain.kinds import POLICY
 from medmost.store import erasure
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.replan import identifying_fields
 
 

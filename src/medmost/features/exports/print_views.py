@@ -18,7 +18,7 @@ from medmost.features.conflicts.views import STATES
 from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.exports.schemas import NotePrint
-from medmost.features.pairs.schemas import Line, ListClinics, ListPairs
+from medmost.features.pairs.schemas import ListClinics, ListPairs, PairSummary
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, HOLD_LABELS, PAIR_STATE_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.formatting import at, format_value
@@ -81,7 +81,7 @@ async def _waiting(request: WebRequest, ports: ConsolePorts, filters: Filters) -
     return [PrintRow(row.pair, row.kind, row.key, _pair_cells(row, page_language(request))) for row in rows]
 
 
-def _pair_cells(row: Line, lang: Lang) -> list[str]:
+def _pair_cells(row: PairSummary, lang: Lang) -> list[str]:
     problems = [
         f"{problem.title[lang]}: {invalid_reason(problem.reason, problem.allowed, lang)}"
         for problem in row.problems[:3]

@@ -11,7 +11,8 @@ from medmost.domain.insurance import (
     RegisterFinding,
     compare_policy,
 )
-from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, POLICY, digest_of, snapshot_policy
+from medmost.domain.kinds import POLICY
+from medmost.features.insurance.schedule import FETCH_INTERVAL_SECONDS, digest_of, snapshot_policy
 from medmost.store.channels import policy_checks
 from medmost.store.channels.policy_checks import PolicyCheck
 from medmost.store.history import events, journal
@@ -19,7 +20,7 @@ from medmost.store.records import pairs
 from medmost.store.records.links import patient_index
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.policy_changes import extend_confirmed_link
+from medmost.sync.inbound.link_extension import extend_confirmed_link
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import report_death
 

@@ -13,6 +13,7 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import Suspension
 from medmost.domain.identity import ATTRIBUTES
+from medmost.domain.kinds import POLICY
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import Presence
 from medmost.store.channels import policy_checks
@@ -24,7 +25,6 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 
-POLICY: Final = "policy"
 FETCH_INTERVAL_SECONDS: Final = 60.0
 """Seconds between polls for a deferred response."""
 SCHEDULE_BATCH_SIZE: Final = 1000

@@ -45,7 +45,11 @@ async def list_journal(app: App, request: ListJournal) -> JournalPage:
     The cursor is a time, so a page never ends between entries that have the same time. It can therefore be
     longer than `limit`.
     """
-    filters = {"act": request.act or None, "actor": request.actor or None, "way": request.way or None}
+    filters = {
+        "act": request.act or None,
+        "actor": request.actor or None,
+        "correlation_id": request.way or None,
+    }
     limit = max(1, min(request.limit, MAX_PAGE_SIZE))
 
     def newest(tx: Transaction, since: float, before: float | None, count: int) -> list[Any]:

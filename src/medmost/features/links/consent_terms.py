@@ -20,7 +20,7 @@ from medmost.config import Config
 from medmost.config.defaults import CONSENT_TEMPLATE
 from medmost.config.settings import LegalSettings, RetentionSettings
 from medmost.domain.errors import Fatal
-from medmost.domain.kinds import Kind
+from medmost.domain.kinds import POLICY, Kind
 from medmost.domain.record import Side
 from medmost.features.links.consent_template import LANGUAGES, Template, builtin_template, fill, load_template
 from medmost.i18n.names import Lang
@@ -30,7 +30,6 @@ from medmost.operations.base import Attention
 from medmost.store import settings
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.translation import ngettext
 
 log = structlog.get_logger("medmost.linking")

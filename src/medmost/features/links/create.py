@@ -9,18 +9,19 @@ import msgspec
 from medmost.domain.consent import AGE_SUSPENSIONS, Suspension
 from medmost.domain.errors import Refused
 from medmost.domain.identity import Person, compare_with_consenter
+from medmost.domain.kinds import POLICY
 from medmost.domain.values.normalize import policy_number
 from medmost.features.links.consent_wording import is_consent
 from medmost.store.records import links, number_history, pairs, patients
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.link_extension import compare_linked, extend_account_link
 from medmost.sync.inbound.patient_links import close_link
-from medmost.sync.inbound.policy_changes import compare_linked, extend_account_link
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_links
 from medmost.sync.pairs.numbers.holds import NUMBER_REUSED, hold_records
-from medmost.sync.pairs.policy_identity import POLICY, is_deleted, person_on
+from medmost.sync.pairs.policy_identity import is_deleted, person_on
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message
 from medmost.translation import gettext as _

@@ -7,6 +7,7 @@ reasons for a mismatch must not be disclosed, because they would help an attacke
 from __future__ import annotations
 
 from medmost.domain.identity import IdentityVerdict, Person, person_of, same_person
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import Fields, Side
 from medmost.domain.states import PairState
 from medmost.store.database import Database
@@ -15,8 +16,6 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
-
-POLICY = "policy"
 
 
 async def policy_at(context: Context, database: Database, system: System, number: str) -> Fields | None:

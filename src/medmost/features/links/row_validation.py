@@ -12,12 +12,13 @@ import orjson
 from medmost.app import App
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.identity import person_of
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
 from medmost.features.links.consent_wording import is_outside_its_period
 from medmost.features.links.create import LinkRequest, rejection, validate_link_request
-from medmost.features.links.matching import POLICY, policy_at
+from medmost.features.links.matching import policy_at
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction

@@ -25,7 +25,7 @@ from medmost.features.pairs.search import patients_with_snils
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import withdraw_durably
-from medmost.sync.inbound.policy_changes import compare_linked, compare_policies, record_holder_decision
+from medmost.sync.inbound.link_extension import compare_linked, compare_policies, record_holder_decision
 from medmost.sync.pairs import link_review
 from medmost.translation import gettext as _
 

@@ -127,7 +127,7 @@ async def accept_changes(app: App, kinds: list[str], request: ApplyMappings) -> 
     def accept(tx: Transaction) -> list[Amendment]:
         changes = amendments(tx)
         proposed = [change for change in changes if change.kind in kinds and not change.holds]
-        if not request.alone and any(change.by == request.actor for change in proposed):
+        if not request.from_cli and any(change.by == request.actor for change in proposed):
             raise Fatal("MM-MAP-SAME", _("you proposed this change, so another user must approve it"))
         approved = [structs.replace(change, approved_by=request.actor) for change in proposed]
         store_amendments(tx, [*(change for change in changes if change not in proposed), *approved])

@@ -12,8 +12,8 @@ from medmost.features.mappings.propose_overlay import propose
 from medmost.features.mappings.schemas import (
     CodeTable,
     Crosswalk,
-    Drifted,
     DriftFinding,
+    DriftReport,
     EndDrift,
     ListCrosswalks,
     ShowCrosswalk,
@@ -29,7 +29,7 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
 
-async def show_drift(app: App, _: ShowDrift) -> Drifted:
+async def show_drift(app: App, _: ShowDrift) -> DriftReport:
     """Return the open findings, the proposed overlay for each kind and the unknown codes."""
     found = await app.database.read(drift.active)
     findings = [
@@ -48,7 +48,7 @@ async def show_drift(app: App, _: ShowDrift) -> Drifted:
         )
         for finding in found
     ]
-    return Drifted(findings, _patches(app, found), await app.database.read(drift.unknown_codes))
+    return DriftReport(findings, _patches(app, found), await app.database.read(drift.unknown_codes))
 
 
 async def show_crosswalk(app: App, request: ShowCrosswalk) -> Crosswalk:

@@ -6,7 +6,15 @@ from typing import Any, Literal
 
 from msgspec import UNSET, Struct, UnsetType
 
-from medmost.operations.base import LocalizedText, Request, Short, SideName, WriteOperation, operation
+from medmost.operations.base import (
+    LocalizedText,
+    Request,
+    Short,
+    SideName,
+    WriteOperation,
+    operation,
+    schema_name,
+)
 from medmost.operations.results import RuleChange, Tried, UnknownCode
 from medmost.operations.rights import Right
 
@@ -185,7 +193,8 @@ class DriftFinding(Struct, kw_only=True):
     title: LocalizedText | None
 
 
-class Drifted(Struct):
+@schema_name("Drifted")
+class DriftReport(Struct):
     """The detected format changes, the proposed patches by kind, and the unknown codes."""
 
     findings: list[DriftFinding]
@@ -194,10 +203,10 @@ class Drifted(Struct):
 
 
 @operation("mapping.drift", Right.STATE)
-class ShowDrift(Request[Drifted]):
+class ShowDrift(Request[DriftReport]):
     """List detected format changes"""
 
-    def exit_code(self, response: Drifted) -> int:
+    def exit_code(self, response: DriftReport) -> int:
         return 1 if any(finding.risk == "breaking" for finding in response.findings) else 0
 
 

@@ -6,13 +6,14 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field
 
-from medmost.operations.base import Request, Short, WriteOperation, operation
+from medmost.operations.base import Request, Short, WriteOperation, operation, schema_name
 from medmost.operations.rights import Right
 
 Few = Annotated[list[Short], Meta(max_length=50)]
 
 
-class Trouble(Struct):
+@schema_name("Trouble")
+class Alert(Struct):
     """An incident that has been announced and is still open.
 
     `since` is an ISO 8601 timestamp. `notice` is the code of the notification.
@@ -28,10 +29,10 @@ class Trouble(Struct):
 
 
 @operation("notices.list", Right.STATE)
-class ListTroubles(Request[list[Trouble]]):
+class ListTroubles(Request[list[Alert]]):
     """List open incidents"""
 
-    def exit_code(self, response: list[Trouble]) -> int:
+    def exit_code(self, response: list[Alert]) -> int:
         return 0 if all(incident.acknowledged for incident in response) else 1
 
 

@@ -23,6 +23,7 @@ from medmost.features.notifications.destinations import Forbidden
 from medmost.features.notifications.schemas import (
     Acknowledged,
     AcknowledgeTroubles,
+    Alert,
     BeginSilence,
     Contact,
     EndSilence,
@@ -33,7 +34,6 @@ from medmost.features.notifications.schemas import (
     SendTestNotices,
     ShowRules,
     Taken,
-    Trouble,
 )
 from medmost.features.notifications.schemas import Silence as SilenceResponse
 from medmost.features.notifications.sender import is_valid_url
@@ -47,9 +47,9 @@ from medmost.translation import gettext as _
 MAX_SILENCE_MINUTES: Final = 7 * 24 * 60  # minutes
 
 
-async def list_troubles(app: App, _: ListTroubles) -> list[Trouble]:
+async def list_troubles(app: App, _: ListTroubles) -> list[Alert]:
     """Return the incidents that have been announced and are still open."""
-    return msgspec.convert(await app.notifier.open_incidents(), list[Trouble])
+    return msgspec.convert(await app.notifier.open_incidents(), list[Alert])
 
 
 async def acknowledge_troubles(app: App, request: AcknowledgeTroubles) -> Acknowledged:

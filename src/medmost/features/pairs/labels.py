@@ -6,12 +6,12 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from medmost.app import App
+from medmost.domain.kinds import POLICY
 from medmost.features.common.service import available_fields, coded_value_labels, masked_key
 from medmost.features.pairs.schemas import DescribePairs, MaskedRecord, NamePairs, RecordName
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.policy_changes import POLICY
 
 SUMMARY_FIELDS: Final = {
     "visit": ("speciality_name", "starts_at"),

@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from medmost.domain.record import Fields
 from medmost.domain.states import PairState
 from medmost.features.journal.schemas import JournalEntry
-from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation
+from medmost.operations.base import LocalizedText, Request, Short, WriteOperation, operation, schema_name
 from medmost.operations.rights import Right
 
 MANUAL_REVIEW_STATES = (PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID)
@@ -18,14 +18,16 @@ INSURANCE = "insurance"
 """A pseudo-state for list filters. It selects the policies on which ФЕРЗЛ and EMIAS disagree."""
 
 
-class End(Struct):
+@schema_name("End")
+class SideSummary(Struct):
     """A record in one system. `presence` is `here`, `never` or `gone`."""
 
     ref: str | None
     presence: str
 
 
-class UnfitField(Struct):
+@schema_name("UnfitField")
+class InvalidField(Struct):
     """A field that is invalid in one system, and the reason.
 
     `value` is the received value. It is included only if values were requested.
@@ -40,7 +42,8 @@ class UnfitField(Struct):
     value: Any = UNSET
 
 
-class Line(Struct):
+@schema_name("Line")
+class PairSummary(Struct):
     """A list entry for a pair. The key is masked."""
 
     pair: int
@@ -49,9 +52,9 @@ class Line(Struct):
     state: str
     hold: str | None
     refused: str | None
-    problems: list[UnfitField]
-    gosuslugi: End
-    emias: End
+    problems: list[InvalidField]
+    gosuslugi: SideSummary
+    emias: SideSummary
     kind_title: LocalizedText
 
 
@@ -114,7 +117,7 @@ class ListCauses(Request[list[UnreadCause]]):
 
 
 @operation("pairs.list", Right.RECORDS)
-class ListPairs(Request[list[Line]]):
+class ListPairs(Request[list[PairSummary]]):
     """List records that need review
 
     `clinic` and `assigned_to` filter as in the list of conflicts. If `values` is true, the response includes
@@ -129,7 +132,7 @@ class ListPairs(Request[list[Line]]):
     assigned_to: Short | None = None
     values: bool = False
 
-    def exit_code(self, response: list[Line]) -> int:
+    def exit_code(self, response: list[PairSummary]) -> int:
         return 1 if response else 0
 
 
@@ -146,7 +149,7 @@ class ListClinics(Request[list[Clinic]]):
 
 
 @operation("pairs.find", Right.RECORDS)
-class FindPairs(Request[list[Line]]):
+class FindPairs(Request[list[PairSummary]]):
     """Find a patient's records by policy number
 
     `policy_number` is a current or previous policy number, or a SNILS. It can also identify a single record:
@@ -265,7 +268,7 @@ class Card(PairCard, kw_only=True):
     kind_title: LocalizedText
     key: str
     fields: list[str]
-    unfit: list[UnfitField]
+    unfit: list[InvalidField]
     titles: dict[str, LocalizedText]
     codes: dict[str, dict[str, str]]
     open: dict[str, int]

@@ -16,7 +16,7 @@ from medmost.app import App
 from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
-from medmost.domain.kinds import Kind, Style
+from medmost.domain.kinds import POLICY, Kind, Style
 from medmost.domain.merge import merge
 from medmost.domain.record import BOTH, Pair, Side, SideState
 from medmost.domain.states import Hold, PairState, Presence
@@ -40,20 +40,20 @@ from medmost.features.pairs.schemas import (
     MANUAL_REVIEW_STATES,
     Card,
     CardSide,
-    End,
     FindPairs,
     InsuranceCheck,
-    Line,
+    InvalidField,
     ListPairs,
     PairCard,
     PairDelivery,
+    PairSummary,
     Released,
     ReleasedPair,
     ReleasePair,
     SentRow,
     ShowCard,
     ShowPairs,
-    UnfitField,
+    SideSummary,
 )
 from medmost.features.pairs.search import find_pair_ids
 from medmost.store.channels import citizen_reports, policy_checks
@@ -63,7 +63,7 @@ from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import ingest_record
-from medmost.sync.inbound.policy_changes import POLICY, match_changed_policies, review_reason
+from medmost.sync.inbound.link_extension import match_changed_policies, review_reason
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -123,13 +123,13 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
     return Released(released)
 
 
-async def list_pairs(app: App, request: ListPairs) -> list[Line]:
+async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
     """Return the pairs in the requested state. By default, return the pairs that need review."""
     kinds = resolve_kinds(app, request.kind or None)
     states = [request.state] if request.state else list(MANUAL_REVIEW_STATES)
     record_filter = build_record_filter(app, request.clinic, request.assigned_to)
 
-    def read(tx: Transaction) -> list[Line]:
+    def read(tx: Transaction) -> list[PairSummary]:
         limit, after = request.limit or DEFAULT_PAGE_SIZE, request.after or 0
         if request.state == INSURANCE:
             ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []
@@ -145,12 +145,12 @@ async def list_pairs(app: App, request: ListPairs) -> list[Line]:
     return await app.database.read(read)
 
 
-def pair_line(app: App, row: PairRow, values: bool = False) -> Line:
+def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
     """Build the list entry for a pair. If `values` is true, include the invalid values."""
     kind, pair = row.pair.kind, row.pair
     mapping = app.context.mappings[kind]
     problems = [
-        UnfitField(
+        InvalidField(
             side=side.value,
             title=field_title(app, kind, problem.field),
             **structs.asdict(problem),
@@ -159,8 +159,8 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> Line:
         for side in BOTH
         for problem in pair.side(side).problems
     ]
-    gosuslugi, emias = (End(pair.side(side).ref, pair.side(side).presence) for side in BOTH)
-    return Line(
+    gosuslugi, emias = (SideSummary(pair.side(side).ref, pair.side(side).presence) for side in BOTH)
+    return PairSummary(
         pair=pair.id,
         kind=kind,
         key=masked_key(app, row),
@@ -174,14 +174,14 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> Line:
     )
 
 
-async def find_pairs(app: App, request: FindPairs) -> list[Line]:
+async def find_pairs(app: App, request: FindPairs) -> list[PairSummary]:
     """Return all records of a patient, or a single record by its identifier.
 
     Raises:
         Fatal: See `find_pair_ids`.
     """
 
-    def read(tx: Transaction) -> list[Line]:
+    def read(tx: Transaction) -> list[PairSummary]:
         ids = find_pair_ids(tx, app, request.policy_number)
         return [pair_line(app, row) for row in pairs.by_ids(tx, app.context.cipher, ids).values()]
 

@@ -12,7 +12,6 @@ from msgspec import Struct, structs
 
 from medmost.auth.roles import Right
 from medmost.features.runs.schemas import (
-    AskRun,
     FieldValues,
     Lang,
     ListRuns,
@@ -23,6 +22,7 @@ from medmost.features.runs.schemas import (
     ShowRun,
     SignedRun,
     SignRun,
+    StartRun,
 )
 from medmost.operations.base import Short
 from medmost.web.csv_export import XLSX
@@ -72,11 +72,11 @@ async def finding(ports: Ports, what: What, id_: Id, number: Id) -> list[FieldVa
     return await ports.run(ShowFindingValues(what[:-1], id_, number))
 
 
-@post("/api/v1/runs/{what:str}", status_code=202, **route_options(AskRun, "runs"))
+@post("/api/v1/runs/{what:str}", status_code=202, **route_options(StartRun, "runs"))
 async def ask(request: WebRequest, ports: Ports, what: What, data: JSONBody[RunWish]) -> dict[str, int]:
     if not current_user(request).may(Right.SETTINGS if what == "migrations" else Right.WORK):
         raise PermissionDeniedException
-    return await ports.run(AskRun(what=what[:-1], **structs.asdict(data)))
+    return await ports.run(StartRun(what=what[:-1], **structs.asdict(data)))
 
 
 class ReportWish(Struct, forbid_unknown_fields=True, kw_only=True):

@@ -333,7 +333,7 @@ class MakeReport(WriteOperation[ReportFile], kw_only=True):
 
 
 @operation("runs.ask", Right.STATE)
-class AskRun(WriteOperation[dict[str, int]]):
+class StartRun(WriteOperation[dict[str, int]]):
     """Queue an audit, a plan or a migration and return its ID
 
     A migration requires the right to change stages. If `kind` is omitted, the run covers all data types.

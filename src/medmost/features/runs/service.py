@@ -18,7 +18,6 @@ from medmost.features.runs.audit.schemas import AuditReport
 from medmost.features.runs.migration.dry_run import Plan
 from medmost.features.runs.migration.report import plan_file
 from medmost.features.runs.schemas import (
-    AskRun,
     ListRuns,
     MakeReport,
     ReportedRun,
@@ -27,6 +26,7 @@ from medmost.features.runs.schemas import (
     ShowRun,
     SignedRun,
     SignRun,
+    StartRun,
 )
 from medmost.store.history import journal
 from medmost.store.transaction import Transaction
@@ -80,7 +80,7 @@ async def make_report(app: App, request: MakeReport) -> ReportFile:
     return ReportFile(f"medmost-{request.what}-{request.id}{suffix}", content)
 
 
-async def ask_run(app: App, request: AskRun) -> dict[str, int]:
+async def ask_run(app: App, request: StartRun) -> dict[str, int]:
     """Queue a run and return its ID immediately. The scheduler starts it within seconds if it is idle."""
     what = _parse_run_type(request.what)
     resolve_kinds(app, request.kind)

@@ -21,7 +21,7 @@ from medmost.features.runs.choices import (
     RUN_TYPE_LABELS,
     TOTAL_LABELS,
 )
-from medmost.features.runs.schemas import AskRun, ListRuns, MakeReport, ShowFindingValues, ShowRun, SignRun
+from medmost.features.runs.schemas import ListRuns, MakeReport, ShowFindingValues, ShowRun, SignRun, StartRun
 from medmost.i18n.formatting import compared, format_value
 from medmost.web.csv_export import XLSX
 from medmost.web.guards import WebRequest, page_language
@@ -81,7 +81,7 @@ async def migrate(request: WebRequest, ports: Ports) -> Redirect:
 
 async def _queue_run(request: WebRequest, ports: ConsolePorts, what: str) -> Redirect:
     kind = str((await request.form()).get("kind", "")) or None
-    await ports.run(AskRun(what=what, kind=kind))
+    await ports.run(StartRun(what=what, kind=kind))
     return Redirect("/runs?said=run_asked", status_code=303)
 
 

@@ -49,7 +49,7 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
     return await _apply_change(
         app,
         lambda tx: transitions.request_change(
-            tx, app.context, settings, kind, request.stage, request.actor, deletes=request.alone
+            tx, app.context, settings, kind, request.stage, request.actor, deletes=request.from_cli
         ),
     )
 

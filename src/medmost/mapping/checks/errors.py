@@ -37,13 +37,13 @@ class RuleErrors:
     """A factory for the validation errors of one mapping file."""
 
     def __init__(
-        self, rule: KindRule, located: YamlSource, metadata_paths: Mapping[Side, frozenset[str]] | None = None
+        self, rule: KindRule, source: YamlSource, metadata_paths: Mapping[Side, frozenset[str]] | None = None
     ) -> None:
         """Initialize the factory. `metadata_paths` is given for systems that are not built in."""
         own = metadata_paths or {}
         self.envelope = {side: own[side] if side in own else builtin_metadata_paths(side) for side in Side}
         self.rule = rule
-        self.located = located
+        self.source = source
 
     def field(self, name: str) -> FieldRule:
         return next(field for field in self.rule.fields if field.name == name)
@@ -55,14 +55,14 @@ class RuleErrors:
 
     def preferred_path(self, where: str, *others: str) -> str:
         """Return the first conflicting path that the overlay defines, because the base file was valid."""
-        return next((path for path in (where, *others) if self.located.own(path)), where)
+        return next((path for path in (where, *others) if self.source.own(path)), where)
 
     def error(self, where: str, field: str, message: Message, allowed: Iterable[object] = ()) -> Fatal:
         """Return an error for the line of `where`, which is a path in the file."""
         listed = ", ".join(str(value) for value in allowed)
         if listed:
             message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
-        return self.located.error("MM-MAP-RULE", self.located.line(where), field, message)
+        return self.source.error("MM-MAP-RULE", self.source.line(where), field, message)
 
     def unknown(
         self, where: str, field: str, message: Message, keyword: str, allowed: Iterable[str]

@@ -47,10 +47,10 @@ def examples(errors: RuleErrors, mapping: KindMapping) -> Iterator[Fatal]:
 
 def _overlay_fields(errors: RuleErrors) -> frozenset[str]:
     """Return the fields that an overlay without a sample changes or adds. The base sample may omit them."""
-    if errors.located.own("$.sample"):
+    if errors.source.own("$.sample"):
         return frozenset()
     numbered = enumerate(errors.rule.fields)
-    return frozenset(field.name for index, field in numbered if errors.located.own(f"$.fields[{index}]"))
+    return frozenset(field.name for index, field in numbered if errors.source.own(f"$.fields[{index}]"))
 
 
 def _rules(field: FieldRule, where: str) -> Iterator[tuple[str, RowField]]:

@@ -29,12 +29,12 @@ class KindChecker:
     def __init__(
         self,
         rule: KindRule,
-        located: YamlSource,
+        source: YamlSource,
         kinds: Iterable[str],
         metadata_paths: Mapping[Side, frozenset[str]] | None = None,
     ) -> None:
         self.kinds = tuple(kinds)
-        self.errors = RuleErrors(rule, located, metadata_paths)
+        self.errors = RuleErrors(rule, source, metadata_paths)
         self.rule = with_system_members(rule, self.errors.envelope)
 
     def check(self) -> KindMapping:
@@ -56,12 +56,12 @@ class KindChecker:
     def _names(self) -> Iterator[Fatal]:
         """Validate the names, fields and paths that the later stages depend on."""
         rule, errors = self.rule, self.errors
-        if rule.kind != errors.located.path.stem:
+        if rule.kind != errors.source.path.stem:
             yield errors.error(
                 "$.kind",
                 "",
                 _('the file name does not match the data type "{kind}"').format(kind=rule.kind),
-                [errors.located.path.stem],
+                [errors.source.path.stem],
             )
         for keyword in ("kind", "collection"):
             if not (name := getattr(rule, keyword)).replace("-", "_").isidentifier() or not name.isascii():
@@ -97,14 +97,14 @@ def _check_duplicates(errors: RuleErrors) -> Iterator[Fatal]:
 
 
 # Validation across files
-def family(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fatal]:
+def check_across_kinds(files: Iterable[tuple[KindRule, YamlSource]]) -> list[Fatal]:
     """Return the conflicts between kinds. A duplicate is reported in the later file."""
     failures: list[Fatal] = []
     loaded = list(files)
     kinds = {rule.kind: rule for rule, __ in loaded}
     collections: dict[str, str] = {}
-    for rule, located in loaded:
-        errors = RuleErrors(rule, located)
+    for rule, source in loaded:
+        errors = RuleErrors(rule, source)
         if (other := collections.setdefault(rule.collection, rule.kind)) != rule.kind:
             failures.append(
                 errors.error(

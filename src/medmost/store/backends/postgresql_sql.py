@@ -25,7 +25,7 @@ _ROWID = re.compile(r"\browid\b")
 
 
 @lru_cache(4096)
-def in_postgresql(query: str, writing: bool) -> str:
+def to_postgresql(query: str, writing: bool) -> str:
     """Replace ``?`` with ``%s`` and ``rowid`` with ``ctid``, and enable row locks if `writing` is true.
 
     Locking clauses are written as ``/*+ … */``, which SQLite treats as a comment. They remain comments in
@@ -135,7 +135,7 @@ class PostgresqlTransaction:
         self,
         connection: psycopg.Connection,
         pipeline: psycopg.Pipeline,
-        alone: Callable[[], None] | None = None,
+        acquire_lock: Callable[[], None] | None = None,
         *,
         exclusive: bool = False,
         old_releases: OldReleases = _NO_OLD_RELEASES,
@@ -143,19 +143,19 @@ class PostgresqlTransaction:
         """Wrap a connection.
 
         Args:
-            alone: Acquires the exclusive write lock. None if the transaction is read-only.
+            acquire_lock: Acquires the exclusive write lock. None if the transaction is read-only.
             exclusive: The transaction already holds that lock.
         """
         self._exclusive, self._old_releases = exclusive, old_releases
-        self._connection, self._pipeline, self._alone = connection, pipeline, alone
-        self._writing = alone is not None
+        self._connection, self._pipeline, self._acquire_lock = connection, pipeline, acquire_lock
+        self._writing = acquire_lock is not None
         self._wrote = False
         self._mark: str | None = None
 
     def execute(self, query: str, values: Sequence[Any] = (), /) -> Rows:
         text, groups = in_arrays(query)
         parameters = _gathered(values, groups) if groups else values
-        text = in_postgresql(text, self._writing)
+        text = to_postgresql(text, self._writing)
         self._wrote = self._wrote or not text.startswith("SELECT")
         prepare = False if any(number > MAX_PREPARED_LIST_LENGTH for _, number in groups) else None
         return _LazyResult(
@@ -167,7 +167,7 @@ class PostgresqlTransaction:
         bulk_insert, remaining = as_bulk_insert(query), iter(rows)
         while batch := list(islice(remaining, BATCH_SIZE)):
             if bulk_insert is None or len(batch) == 1:
-                self._connection.cursor().executemany(in_postgresql(query, self._writing), batch)
+                self._connection.cursor().executemany(to_postgresql(query, self._writing), batch)
             else:
                 text, kinds = bulk_insert
                 columns = [
@@ -200,8 +200,8 @@ class PostgresqlTransaction:
             self._mark = None if row is None else row[0]
 
     def lock_exclusively(self) -> None:
-        if self._alone is not None and not self._exclusive:
-            self._alone()
+        if self._acquire_lock is not None and not self._exclusive:
+            self._acquire_lock()
             self._exclusive = True
 
     def creates_by_key(self) -> bool:

@@ -62,7 +62,7 @@ class EntryComparison(msgspec.Struct, frozen=True, kw_only=True):
         return self.source.other
 
     @property
-    def way(self) -> str:
+    def direction(self) -> str:
         """The operation and direction, such as ``create g->e``, by which the gate measures coverage."""
         return f"{self.operation} {self.source[0]}->{self.target[0]}"
 
@@ -251,7 +251,7 @@ def _counter_deltas(comparison: EntryComparison, sign: int) -> list[tuple[Any, .
     def row(organization: str, field: str, *, wrong: bool) -> tuple[Any, ...]:
         column = comparison.verdict.replace("-", "_") if wrong else ""
         counts = (sign, *(sign * (column == name) for name in COUNTS[1:]))
-        return (comparison.kind, comparison.round, day, comparison.way, organization, field, *counts)
+        return (comparison.kind, comparison.round, day, comparison.direction, organization, field, *counts)
 
     fields = () if "*" in comparison.differing else dict.fromkeys((*comparison.fields, *comparison.differing))
     return [

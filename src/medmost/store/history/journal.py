@@ -88,7 +88,7 @@ def append(
     )
     tx.executemany(
         "INSERT INTO journal_way (way, writer, seq) VALUES (?,?,?) ON CONFLICT DO NOTHING",
-        [(way, writer, seq) for way in correlation_ids(entry)],
+        [(correlation_id, writer, seq) for correlation_id in correlation_ids(entry)],
     )
     tx.executemany(
         "INSERT INTO journal_pair (pair, writer, seq) VALUES (?,?,?) ON CONFLICT DO NOTHING",
@@ -283,7 +283,7 @@ def newest(
     *,
     act: str | None = None,
     actor: str | None = None,
-    way: str | None = None,
+    correlation_id: str | None = None,
     before: float | None = None,
     since: float = 0.0,
     by_people: bool = False,
@@ -292,7 +292,7 @@ def newest(
     """Return the entries of all writers that match the filters, newest first.
 
     Args:
-        way: A correlation ID, which traces a change from its detection to the resulting write.
+        correlation_id: The ID that traces a change from its detection to the resulting write.
         before: Return only entries that are older than this time.
         by_people: Return only actions that users performed.
     """
@@ -301,9 +301,11 @@ def newest(
         for column, value in (("act", act), ("actor", actor))
         if value
     ]
-    if way:
+    if correlation_id:
         listed = "(writer, seq) IN (SELECT writer, seq FROM journal_way WHERE way = ?)"
-        filters.append(_Filter(listed, (way,), "entry LIKE ? ESCAPE '!'", (_pattern("", way),)))
+        filters.append(
+            _Filter(listed, (correlation_id,), "entry LIKE ? ESCAPE '!'", (_pattern("", correlation_id),))
+        )
     if by_people:
         automatic = _pattern('"actor":', SYSTEM_ACTOR)
         filters += [_HAS_ACTOR, _Filter("actor != ?", (SYSTEM_ACTOR,), "entry NOT LIKE ?", (automatic,))]

@@ -93,7 +93,7 @@ class PairRow(msgspec.Struct):
     key_live: bool = False
     patient_index: bytes | None = None
     bucket: int = 0
-    state: PairState = PairState.LEVEL
+    state: PairState = PairState.IN_SYNC
     behind: str = ""
     expires_at: float | None = None
     row_version: int = 0

@@ -12,7 +12,7 @@ import structlog
 
 from medmost import failures
 from medmost.domain.errors import Fatal, MedmostError, Refused, Stale, Transient
-from medmost.domain.held_records import RECORD_FAILED
+from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import BOTH, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup

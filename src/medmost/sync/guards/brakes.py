@@ -138,7 +138,7 @@ def count_at_side(tx: Transaction, side: Side, kind: str) -> int:
     column = "g_presence" if side is Side.GOSUSLUGI else "e_presence"
     query = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"  # noqa: S608  # constants only
     other_states = [
-        f"'{state}'" for state in pairs.OPEN if state not in (PairState.LEVEL, PairState.NO_CONSENT)
+        f"'{state}'" for state in pairs.OPEN if state not in (PairState.IN_SYNC, PairState.NO_CONSENT)
     ]
     # Use two queries. The first covers nearly all pairs and needs only an index.
     conditions = ("IN ('level', 'no_consent')", f"IN ({', '.join(other_states)})")

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from medmost.domain.held_records import HELD
 from medmost.domain.pairing import is_result_of_update, record_dropped_fields
+from medmost.domain.placeholders import HELD
 from medmost.domain.record import Doc, Fields, Problem, Side, SideState
 from medmost.domain.restores import compare_times
 from medmost.mapping.drift.classify import (

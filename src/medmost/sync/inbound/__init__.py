@@ -41,7 +41,8 @@ Read `poll`, `webhooks`, `ingest` and `find_pair` first. The other modules handl
 - `quarantine` reads quarantined records again and releases those that were corrected.
 - `restored_records` detects a system that was restored from a backup.
 - `lost_deletes` holds a deletion that medmost may have made before its database was rolled back.
+- `field_probes` reads sample records to check whether a system still returns a field.
 - `patient_links` reads a patient's records when a policy is linked, and purges them when it is unlinked.
-- `policy_changes` extends a link to a patient's new policy.
+- `link_extension` extends a link to a patient's new policy.
 - `erased_patients` blocks the records of erased patients.
 """

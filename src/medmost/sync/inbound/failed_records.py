@@ -7,7 +7,7 @@ from typing import Final
 
 from medmost import failures
 from medmost.domain.errors import MedmostError, Transient
-from medmost.domain.held_records import RECORD_FAILED, failed_forms
+from medmost.domain.placeholders import RECORD_FAILED, failed_forms
 from medmost.domain.record import Observation
 from medmost.sync.inbound.ingest import IngestResult
 from medmost.translation import gettext as _

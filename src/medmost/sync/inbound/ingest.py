@@ -28,9 +28,9 @@ from medmost.sync.guards.held_fields import apply_field_holds
 from medmost.sync.guards.repair import reset_if_content_changed
 from medmost.sync.inbound import old_records
 from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_visit
+from medmost.sync.inbound.link_extension import match_changed_policies
 from medmost.sync.inbound.lost_deletes import review_possible_own_delete
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
-from medmost.sync.inbound.policy_changes import match_changed_policies
 from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.pairs import slot_waits, swaps

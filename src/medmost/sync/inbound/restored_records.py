@@ -220,7 +220,7 @@ def _refresh_time(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     if observation.version != state.version or observation.stamp is None or observation.gone:
         return
     if state.modified_ms == observation.modified_ms:
-        if row.state == PairState.LEVEL:
+        if row.state == PairState.IN_SYNC:
             refs.backfill_modified(work.tx, row.pair.id, observation.side.value, state.modified_ms)
     elif not work.may_be_outdated:
         state.stamp, state.skew_ms = observation.stamp, observation.skew_ms

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 
 from medmost import failures
-from medmost.domain.held_records import RECORD_FAILED
+from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Side
 from medmost.store.database import Database
 from medmost.store.history import events, journal

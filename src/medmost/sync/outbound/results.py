@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
-from medmost.domain.held_records import RECORD_FAILED
+from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
 from medmost.domain.traffic.rate_limits import OUTAGE, retry_delay
@@ -26,7 +26,7 @@ from medmost.sync.guards.held_fields import apply_field_holds
 from medmost.sync.guards.repair import reset_if_content_changed
 from medmost.sync.inbound.find_pair import replace_adopted
 from medmost.sync.inbound.ingest import ingest_record
-from medmost.sync.inbound.policy_changes import match_changed_policies
+from medmost.sync.inbound.link_extension import match_changed_policies
 from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs import slot_waits, swaps
@@ -126,7 +126,7 @@ def _apply_result(
         handler(work, row, request, delivery, observed)
     elif outcome.result == SendResult.NOTHING:
         _handle_not_found(work, row, request, delivery)
-    elif outcome.result == SendResult.TWIN:
+    elif outcome.result == SendResult.DUPLICATE_KEY:
         _handle_duplicate_key(work, row, request, delivery)
     elif outcome.result in (SendResult.ACCEPTED, SendResult.UNREADY):
         _handle_deferred(work, row, request, delivery, outcome)
@@ -405,7 +405,7 @@ def _handle_duplicate_key(
                 work, row, delivery, work.now + PARENT_RETRY_SECONDS, f"{PARENT_REASON_PREFIX}{other.pair.id}"
             )
             return
-    if wait_with_backoff(work, row, delivery, WaitReason.TWIN, MAX_DUPLICATE_KEY_ATTEMPTS):
+    if wait_with_backoff(work, row, delivery, WaitReason.DUPLICATE_KEY, MAX_DUPLICATE_KEY_ATTEMPTS):
         return
     slot_waits.wait_for_slot(work, row, request.side)  # a visit resumes when the other one leaves its slot
     work.drop_delivery(row.pair.id, request.side)
@@ -521,7 +521,7 @@ def _handle_rejection(
         replan(work, row)
         return
     if swaps.key_is_being_released(work, row, means) and wait_with_backoff(
-        work, row, delivery, WaitReason.TWIN, MAX_DUPLICATE_KEY_ATTEMPTS
+        work, row, delivery, WaitReason.DUPLICATE_KEY, MAX_DUPLICATE_KEY_ATTEMPTS
     ):
         return
     parent = pending_parent(work, row, side) if error.means == "unknown_parent" else None
@@ -531,7 +531,7 @@ def _handle_rejection(
         return
     write_back_fields = kind.write_back_fields(side, error.said, error.means)
     wait_reason = TEMPORARY_REJECTIONS.get(means or "") if write_back_fields is None else None
-    if wait_reason == WaitReason.HOUR:
+    if wait_reason == WaitReason.SLOT_TAKEN:
         slot_waits.wait_for_slot(work, row, side)
     if wait_reason is not None and wait_with_backoff(
         work, row, delivery, wait_reason, MAX_TEMPORARY_ATTEMPTS

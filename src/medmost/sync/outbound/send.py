@@ -9,7 +9,7 @@ import msgspec
 
 from medmost import failures
 from medmost.domain.errors import Fatal, Refused, Stale, Transient
-from medmost.domain.held_records import RECORD_FAILED
+from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.restores import compare_times
 from medmost.domain.states import SendResult
@@ -174,7 +174,7 @@ async def _find_existing(
             if match_type == "own":
                 return Outcome(request=request, result=SendResult.SEEN, observation=record)
             has_duplicate = has_duplicate or match_type == "duplicate"
-    return Outcome(request=request, result=SendResult.TWIN) if has_duplicate else None
+    return Outcome(request=request, result=SendResult.DUPLICATE_KEY) if has_duplicate else None
 
 
 async def _update_or_delete(

@@ -15,9 +15,9 @@ import msgspec
 from medmost.crypto.cipher import Cipher
 from medmost.domain import brakes
 from medmost.domain.consent import AgeLimits
-from medmost.domain.held_records import within_limits
 from medmost.domain.horizon import Horizon, end_of_life
 from medmost.domain.kinds import DOUBLE_ENTRY_KINDS, Kind
+from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Doc, Fields, Observation, Reading, Side
 from medmost.domain.rollout.double_entry import shared_fields
 from medmost.domain.values.maintenance_windows import Window

@@ -23,6 +23,7 @@ from medmost.domain.identity import (
     completed,
     shares_snils_with_consenter,
 )
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import Side
 from medmost.domain.states import Hold, Presence
 from medmost.domain.values.moscow_time import MOSCOW
@@ -36,7 +37,6 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.numbers import holds, reused
 from medmost.sync.pairs.numbers.changes import NumberChanges, track
 from medmost.sync.pairs.policy_identity import (
-    POLICY,
     PolicySnapshot,
     is_deleted,
     person_at,
@@ -163,7 +163,7 @@ class LinkReview:
         links.save(work.tx, work.context.cipher, [new for _, new in changed])
         for id_ in sorted(self._ended):
             links.revoke(work.tx, id_, work.now)
-        work.patients_merged()  # invalidates the cached links
+        work.invalidate_patient_cache()
         for old, new in changed:
             if (old.suspension, old.policy_number) != (new.suspension, new.policy_number):
                 self.affected |= groups[old.id] | work.group(self._index(new))
@@ -244,7 +244,7 @@ class LinkReview:
             ):
                 link.suspension = Suspension.UNVERIFIED
                 patients.reassign_number(work.tx, self._index(link), row.pair.id, current.pair.id)
-                work.patients_merged()
+                work.invalidate_patient_cache()
                 self.affected |= work.group(row.patient_index or self._index(link))
                 holds.hold_records(work, [self._index(link)])
         return current
@@ -278,7 +278,7 @@ class LinkReview:
             return True
         self.affected |= work.group(row.patient_index) if row.patient_index else set()
         patients.separate(work.tx, id_)
-        work.patients_merged()
+        work.invalidate_patient_cache()
         link.confirmed.pop(id_, None)
         self.dropped.append(row)
         work.add_journal_note("links", f"{link.id} dropped {id_}")

@@ -6,12 +6,12 @@ import re
 from typing import Final, NamedTuple
 
 from medmost.domain.identity import ATTRIBUTES, Person, person_of
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import Fields, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
 
-POLICY: Final = "policy"
 _DEATH_FIELDS: Final = ("deceased", "death_date")
 """Fields that a deployment can add to the policy mapping."""
 _DEATH_MEMBERS: Final = ("deceasedBoolean", "deceasedDateTime", "deathDate", "Дата смерти")

@@ -346,4 +346,4 @@ def _applicable_states(
         yield PairState.BEHIND
     if pair.gosuslugi.is_unread or pair.emias.is_unread:
         yield PairState.BEHIND
-    yield PairState.LEVEL
+    yield PairState.IN_SYNC

@@ -30,7 +30,7 @@ class SchemaWatch:
         self.invalid_refs: dict[tuple[Side, str, str], set[str]] = {}
         # consecutive refs in which a held field is back
         self.returned_refs: dict[tuple[Side, str, str], set[str]] = {}
-        # Refs to read in order to check a field (`sync.inbound.patient_links`).
+        # Refs to read in order to check a field (`sync.inbound.field_probes`).
         self.sample_requests: dict[tuple[Side, str, str], frozenset[str]] = {}
         self.sampled_at: dict[tuple[Side, str, str], float] = {}
         self.to_read: set[Side] = set()  # systems with pending reads of individual records

@@ -105,7 +105,7 @@ def release_waiting_visits(work: UnitOfWork, fresh: Iterable[MappedObservation] 
 
 def _resume_visit(work: UnitOfWork, row: PairRow, side: Side) -> None:
     delivery = work.delivery(row.pair.id, side)
-    if delivery is not None and delivery.reason == WaitReason.HOUR:
+    if delivery is not None and delivery.reason == WaitReason.SLOT_TAKEN:
         # Also reset requests in flight, which may be rejected because the slot was occupied a moment ago.
         delivery.attempts = 0
         if delivery.state == DeliveryState.WAITING:

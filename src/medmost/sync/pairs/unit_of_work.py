@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from functools import cached_property
 from itertools import chain
 
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import Observation, Pair, Side
 from medmost.domain.rollout.stages import Stage, bucket_of
 from medmost.domain.states import DeliveryState, PairState
@@ -28,7 +29,7 @@ from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.dictionaries import dictionaries_of
-from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, snapshot
+from medmost.sync.pairs.policy_identity import PolicySnapshot, snapshot
 from medmost.sync.pairs.working_set import UNKNOWN_REF, WorkingSet
 
 
@@ -154,7 +155,7 @@ class UnitOfWork(WorkingSet):
         self._previous_policy_numbers.append((patient, pair))
         self._patients.invalidate_groups()
 
-    def patients_merged(self) -> None:
+    def invalidate_patient_cache(self) -> None:
         """Invalidate the patient cache after two policies were found to belong to the same patient."""
         self._patients.invalidate_all()
 

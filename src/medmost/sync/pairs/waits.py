@@ -73,7 +73,7 @@ TEMPORARY_REJECTIONS = {
     "unknown_parent": WaitReason.PARENT,
     # The slot was booked for a different patient in each system. EMIAS is authoritative, so the portal's own
     # visit is about to be rejected.
-    slot_waits.SLOT_TAKEN: WaitReason.HOUR,
+    slot_waits.SLOT_TAKEN: WaitReason.SLOT_TAKEN,
 }
 """Wait reason for each rejection meaning that may be temporary.
 

@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Final
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import DeliveryState
 from medmost.store import rollback
@@ -20,7 +21,7 @@ from medmost.store.records.links import LinkStatus
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Deferred, Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.policy_identity import POLICY, PolicySnapshot, snapshot
+from medmost.sync.pairs.policy_identity import PolicySnapshot, snapshot
 
 UNKNOWN_REF: Final[record_refs.RefLocation] = (None, None)
 

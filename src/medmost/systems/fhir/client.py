@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from medmost.domain.errors import MedmostError, Refused, Transient
-from medmost.domain.held_records import within_limits
+from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paging.guards import EmptyPages, halved

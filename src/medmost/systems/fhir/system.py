@@ -11,7 +11,7 @@ import msgspec
 import structlog
 
 from medmost.domain.errors import MedmostError, Refused, Stale
-from medmost.domain.held_records import HELD
+from medmost.domain.placeholders import HELD
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
 from medmost.systems.adapter.paths import path_reader

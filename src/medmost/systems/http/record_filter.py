@@ -1,4 +1,4 @@
-"""Replace the records in a JSON stream that exceed a limit with placeholders (`domain.held_records`).
+"""Replace the records in a JSON stream that exceed a limit with placeholders (`domain.placeholders`).
 
 JSON parsers reject or load a document as a whole. This filter makes a page parsable, so that its other
 records and the position of the next page can be read. It does not buffer more than one record limit.
@@ -11,8 +11,8 @@ from typing import Final
 
 import orjson
 
-from medmost.domain.held_records import HELD, MAX_MEMBER_BYTES, Reason
 from medmost.domain.limits import MAX_DEPTH, MAX_RECORD_BYTES
+from medmost.domain.placeholders import HELD, MAX_MEMBER_BYTES, Reason
 
 CHUNK_BYTES: Final = 64 * 1024
 _STRING_BODY: Final = rb'[^"\\]*(?:\\.[^"\\]*)*'

@@ -151,9 +151,9 @@ async def test_booking_of_a_killed_process_is_rolled_back(tmp_path: Path) -> Non
     async with booking_env(tmp_path, clock, systems) as (env, hub):
         await env.database.write(deliveries.release_in_flight)
         assert await statuses(env) == ["BOOKED"]
-        assert await hub.bookings.sweep(alone=True) == 1
+        assert await hub.bookings.sweep(only_process=True) == 1
         await pass_minutes(env, clock, E, 5)
-        assert (await statuses(env), await hub.bookings.sweep(alone=True)) == (["REJECTED"], 0)
+        assert (await statuses(env), await hub.bookings.sweep(only_process=True)) == (["REJECTED"], 0)
 
 
 async def test_invalid_slot_or_wrong_organization_is_rejected(tmp_path: Path) -> None:

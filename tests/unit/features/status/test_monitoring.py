@@ -94,8 +94,8 @@ async def test_one_trace_id_links_the_read_to_the_write(tmp_path: Path) -> None:
         )
         steps = record_history(entries, pair, "ru")
         write_step = next(step for step in steps if step.tone == "delivered")
-        same = [step.what for step in reversed(steps) if step.way == write_step.way]
-        assert write_step.way
+        same = [step.what for step in reversed(steps) if step.correlation_id == write_step.correlation_id]
+        assert write_step.correlation_id
         assert same[0].startswith("Получены изменения")
         assert same[1:] == ["Отправляется в Госуслуги", "Госуслуги: создание, принято"]
 

@@ -87,7 +87,7 @@ def response(bench: Bench, request: OutboundRequest, ref: str = "made") -> Obser
         (SendResult.OTHER, {}, WaitReason.OTHER),
         (SendResult.SEEN, {}, WaitReason.MISSING),
         (SendResult.NOTHING, {}, WaitReason.UNANSWERED),
-        (SendResult.TWIN, {}, WaitReason.TWIN),
+        (SendResult.DUPLICATE_KEY, {}, WaitReason.DUPLICATE_KEY),
         (SendResult.WAIT, {"error": Transient("MM-SYS-DOWN", "", "", arrived=False)}, WaitReason.UNREACHABLE),
         (SendResult.WAIT, {"error": Transient("MM-SYS-LOST", "", "")}, "MM-SYS-LOST"),
     ],
@@ -114,15 +114,18 @@ def test_empty_read_back_after_deadline_discards_write(bench: Bench) -> None:
 
 def test_duplicate_may_be_own_record_before_deadline(bench: Bench) -> None:
     request = msgspec.structs.replace(created(bench), unconfirmed=True)
-    apply_result(bench, request, SendResult.TWIN)
+    apply_result(bench, request, SendResult.DUPLICATE_KEY)
     assert waiting(bench) == (DeliveryState.WAITING, WaitReason.UNANSWERED)
     assert bench.row.pair.emias.sent is not None
 
 
 def test_duplicate_after_deadline_is_another_record(bench: Bench) -> None:
     request = msgspec.structs.replace(created(bench), unconfirmed=True, deadline_passed=True)
-    apply_result(bench, request, SendResult.TWIN)
-    assert (waiting(bench), bench.row.pair.emias.sent) == ((DeliveryState.WAITING, WaitReason.TWIN), None)
+    apply_result(bench, request, SendResult.DUPLICATE_KEY)
+    assert (waiting(bench), bench.row.pair.emias.sent) == (
+        (DeliveryState.WAITING, WaitReason.DUPLICATE_KEY),
+        None,
+    )
 
 
 def test_create_may_still_be_applied_after_retry_is_rejected(bench: Bench) -> None:
@@ -229,7 +232,10 @@ def test_read_back_does_not_revive_a_deleted_copy(
 def test_search_result_that_a_user_has_since_deleted_is_not_adopted(bench: Bench) -> None:
     """rule: tombstones-stay"""
     read_back_before_known_tombstone(bench, own=False)
-    assert (bench.row.pair.emias.ref, waiting(bench)) == (None, (DeliveryState.WAITING, WaitReason.TWIN))
+    assert (bench.row.pair.emias.ref, waiting(bench)) == (
+        None,
+        (DeliveryState.WAITING, WaitReason.DUPLICATE_KEY),
+    )
 
 
 def test_read_back_does_not_take_the_deleted_record_of_another_pair(bench: Bench) -> None:
@@ -607,8 +613,8 @@ def test_read_back_of_deleted_record_ends_update(bench: Bench) -> None:
 
 def test_persistent_duplicate_requires_review(bench: Bench) -> None:
     request = created(bench)
-    set_attempts(bench, 10, WaitReason.TWIN)
-    apply_result(bench, request, SendResult.TWIN)
+    set_attempts(bench, 10, WaitReason.DUPLICATE_KEY)
+    apply_result(bench, request, SendResult.DUPLICATE_KEY)
     assert (bench.row.state, bench.row.pair.rejection, waiting(bench)) == ("refused", "emias MM-TWIN", None)
 
 
@@ -619,11 +625,11 @@ def test_create_does_not_treat_lasting_duplicate_as_parent(bench: Bench) -> None
     bench.poll_policies(E)
     bench.edit(E, e, "key", NUMBER)
     bench.poll_policies(E)
-    apply_result(bench, request, SendResult.TWIN)
-    assert waiting(bench) == (DeliveryState.WAITING, WaitReason.TWIN)
+    apply_result(bench, request, SendResult.DUPLICATE_KEY)
+    assert waiting(bench) == (DeliveryState.WAITING, WaitReason.DUPLICATE_KEY)
 
 
-@pytest.mark.parametrize(("corrected_at", "reason"), [(G, "parent:1"), (E, WaitReason.TWIN)])
+@pytest.mark.parametrize(("corrected_at", "reason"), [(G, "parent:1"), (E, WaitReason.DUPLICATE_KEY)])
 def test_visit_waits_until_previous_patients_copy_is_deleted(
     bench: Bench, corrected_at: Side, reason: str
 ) -> None:
@@ -642,7 +648,7 @@ def test_visit_waits_until_previous_patients_copy_is_deleted(
     bench.database.write_sync(corrected)
     bench.receive(visit(bench, G, "b"))
     requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, E, 5)).requests
-    apply_result(bench, next(request for request in requests if request.pair == 2), SendResult.TWIN)
+    apply_result(bench, next(request for request in requests if request.pair == 2), SendResult.DUPLICATE_KEY)
     assert waiting(bench, 2) == (DeliveryState.WAITING, reason)
 
 
@@ -938,7 +944,7 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
     bench.receive(visit(bench, G, "h", "7756410834100001"))
     bench.receive(visit(bench, E, "b"))
     (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 1)).requests
-    set_attempts(bench, tries, WaitReason.HOUR)
+    set_attempts(bench, tries, WaitReason.SLOT_TAKEN)
     apply_result(bench, request, SendResult.REFUSED, error=TAKEN)
     assert bench.rows()[1].state == ("behind" if tries == 1 else "refused")
     deadline_passed = visit(bench, G, "h", "7756410834100001", status="cancelled")
@@ -973,7 +979,7 @@ def test_wait_for_key_of_moving_record_is_limited(bench: Bench, tries: int, stat
     bench.receive(msgspec.structs.replace(visit(bench, E, "a", **bench.users.time_slot()), version=2))
     bench.receive(visit(bench, E, "b"))
     requests = bench.database.write_sync(lambda tx: claim(tx, bench.context, G, 5)).requests
-    set_attempts(bench, tries, WaitReason.TWIN)
+    set_attempts(bench, tries, WaitReason.DUPLICATE_KEY)
     create = next(request for request in requests if request.op == "create")
     apply_result(bench, create, SendResult.REFUSED, error=rejection("duplicate"))
     assert bench.rows()[1].state == state

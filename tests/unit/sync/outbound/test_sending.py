@@ -172,8 +172,8 @@ async def test_record_with_own_origin_id_is_adopted_and_others_are_skipped() -> 
     ("key_matches", "match_type", "send_result"),
     [
         ([observed("free")], "own", SendResult.SEEN),
-        ([observed("bound")], "duplicate", SendResult.TWIN),
-        ([observed("bound"), observed("other", origin=OTHER_ORIGIN)], "duplicate", SendResult.TWIN),
+        ([observed("bound")], "duplicate", SendResult.DUPLICATE_KEY),
+        ([observed("bound"), observed("other", origin=OTHER_ORIGIN)], "duplicate", SendResult.DUPLICATE_KEY),
         ([observed("other")], "unrelated", SendResult.OK),
         ([GONE], "own", SendResult.OK),
         ([GONE], "duplicate", SendResult.OK),

@@ -99,13 +99,13 @@ def behind(work: UnitOfWork, row: PairRow) -> list[Side]:
 # ---------------------------------------------------------------- deliveries
 def test_outdated_side_has_delivery_until_in_sync(work: UnitOfWork) -> None:
     row = synced_pair(work)
-    assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
+    assert (row.state, row.behind, behind(work, row)) == (PairState.IN_SYNC, "", [])
     row.pair.emias.current = example("policy", phone="+79990000001")
     replan(work, row)
     assert (row.state, row.behind, behind(work, row)) == (PairState.BEHIND, "G", [G])
     row.pair.emias.current = row.pair.gosuslugi.current
     replan(work, row)
-    assert (row.state, row.behind, behind(work, row)) == (PairState.LEVEL, "", [])
+    assert (row.state, row.behind, behind(work, row)) == (PairState.IN_SYNC, "", [])
 
 
 def test_request_in_flight_retains_its_delivery(work: UnitOfWork) -> None:
@@ -188,7 +188,7 @@ def test_reassigned_pair_with_both_records_resumes(work: UnitOfWork) -> None:
     held_row = pair(
         work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), holds={Hold.REASSIGNED}
     )
-    assert (held_row.pair.hold, held_row.state) == (None, PairState.LEVEL)
+    assert (held_row.pair.hold, held_row.state) == (None, PairState.IN_SYNC)
     fields = example("visit", starts_at="2026-12-02T09:00:00+03:00")
     held = pair(work, "visit", gosuslugi=here("g", fields), emias=here("e", fields), holds={Hold.SURPLUS})
     assert (held.pair.hold, held.state) == (Hold.SURPLUS, PairState.AMBIGUOUS)
@@ -249,7 +249,7 @@ def test_suspended_link_drops_planned_delivery_and_adds_none(work: UnitOfWork) -
     replan(work, row)
     assert behind(work, row) == [G]
     report_death(work.tx, work.context, 1)
-    work.patients_merged()  # invalidates the cached link
+    work.invalidate_patient_cache()
     row.pair.emias.sent = unconfirmed = sent("put")
     replan(work, row)
     assert (behind(work, row), row.behind, row.pair.emias.sent) == ([], "", unconfirmed)
@@ -379,7 +379,7 @@ def test_released_key_can_be_reused(work: UnitOfWork) -> None:
     held.pair.holds = {Hold.SURPLUS}
     other.pair.emias.current = other.pair.gosuslugi.current = example("policy")
     replan(work, other)
-    assert (other.pair.hold, other.state) == (None, PairState.LEVEL)
+    assert (other.pair.hold, other.state) == (None, PairState.IN_SYNC)
     cancelled = synced_pair(work, "visit", status="cancelled")
     booked = synced_pair(work, "visit", status="booked")
     assert (cancelled.pair.hold, booked.pair.hold) == (None, None)
@@ -620,7 +620,7 @@ def test_pair_reports_most_severe_state(
 
 def test_visit_with_rejected_status_is_in_sync(work: UnitOfWork) -> None:
     rejected = pair(work, "visit", gosuslugi=here("g", example("visit", status="rejected")))
-    assert rejected.state == PairState.LEVEL
+    assert rejected.state == PairState.IN_SYNC
 
 
 def test_record_only_on_receiving_side_is_foreign(work: UnitOfWork) -> None:
@@ -721,4 +721,4 @@ def test_changed_or_unread_record_at_gosuslugi_makes_the_pair_behind(
 def test_copy_that_makes_way_is_not_recreated_before_it_is_deleted(work: UnitOfWork) -> None:
     fields = example("visit")
     row = pair(work, "visit", gosuslugi=here("g", fields, must_recreate=True), emias=here("e", fields))
-    assert (row.pair.gosuslugi.ref, row.state) == ("g", PairState.LEVEL)
+    assert (row.pair.gosuslugi.ref, row.state) == ("g", PairState.IN_SYNC)

@@ -134,10 +134,10 @@ def test_repeated_failure_doubles_delay(work: UnitOfWork) -> None:
     """A different reason resets the backoff, and the number of attempts is limited."""
     row, delivery = behind(work)
     delays: list[Any] = []
-    for reason in (WaitReason.PARENT, WaitReason.PARENT, WaitReason.PARENT, WaitReason.HOUR):
+    for reason in (WaitReason.PARENT, WaitReason.PARENT, WaitReason.PARENT, WaitReason.SLOT_TAKEN):
         delivery.attempts += 1
         will_retry = wait_with_backoff(work, row, delivery, reason, 3)
         delays.append(delivery.not_before - work.now if will_retry else None)
     assert delays == [0.5, 1.0, None, 0.5]
-    assert wait_with_backoff(work, row, delivery, WaitReason.HOUR, 3, min_delay_seconds=60.0)
+    assert wait_with_backoff(work, row, delivery, WaitReason.SLOT_TAKEN, 3, min_delay_seconds=60.0)
     assert delivery.not_before == work.now + 60.0

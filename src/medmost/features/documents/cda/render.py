@@ -60,7 +60,7 @@ class Value:
 
     def __str__(self) -> str:
         if self.value is None or self.value == "":
-            self.lacks(_("the value is missing"))
+            self.report_error(_("the value is missing"))
             return ""
         return xml_safe(str(self.value)).strip()
 
@@ -76,11 +76,11 @@ class Value:
     def __iter__(self) -> Iterator[TemplateSection]:
         """Yield the rows of a list. An empty list is a validation error."""
         if not self.value:
-            self.lacks(_("the list is empty"))
+            self.report_error(_("the list is empty"))
         for number, row in enumerate(self.value or ()):
             yield TemplateSection(f"{self.path}[{number}]", row, self._report)
 
-    def lacks(self, reason: Message) -> None:
+    def report_error(self, reason: Message) -> None:
         """Record a validation error for this value."""
         self._report(self.path, reason)
 
@@ -295,7 +295,7 @@ def _digits(value: Any) -> str:
     """Return the 11 digits of a СНИЛС."""
     digits = re.sub(r"[ -]", "", str(value))
     if digits and not re.fullmatch(r"\d{11}", digits) and isinstance(value, Value):
-        value.lacks(_("invalid SNILS: expected 11 digits"))
+        value.report_error(_("invalid SNILS: expected 11 digits"))
     return digits
 
 
@@ -314,7 +314,7 @@ def _lookup(value: Value, table: Mapping[str, str]) -> str:
     """Translate a value with a table. A value that is not in the table is a validation error."""
     text = str(value)
     if text and text not in table:
-        value.lacks(_("the document has no code for this value"))
+        value.report_error(_("the document has no code for this value"))
     return table.get(text, "")
 
 

@@ -128,17 +128,17 @@ def load_error_actions(own: Path | None = None) -> dict[str, ErrorAction]:
 
 
 class RemdClient:
-    """The РЭМД client. `way` is the SOAP client for ИПС, the gateway in front of the registry."""
+    """The РЭМД client. `soap` is the SOAP client for ИПС, the gateway in front of the registry."""
 
     def __init__(
         self,
         settings: RemdSettings,
-        way: SoapClient,
+        soap: SoapClient,
         signer: Signer,
         templates: Templates,
         advice: Mapping[str, ErrorAction],
     ) -> None:
-        self.settings, self._soap, self._signer = settings, way, signer
+        self.settings, self._soap, self._signer = settings, soap, signer
         self._rate_limiter = CallWindow(settings.per_minute)
         self._templates, self._advice = templates, advice
 

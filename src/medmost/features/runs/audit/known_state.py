@@ -160,7 +160,7 @@ def refine_finding_type(what: str, versions: Mapping[Side, int | None], known_pa
     if (
         what != "differing"
         or known_pair is None
-        or known_pair.state != PairState.LEVEL
+        or known_pair.state != PairState.IN_SYNC
         or known_pair.delivering
     ):
         return what

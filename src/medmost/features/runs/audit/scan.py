@@ -9,7 +9,7 @@ from functools import partial
 import msgspec
 
 from medmost.domain.errors import Transient
-from medmost.domain.held_records import within_limits
+from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Observation, Side
 from medmost.features.runs.audit.digest import Digester, RecordDigest
 from medmost.features.runs.audit.known_state import paired_refs, stored_documents

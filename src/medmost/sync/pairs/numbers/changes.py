@@ -12,13 +12,13 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from medmost.domain.identity import compare_with_consenter, person_of
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import links, number_history, patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.numbers.erased import is_of_other_erased_patient
 from medmost.sync.pairs.policy_identity import (
-    POLICY,
     PolicySnapshot,
     is_deleted,
     person_at,

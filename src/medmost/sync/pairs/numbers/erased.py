@@ -13,9 +13,10 @@ from msgspec.structs import asdict
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.identity import Person, compare_with_consenter
+from medmost.domain.kinds import POLICY
 from medmost.store import erasure
 from medmost.store.records import links, pairs
-from medmost.sync.pairs.policy_identity import POLICY, person_on
+from medmost.sync.pairs.policy_identity import person_on
 from medmost.sync.pairs.working_set import WorkingSet
 
 

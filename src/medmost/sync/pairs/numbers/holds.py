@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.numbers.changes import has_number
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet

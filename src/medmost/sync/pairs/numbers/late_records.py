@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.states import Presence
 from medmost.store.records import cursors, number_history, patients
@@ -16,7 +17,6 @@ from medmost.sync.pairs.numbers.changes import (
 )
 from medmost.sync.pairs.numbers.erased import linked_by_others
 from medmost.sync.pairs.numbers.overwritten import was_entered_while_overwritten
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 CATCH_UP_SECONDS: Final = 3600.0

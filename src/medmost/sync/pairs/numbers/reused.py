@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Hold, Presence
 from medmost.store.records import number_history, patients
@@ -14,7 +15,6 @@ from medmost.sync.pairs.numbers.changes import (
     has_number,
     has_same_holder,
 )
-from medmost.sync.pairs.policy_identity import POLICY
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -25,7 +25,7 @@ def separate_patients(work: UnitOfWork, changes: NumberChanges) -> None:
         if has_same_holder(work, previous, current):
             continue
         patients.reassign_number(work.tx, number, previous.pair.id, current.pair.id)
-        work.patients_merged()
+        work.invalidate_patient_cache()
         records = holds.hold_records(work, [number])
         holds.hold_exposing_policy(work, current, number, records)
         if records:
@@ -45,7 +45,7 @@ def protect_erased_patients(work: UnitOfWork, changes: NumberChanges) -> None:
             holds.report(work)
     for number, id_ in sorted(changes.erased_typos):
         patients.remove_previous_number(work.tx, number, id_)
-        work.patients_merged()
+        work.invalidate_patient_cache()
 
 
 def hold_claimants(work: UnitOfWork, changes: NumberChanges) -> None:

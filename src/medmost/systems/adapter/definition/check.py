@@ -36,9 +36,9 @@ _RESERVED_HEADERS = {
 _types_of = cache(type_info)  # slower than all other checks combined
 
 
-def errors_in(system: SystemFile, located: YamlSource) -> list[Fatal]:
+def errors_in(system: SystemFile, source: YamlSource) -> list[Fatal]:
     """Return the errors that schema validation does not detect, sorted by line."""
-    return [*sorted(_Validator(system, located).all(), key=lambda failure: failure.line)]
+    return [*sorted(_Validator(system, source).all(), key=lambda failure: failure.line)]
 
 
 class _LineError(Fatal):
@@ -46,9 +46,9 @@ class _LineError(Fatal):
 
 
 class _Validator:
-    def __init__(self, system: SystemFile, located: YamlSource) -> None:
+    def __init__(self, system: SystemFile, source: YamlSource) -> None:
         self._system = system
-        self._located = located
+        self._located = source
 
     def all(self) -> Iterator[_LineError]:
         yield from self._check_paths()

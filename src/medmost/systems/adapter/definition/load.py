@@ -21,25 +21,25 @@ SHIPPED = Path(__file__).parents[2]
 
 def load_system(path: Path) -> SystemFile:
     """Parse and validate a definition. Raises a single Fatal MM-SYSTEM-… that lists all errors."""
-    located = YamlSource(path, SYSTEM_FILE)
-    if "extends" in located.plain:
-        _extend(located)
-    if "python" in located.plain:
-        return _of_class(located)
-    system = validate_file(located, SystemFile)
-    if errors := errors_in(system, located):
+    source = YamlSource(path, SYSTEM_FILE)
+    if "extends" in source.plain:
+        _extend(source)
+    if "python" in source.plain:
+        return _of_class(source)
+    system = validate_file(source, SystemFile)
+    if errors := errors_in(system, source):
         raise combine_errors(errors)
     return system
 
 
-def _extend(located: YamlSource) -> None:
+def _extend(source: YamlSource) -> None:
     """Merge a file into the shipped file that it extends. Errors still refer to the lines of this file."""
-    name = located.plain["extends"]
+    name = source.plain["extends"]
     if name not in shipped_names():
         allowed = ", ".join(shipped_names())
-        raise located.error(
-            located.codes.rule,
-            located.line("$.extends"),
+        raise source.error(
+            source.codes.rule,
+            source.line("$.extends"),
             "",
             _('extends: unknown built-in system "{name}"; allowed: {allowed}').format(
                 name=name, allowed=allowed
@@ -49,8 +49,8 @@ def _extend(located: YamlSource) -> None:
     if "extends" in base.plain:
         _extend(base)
     # A login and a set of collections are replaced, because a mixture of two makes no sense.
-    replaced = {"login", "collections"} & located.plain.keys()
-    located.plain = _merged({key: v for key, v in base.plain.items() if key not in replaced}, located.plain)
+    replaced = {"login", "collections"} & source.plain.keys()
+    source.plain = _merged({key: v for key, v in base.plain.items() if key not in replaced}, source.plain)
 
 
 def _merged(base: Any, override: Any) -> Any:
@@ -61,13 +61,13 @@ def _merged(base: Any, override: Any) -> Any:
     return {key: value for key, value in merged.items() if value is not None}
 
 
-def _of_class(located: YamlSource) -> SystemFile:
-    described = validate_file(located, ClassFile).described()
+def _of_class(source: YamlSource) -> SystemFile:
+    described = validate_file(source, ClassFile).described()
     try:
         find_class(described.python)
     except Fatal as error:
-        line = located.line("$.python")
-        raise located.error(error.code, line, "", Message.of(error)) from None
+        line = source.line("$.python")
+        raise source.error(error.code, line, "", Message.of(error)) from None
     return described
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from medmost import failures
-from medmost.domain.held_records import HELD, RECORD_FAILED
+from medmost.domain.placeholders import HELD, RECORD_FAILED
 from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements

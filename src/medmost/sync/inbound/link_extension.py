@@ -17,6 +17,7 @@ from medmost.domain.identity import (
     same_holder,
     shares_snils_with_consenter,
 )
+from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH, Fields, Pair
 from medmost.domain.states import PairState
 from medmost.store import settings
@@ -29,7 +30,6 @@ from medmost.sync.pairs.replan import identifying_fields, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
-POLICY: Final = "policy"
 NEW_POLICY: Final = "MM-NEW-POLICY"
 NEW_POLICY_REASON: Final = "new_policy"
 """The reason that lists display for a policy whose holder needs manual review."""
@@ -159,7 +159,7 @@ def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
     Return the IDs of the patient's links.
     """
     patients.relate(work.tx, row.pair.id, linked.pair.id, "same")
-    work.patients_merged()
+    work.invalidate_patient_cache()
     row.pair.may_follow = None
     replan(work, row)
     group = work.group(row.patient_index) if row.patient_index else frozenset[bytes]()

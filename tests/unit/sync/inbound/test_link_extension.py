@@ -16,8 +16,8 @@ from medmost.store.channels import policy_checks
 from medmost.store.history import journal
 from medmost.store.records import links, patients
 from medmost.store.records.pairs import PairRow
-from medmost.sync.inbound import policy_changes
-from medmost.sync.inbound.policy_changes import (
+from medmost.sync.inbound import link_extension
+from medmost.sync.inbound.link_extension import (
     SEARCH,
     _last_known_fields,
     can_extend_account_link,
@@ -241,7 +241,7 @@ def test_records_waiting_for_link_resume(work: UnitOfWork) -> None:
 
 
 def test_upgrade_compares_all_policies_once(work: UnitOfWork, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(policy_changes, "BATCH_SIZE", 1)
+    monkeypatch.setattr(link_extension, "BATCH_SIZE", 1)
     assert not search_next_batch(work.tx, work.context)
     policy(work, ANNA)
     policy(work, NEW)
@@ -401,7 +401,7 @@ def test_choosing_one_policy_marks_others_as_concurrent(work: UnitOfWork) -> Non
     assert patients.relation(work.tx, other, own) == "beside"
     assert suggested_predecessor(work, other) is None
     assert patients.relation(work.tx, over, own) != "beside"
-    assert row(work, own).state == PairState.LEVEL
+    assert row(work, own).state == PairState.IN_SYNC
     compare_linked(work.tx, work.context, b"nobody")
 
 
@@ -455,7 +455,7 @@ def test_confirmed_holder_is_stored_in_the_link(work: UnitOfWork) -> None:
     old, new = policy(work, ANNA), policy(work, NEW, **SURNAME)
     own = UnitOfWork(work.tx, work.context, "test")
     own.load([old, new])
-    policy_changes._extend_confirmed(own, own.rows[new], own.rows[old])
+    link_extension._extend_confirmed(own, own.rows[new], own.rows[old])
     (stored,) = links.list_all(work.tx, work.context.cipher)
     assert stored.confirmed[new].last_name == SURNAME["last_name"]
 
@@ -465,7 +465,7 @@ def test_link_that_moved_to_a_number_covers_it_unless_suspended(
     work: UnitOfWork, suspension: Suspension | None
 ) -> None:
     link_id = change_link(work, previous_numbers=[THIRD], suspension=suspension)
-    covering = policy_changes._covering_link(work.tx, work.context, "anna", ANNA)
+    covering = link_extension._covering_link(work.tx, work.context, "anna", ANNA)
     assert covering == (None if suspension else link_id)
 
 
@@ -485,7 +485,7 @@ def test_link_of_a_deleted_policy_ends_when_its_number_is_reused(
         patients.relate(work.tx, other, old, "reused")
     linked_row = row(work, old)
     linked_row.pair.closed = closed
-    assert policy_changes._is_extensible(WorkingSet(work.tx, work.context), linked_row) is extensible
+    assert link_extension._is_extensible(WorkingSet(work.tx, work.context), linked_row) is extensible
 
 
 def test_policy_that_must_be_read_again_can_be_confirmed(work: UnitOfWork) -> None:
@@ -494,5 +494,5 @@ def test_policy_that_must_be_read_again_can_be_confirmed(work: UnitOfWork) -> No
     own.load([old, new])
     for side in (own.rows[new].pair.gosuslugi, own.rows[new].pair.emias):
         side.current = side.baseline = None
-    policy_changes._extend_confirmed(own, own.rows[new], own.rows[old])
+    link_extension._extend_confirmed(own, own.rows[new], own.rows[old])
     assert linked(work, NEW)

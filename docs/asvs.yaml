@@ -250,7 +250,7 @@ V4.2.1:
 V5.1.1:
   ru: В веб-консоль загружаются только подписи врачей.
   en: The only file type that the console accepts is a doctor's signature.
-  page: documents.md
+  page: remd.md
   says: {ru: подпис, en: signature}
 V5.2.1 V5.2.2:
   ru: Размер подписи ограничен 1 МБ. Подпись проверяется на соответствие документу.
@@ -733,10 +733,10 @@ V15.1.2:
     - unit/project/test_release.py::test_release_is_reproducible
 V15.1.3:
   ru: >-
-    Требования к ресурсам и ограничения описаны в разделах [«Развёртывание»](deployment.md) и
+    Требования к ресурсам и ограничения описаны в разделах [«Развёртывание»](installation.md) и
     [«Ограничения»](limits.md).
   en: >-
-    [Installation](deployment.md) and [Limits](limits.md) document the resource requirements and limits.
+    [Installation](installation.md) and [Limits](limits.md) document the resource requirements and limits.
   page: limits.md
   says: {ru: 100 000 строк, en: "100,000 rows"}
 V15.2.2:
@@ -746,8 +746,8 @@ V15.2.2:
     - e2e/console/test_export_limit.py::test_truncated_export_is_marked
     - e2e/console/test_console_speed.py::test_no_page_does_work_for_every_pair
 V15.2.3:
-  ru: В [промышленную установку](deployment.md) не входят стенд, демонстрация и их зависимости.
-  en: A [production installation](deployment.md) excludes the simulator, the demo and their dependencies.
+  ru: В [промышленную установку](installation.md) не входят стенд, демонстрация и их зависимости.
+  en: A [production installation](installation.md) excludes the simulator, the demo and their dependencies.
   tests:
     - unit/project/test_production.py::test_production_wheel_excludes_demo_and_simulator
     - unit/project/test_production.py::test_production_package_works_without_the_excluded_code

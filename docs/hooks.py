@@ -1,4 +1,4 @@
-"""MkDocs hooks that give each language its own sidebar, theme texts and search index.
+"""MkDocs hooks that give each language its own sidebar, theme texts, search index and redirects.
 
 The sidebar has the same sections as the console's help (`medmost.console.manual.SECTIONS`).
 """
@@ -17,6 +17,13 @@ from medmost.console import manual
 
 LANGUAGES: dict[Any, str] = {"ru": "Русский", "en": "English"}
 SEARCH_WORKER = re.compile(r'"search": "([^"]*assets/javascripts/workers/)(search\.[^"]+)"')
+REDIRECT_PAGE = """<!doctype html>
+<meta charset="utf-8">
+<title>medmost</title>
+<link rel="canonical" href="{url}">
+<script>location.replace("{url}" + location.hash)</script>
+<noscript><meta http-equiv="refresh" content="0; url={url}"></noscript>
+"""
 
 
 def on_config(config: Any) -> None:
@@ -75,6 +82,14 @@ def on_post_page(output: str, page: Any, **_: Any) -> str:
 
 @event_priority(-100)  # after the search plugin has written its index
 def on_post_build(config: Any) -> None:
+    _split_search_index(config)
+    for lang in LANGUAGES:
+        for old, new in manual.REDIRECTS.items():
+            page = REDIRECT_PAGE.format(url=f"{new}.html")
+            Path(config.site_dir, lang, f"{old}.html").write_text(page, encoding="utf-8")
+
+
+def _split_search_index(config: Any) -> None:
     """Split the search index by language. Locations are relative to the language's directory."""
     combined = Path(config.site_dir, "search", "search_index.json")
     index = json.loads(combined.read_text(encoding="utf-8"))

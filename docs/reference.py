@@ -364,7 +364,7 @@ TABLES = {
     "metrics": metrics,
     "api": api,
     "limits": limits,
-    "deployment": sizing,
+    "installation": sizing,
     "performance": city,
 }
 """The function that generates the marked part of each page, by page name."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from litestar import Response, get
 from litestar.exceptions import NotFoundException
 from litestar.params import FromPath
+from litestar.response import Redirect
 
 from medmost.auth.roles import AUTO_REFRESH, STATE
 from medmost.console import manual
@@ -47,6 +48,8 @@ async def help_index(request: WebRequest) -> Response[str]:
 
 @get("/help/{name:str}", include_in_schema=False, opt=STATE)
 async def help_page(request: WebRequest, name: FromPath[str]) -> Response[str]:
+    if name in manual.REDIRECTS:
+        return Redirect(f"/help/{manual.REDIRECTS[name]}", status_code=301)
     return _render_help(request, name)
 
 

@@ -20,26 +20,38 @@ from medmost.translation import gettext as _
 MAX_SEARCH_TERMS, MAX_SEARCH_RESULTS, EXCERPT_CHARS = 8, 30, 220
 MIN_STEM_CHARS: Final = 3
 SECTIONS: Final = (
-    (_("Start").as_dict(), "index first-hour rehearsal"),
+    (_("Start").as_dict(), "index quick-start rehearsal"),
     (
         _("Set up").as_dict(),
-        """deployment proxy registration systems change-mapping linking documents booking policies requests
-        going-live""",
+        "installation proxy registration systems change-mapping linking remd booking ferzl smev going-live",
     ),
     (
         _("Operate").as_dict(),
-        "console staff citizen-faq users monitoring backup keys scaling recovery",
+        "operator-guide staff citizen-faq users monitoring backup keys scaling troubleshooting",
     ),
-    (_("Concepts").as_dict(), "architecture security performance glossary"),
+    (_("Concepts").as_dict(), "how-it-works security performance glossary"),
     (
         _("Reference").as_dict(),
         """commands configuration errors states metrics api python-api limits mapping mapping-language
-        system-files fhir federal matching consent-rules reports threats stand""",
+        system-files fhir federal matching linking-rules reports threats simulator""",
     ),
 )
 """The table of contents of the console's help and of the site: section titles and page names."""
 REFERENCE_PAGES: Final = frozenset(SECTIONS[-1][1].split())
 """Pages that mention almost every term, so a search ranks them below the guides."""
+REDIRECTS: Final = {
+    "architecture": "how-it-works",
+    "consent-rules": "linking-rules",
+    "console": "operator-guide",
+    "deployment": "installation",
+    "documents": "remd",
+    "first-hour": "quick-start",
+    "policies": "ferzl",
+    "recovery": "troubleshooting",
+    "requests": "smev",
+    "stand": "simulator",
+}
+"""The current name of each renamed page, so that bookmarks of the help and of the site keep working."""
 PAGE: Final = re.compile(r"[a-z][a-z-]*")
 _ROW: Final = re.compile(r"^\| `(MM-[A-Z-]+)` \| (.+?) \| (.+?) \|$", re.MULTILINE)
 _LINK: Final = re.compile(r'href="([a-z-]+)\.md(#[^"]*)?"')
@@ -49,11 +61,11 @@ _FILE_NAME: Final = re.compile(
     r"(?:(?:images|examples|examples/kinds)/)?[a-z][a-z.-]*\.(?:png|svg|json|yaml)"
 )
 _COMMENT: Final = re.compile(r"^<!--.*-->\n", re.MULTILINE)
-_SECTION: Final = re.compile(r"\(recovery\.md#([^)]+)\)")
+_SECTION: Final = re.compile(r"\(troubleshooting\.md#([^)]+)\)")
 
 
 class Code(NamedTuple):
-    """The explanation of an error code, as HTML. `steps` is the relevant section of the recovery page."""
+    """The explanation of an error code, as HTML. `steps` is a section of the troubleshooting page."""
 
     code: str
     meaning: str
@@ -217,14 +229,14 @@ def codes(lang: Lang) -> dict[str, tuple[str, str]]:
 def explain_code(code: str, lang: Lang) -> Code | None:
     """Return the explanation of an error code, or None if the code is unknown.
 
-    If the remedy links to a section of the recovery page, the result includes that section.
+    If the remedy links to a section of the troubleshooting page, the result includes that section.
     """
     texts = codes(lang).get(code)
     if texts is None:
         return None
     meaning, remedy = (text.replace("\\|", "|") for text in texts)
     link = _SECTION.search(remedy)
-    steps = html(_find_section(source("recovery", lang) or "", link[1])) if link else ""
+    steps = html(_find_section(source("troubleshooting", lang) or "", link[1])) if link else ""
     return Code(code, html(meaning), html(remedy), steps)
 
 

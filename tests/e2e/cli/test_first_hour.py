@@ -1,4 +1,4 @@
-"""Run the commands of the quick start, docs/*/first-hour.md, with only the ports and directory changed."""
+"""Run the commands of the quick start, docs/*/quick-start.md, with only the ports and directory changed."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def static_text(screen: str) -> list[str]:
 
 
 async def test_demo_output_matches_guide(tmp_path: Path) -> None:
-    start, cancel_script, *_ = shell_blocks(read_guide("first-hour", "ru"))
+    start, cancel_script, *_ = shell_blocks(read_guide("quick-start", "ru"))
     console, gosuslugi, emias = (free_port() for _ in range(3))
     environ = os.environ | {
         "DEMO_PORTS": f"{console},{gosuslugi},{emias}",
@@ -52,7 +52,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
             return text if "Ctrl-C" in text else None
 
         lines = await until(read_banner, "the addresses", 120)
-        documented = re.findall(r"```text\n(.*?)```", read_guide("first-hour", "ru"), re.DOTALL)[0]
+        documented = re.findall(r"```text\n(.*?)```", read_guide("quick-start", "ru"), re.DOTALL)[0]
         expected = static_text(documented)
         assert static_text(lines)[-len(expected) :] == expected
         code, output = await run_shell(
@@ -70,7 +70,7 @@ async def test_demo_output_matches_guide(tmp_path: Path) -> None:
 
 
 async def test_single_run_synchronizes_both_systems(tmp_path: Path) -> None:
-    script = shell_blocks(read_guide("first-hour"))[-1].replace(
+    script = shell_blocks(read_guide("quick-start"))[-1].replace(
         'ARGS="', f'ARGS="--folder {tmp_path / "demo"} '
     )
     ports = ",".join(str(free_port()) for _ in range(3))

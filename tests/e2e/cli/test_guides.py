@@ -39,7 +39,7 @@ def reader_environment() -> dict[str, str]:
     return environ | {"USER": "anna", "SUDO_USER": "", "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin"}
 
 
-@pytest.mark.parametrize("name", ["first-hour", "rehearsal", "backup"])
+@pytest.mark.parametrize("name", ["quick-start", "rehearsal", "backup"])
 def test_both_languages_have_the_same_commands(name: str) -> None:
     assert shell_blocks(read_guide(name, "ru")) == shell_blocks(read_guide(name, "en")) != []
 

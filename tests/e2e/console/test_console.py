@@ -18,6 +18,7 @@ from yarl import URL
 
 from medmost.auth.sessions import Auth
 from medmost.console.app import make_console
+from medmost.console.manual import REDIRECTS
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
@@ -411,6 +412,13 @@ async def test_unknown_page_returns_html_error(client: aiohttp.ClientSession) ->
     code, html, _ = await fetch(client, "/nothing", Accept="text/html")
     assert code == 404
     assert "Такого адреса здесь нет" in html
+
+
+async def test_renamed_help_pages_redirect(client: aiohttp.ClientSession) -> None:
+    for old, new in REDIRECTS.items():
+        async with client.get(f"/help/{old}") as response:
+            assert [step.status for step in response.history] == [301]
+            assert (response.status, response.url.path) == (200, f"/help/{new}")
 
 
 async def test_help_serves_only_its_images(client: aiohttp.ClientSession) -> None:

@@ -47,7 +47,7 @@ SAMPLE_PARAMETERS = {
     "act": "retry",
     "what": "audit",
     "sheet": "conflicts",
-    "name": "recovery",
+    "name": "troubleshooting",
     "of": "conflicts",
     "code": "MM-CONFLICT",
     "path": "elsewhere",

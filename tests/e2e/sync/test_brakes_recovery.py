@@ -1,4 +1,4 @@
-"""Tests for the safety stop procedure in docs/ru/recovery.md and for maintenance windows.
+"""Tests for the safety stop procedure in docs/ru/troubleshooting.md and for maintenance windows.
 
 The section covers a changed canary record, changed settings and a simulator without its environment marker.
 """

@@ -1,4 +1,4 @@
-"""Tests that run the commands of the procedures in docs/ru/recovery.md against real servers."""
+"""Tests that run the commands of the procedures in docs/ru/troubleshooting.md against real servers."""
 
 from __future__ import annotations
 

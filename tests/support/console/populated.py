@@ -65,7 +65,7 @@ async def populate_all_pages(env: ConsoleEnv) -> dict[str, str]:
         "/runs/{what:str}/{id_:int}": f"/runs/audit/{runs[0]['id']}",
         "/runs/{what:str}/{id_:int}/findings/{number:int}": f"/runs/audit/{runs[0]['id']}/findings/0",
         "/codes/{code:str}": "/codes/MM-CONFLICT",
-        "/help/{name:str}": "/help/recovery",
+        "/help/{name:str}": "/help/troubleshooting",
         "/gates/{kind:str}": "/gates/policy",
         "/mappings/{kind:str}/try": "/mappings/policy/try",
     }

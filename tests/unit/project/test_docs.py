@@ -152,7 +152,7 @@ def test_simulator_page_lists_flags(lang: str, capsys: pytest.CaptureFixture[str
     with pytest.raises(SystemExit):
         settings_of(["--help"])
     flags = set(re.findall(r"--[a-z-]+", capsys.readouterr().out)) - {"--help"}
-    page = read_text(DOCS / lang / "stand.md")
+    page = read_text(DOCS / lang / "simulator.md")
     assert set(re.findall(r"^\| `(--[a-z-]+)`", page, re.MULTILINE)) == flags
 
 
@@ -275,7 +275,7 @@ def test_every_page_is_in_the_contents() -> None:
 
 @pytest.mark.parametrize("lang", ["en", "ru"])
 def test_console_page_uses_the_menu_labels(lang: str) -> None:
-    page = read_text(ROOT / f"docs/{lang}/console.md")
+    page = read_text(ROOT / f"docs/{lang}/operator-guide.md")
     for path, label in ((path, label) for _, pages in GROUPS for path, label, _ in pages if path != "/help"):
         name = label.text("en") if lang == "en" else f"«{label.text('ru')}»"
         assert f"\n| {name}, `{path}`" in page

@@ -60,7 +60,7 @@ def test_production_wheel_excludes_demo_and_simulator(wheel: Path) -> None:
     assert [entry.name for entry in distribution.entry_points] == ["medmost"]
     names = [str(path) for path in distribution.files or ()]
     assert [name for name in names if name.startswith((*EXCLUDED_PACKAGES, "medmost/cli/demo.py"))] == []
-    assert "medmost/console/help/ru/recovery.md" in names
+    assert "medmost/console/help/ru/troubleshooting.md" in names
 
 
 def test_production_has_no_simulator_only_dependencies(wheel: Path, imports: dict[str, set[str]]) -> None:

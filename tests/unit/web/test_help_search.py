@@ -12,8 +12,8 @@ from support.manual_searches import SEARCHES
 @pytest.mark.parametrize(
     ("text", "lang", "address"),
     [
-        ("защитную остановку", "ru", "/help/recovery#сработала-защитная-остановка"),
-        ("safety stop", "en", "/help/recovery#a-safety-stop-is-on"),
+        ("защитную остановку", "ru", "/help/troubleshooting#сработала-защитная-остановка"),
+        ("safety stop", "en", "/help/troubleshooting#a-safety-stop-is-on"),
         ("MM-BULK-SAME", "ru", "/help/errors"),
     ],
 )

@@ -35,7 +35,7 @@ def test_recovery_sections_referenced_by_codes_exist(lang: Lang) -> None:
     for code, (_, remedy) in codes.items():
         explanation = manual.explain_code(code, lang)
         assert explanation is not None
-        assert bool(explanation.steps) == ("recovery.md#" in remedy), code
+        assert bool(explanation.steps) == ("troubleshooting.md#" in remedy), code
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])

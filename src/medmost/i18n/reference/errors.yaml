@@ -114,10 +114,10 @@ configuration:
     MM-FERZL-DIFFERS:
       en:
         - FERZL and EMIAS have different data for a linked policy.
-        - Verify the policy with its holder. See [Policies](policies.md#results).
+        - Verify the policy with its holder. See [Policies](ferzl.md#results).
       ru:
         - Данные подключённого полиса в ФЕРЗЛ и ЕМИАС различаются.
-        - Уточните данные у владельца полиса. См. [«Полисы»](policies.md#результаты-проверки).
+        - Уточните данные у владельца полиса. См. [«Полисы»](ferzl.md#результаты-проверки).
     MM-FERZL-STATUS:
       en:
         - FERZL reports a policy status that is not in the status table.
@@ -142,10 +142,10 @@ configuration:
     MM-SMEV-REFUSED:
       en:
         - SMEV or the portal rejected a request status.
-        - Fix the cause given in the record details, then run `medmost pairs release`. See [Request statuses](requests.md).
+        - Fix the cause given in the record details, then run `medmost pairs release`. See [Request statuses](smev.md).
       ru:
         - СМЭВ или портал отклонили статус заявления.
-        - Устраните причину, указанную в карточке заявления, и выполните `medmost pairs release`. См. [«Статусы заявлений»](requests.md).
+        - Устраните причину, указанную в карточке заявления, и выполните `medmost pairs release`. См. [«Статусы заявлений»](smev.md).
     MM-SMEV-STATUS:
       en:
         - A status has no event code.
@@ -762,17 +762,17 @@ linking:
     MM-LINK-SUSPENDED:
       en:
         - a link is suspended, or a confirmation cannot resume it
-        - '[suspended links](consent-rules.md#suspended-links)'
+        - '[suspended links](linking-rules.md#suspended-links)'
       ru:
         - подключение приостановлено, или подтверждение не может его возобновить
-        - '[приостановленные подключения](consent-rules.md#приостановленные-подключения)'
+        - '[приостановленные подключения](linking-rules.md#приостановленные-подключения)'
     MM-LINK-AGE:
       en:
         - the patient is too young to consent, or too old for a representative's consent
-        - '[obtain the right person''s consent](consent-rules.md#age-and-death)'
+        - '[obtain the right person''s consent](linking-rules.md#age-and-death)'
       ru:
         - пациент слишком мал для собственного согласия или слишком взрослый для согласия представителя
-        - '[получите нужное согласие](consent-rules.md#возраст-и-смерть)'
+        - '[получите нужное согласие](linking-rules.md#возраст-и-смерть)'
     MM-LINK-BASIS:
       en:
         - "The consent states no legal basis for processing that continues after a withdrawal."
@@ -853,10 +853,10 @@ linking:
     MM-LINK-NUMBER-REUSED:
       en:
         - two patients have or had the same policy number, or a policy was overwritten with another patient's data, so a policy or records are held
-        - '[have the clinic correct the records](consent-rules.md#who-a-link-belongs-to)'
+        - '[have the clinic correct the records](linking-rules.md#who-a-link-belongs-to)'
       ru:
         - один номер полиса указан или был указан у двух пациентов либо полис перезаписали данными другого пациента, поэтому полис или записи задержаны
-        - '[попросите клинику исправить записи](consent-rules.md#кому-принадлежит-подключение)'
+        - '[попросите клинику исправить записи](linking-rules.md#кому-принадлежит-подключение)'
     MM-LINK-POLICY-DROPPED:
       en:
         - a link no longer covers an additional policy, because it may be another patient's
@@ -1012,10 +1012,10 @@ documents:
     MM-DICT-FILE:
       en:
         - The file is not an official dictionary or is incomplete.
-        - Fix the reported problem, or use the registry's original file. See [Official dictionaries](documents.md#official-dictionaries).
+        - Fix the reported problem, or use the registry's original file. See [Official dictionaries](remd.md#official-dictionaries).
       ru:
         - Файл не является официальным справочником или неполон.
-        - Исправьте указанную ошибку или загрузите исходный файл из реестра НСИ. См. [«Официальные справочники»](documents.md#официальные-справочники).
+        - Исправьте указанную ошибку или загрузите исходный файл из реестра НСИ. См. [«Официальные справочники»](remd.md#официальные-справочники).
     MM-DOC-CANCEL:
       en:
         - The record of a registered document was deleted, or was canceled and the document format cannot express that.
@@ -1145,10 +1145,10 @@ documents:
     MM-REMD-ORGANIZATION:
       en:
         - REMD does not accept documents from this organization or department.
-        - Fix its registration in REMD and the federal register of medical organizations (FRMO). Its [pending documents](documents.md#registration) then resume automatically.
+        - Fix its registration in REMD and the federal register of medical organizations (FRMO). Its [pending documents](remd.md#registration) then resume automatically.
       ru:
         - РЭМД не принимает документы этой организации или подразделения.
-        - Исправьте регистрацию в ФРМО и РЭМД. [Ожидающие документы](documents.md#регистрация) будут отправлены автоматически.
+        - Исправьте регистрацию в ФРМО и РЭМД. [Ожидающие документы](remd.md#регистрация) будут отправлены автоматически.
     MM-REMD-CONTENT:
       en:
         - REMD found an error in the document.
@@ -1166,10 +1166,10 @@ documents:
     MM-REMD-OTHER:
       en:
         - REMD returned a code that is not in `remd-errors.csv` or does not apply to these documents.
-        - Follow REMD's message, or contact its operator. Add a new code to [the table](documents.md#registration).
+        - Follow REMD's message, or contact its operator. Add a new code to [the table](remd.md#registration).
       ru:
         - РЭМД вернул код, которого нет в `remd-errors.csv` или который не относится к таким документам.
-        - Следуйте тексту отказа или обратитесь к оператору РЭМД. Новый код добавьте в [таблицу](documents.md#регистрация).
+        - Следуйте тексту отказа или обратитесь к оператору РЭМД. Новый код добавьте в [таблицу](remd.md#регистрация).
 
 database:
   title:
@@ -1193,17 +1193,17 @@ database:
     MM-STATE-DAMAGED:
       en:
         - The database or a stored record is corrupted.
-        - '[Restore the database](recovery.md#the-database-is-damaged-or-lost).'
+        - '[Restore the database](troubleshooting.md#the-database-is-damaged-or-lost).'
       ru:
         - Повреждена база данных или запись в ней.
-        - '[Восстановите базу данных](recovery.md#база-данных-повреждена-или-потеряна).'
+        - '[Восстановите базу данных](troubleshooting.md#база-данных-повреждена-или-потеряна).'
     MM-STATE-WRITE:
       en:
         - The database cannot be read or written.
-        - Follow the message, which gives the file, its owner and a `chown` command. Also check for a [full disk](recovery.md#medmost-does-not-start).
+        - Follow the message, which gives the file, its owner and a `chown` command. Also check for a [full disk](troubleshooting.md#medmost-does-not-start).
       ru:
         - Ошибка чтения или записи базы данных.
-        - 'Следуйте сообщению: в нём указаны файл, его владелец и команда `chown`. Проверьте также [место на диске](recovery.md#medmost-не-запускается).'
+        - 'Следуйте сообщению: в нём указаны файл, его владелец и команда `chown`. Проверьте также [место на диске](troubleshooting.md#medmost-не-запускается).'
     MM-STATE-NEWER:
       en:
         - A newer version of medmost created or upgraded the database.
@@ -1249,10 +1249,10 @@ database:
     MM-STATE-ROLLBACK:
       en:
         - After a reconnect, the PostgreSQL server is a different one or is missing the latest commits.
-        - A running service recovers by itself and triggers a safety stop. Follow the [database rollback procedure](recovery.md#the-database-was-rolled-back).
+        - A running service recovers by itself and triggers a safety stop. Follow the [database rollback procedure](troubleshooting.md#the-database-was-rolled-back).
       ru:
         - После переподключения сервер PostgreSQL оказался другим или без последних транзакций.
-        - Работающий сервис сам выполнит восстановление и включит защитную остановку. Действуйте по [инструкции](recovery.md#база-данных-потеряла-последние-транзакции).
+        - Работающий сервис сам выполнит восстановление и включит защитную остановку. Действуйте по [инструкции](troubleshooting.md#база-данных-потеряла-последние-транзакции).
     MM-STATE-ENCODING:
       en:
         - The PostgreSQL database encoding is not UTF8.
@@ -1298,10 +1298,10 @@ database:
     MM-KEY-OTHER:
       en:
         - The database is encrypted with another key.
-        - '[Restore the key](recovery.md#medmost-does-not-start).'
+        - '[Restore the key](troubleshooting.md#medmost-does-not-start).'
       ru:
         - База данных зашифрована другим ключом.
-        - '[Восстановите ключ](recovery.md#medmost-не-запускается).'
+        - '[Восстановите ключ](troubleshooting.md#medmost-не-запускается).'
     MM-KEY-FILE:
       en:
         - The key file cannot be replaced, or the key is not stored in a file.
@@ -1368,10 +1368,10 @@ database:
     MM-KEY-PEOPLE:
       en:
         - The patient key file (`state.people`) is missing, corrupted or from another database.
-        - '[Restore the file](recovery.md#medmost-does-not-start).'
+        - '[Restore the file](troubleshooting.md#medmost-does-not-start).'
       ru:
         - Файл ключей пациентов (`state.people`) отсутствует, повреждён или относится к другой базе.
-        - '[Восстановите файл](recovery.md#medmost-не-запускается).'
+        - '[Восстановите файл](troubleshooting.md#medmost-не-запускается).'
     MM-KEY-READONLY:
       en:
         - An erased patient's key cannot be removed from the patient key file.
@@ -1464,10 +1464,10 @@ systems:
     MM-SYS-UNREACHABLE:
       en:
         - The connection failed, or a gateway responded instead of the API. The request did not reach the system.
-        - medmost retries automatically. See [System outages](recovery.md#a-system-is-down).
+        - medmost retries automatically. See [System outages](troubleshooting.md#a-system-is-down).
       ru:
         - Не удалось установить соединение, или вместо API ответил шлюз. Запрос не дошёл до системы.
-        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#система-недоступна).
+        - Запрос будет повторён автоматически. См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-SYS-CERTIFICATE:
       en:
         - 'The server''s certificate is invalid: its issuer is unknown, the host name does not match, or the certificate has expired.'
@@ -1499,10 +1499,10 @@ systems:
     MM-SYS-DOWN:
       en:
         - The system is not responding or returns 5xx errors.
-        - medmost retries automatically. See [System outages](recovery.md#a-system-is-down).
+        - medmost retries automatically. See [System outages](troubleshooting.md#a-system-is-down).
       ru:
         - Система не отвечает или возвращает ошибки 5xx.
-        - Запрос будет повторён автоматически. См. [«Система недоступна»](recovery.md#система-недоступна).
+        - Запрос будет повторён автоматически. См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-SYS-LOST:
       en:
         - No complete response was received. The request may have been applied.
@@ -1555,31 +1555,31 @@ systems:
     MM-SYS-PAGE:
       en:
         - 'The response is invalid: HTML, truncated data or the wrong page. The polling cycle stopped without advancing the cursor.'
-        - See [System outages](recovery.md#a-system-is-down).
+        - See [System outages](troubleshooting.md#a-system-is-down).
       ru:
         - 'Некорректный ответ: HTML, обрезанные данные или не та страница. Цикл опроса прерван, курсор не сдвинут.'
-        - См. [«Система недоступна»](recovery.md#система-недоступна).
+        - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-SYS-TOKEN:
       en:
         - The system rejected a newly issued token.
-        - See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
+        - See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отклонила только что выданный токен.
-        - См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
+        - См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-CREDENTIALS:
       en:
         - The system rejected medmost's credentials.
-        - See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
+        - See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отклонила учётные данные medmost.
-        - См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
+        - См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-DENIED:
       en:
         - The system denied access.
-        - Usually you must contact the system's operator. See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
+        - Usually you must contact the system's operator. See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отказала в доступе.
-        - Обычно требуется обращение к оператору системы. См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
+        - Обычно требуется обращение к оператору системы. См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-SYS-ENVIRONMENT:
       en:
         - The system reports a different environment than the configured one, such as a simulator instead of production.
@@ -1604,10 +1604,10 @@ systems:
     MM-SYS-REFUSED:
       en:
         - The system permanently rejected the request.
-        - See [Rejected records](recovery.md#a-record-is-rejected).
+        - See [Rejected records](troubleshooting.md#a-record-is-rejected).
       ru:
         - Система окончательно отклонила запрос.
-        - См. [«Система отклонила запись»](recovery.md#система-отклонила-запись).
+        - См. [«Система отклонила запись»](troubleshooting.md#система-отклонила-запись).
 
 records:
   title:
@@ -1617,10 +1617,10 @@ records:
     MM-CONFLICT:
       en:
         - Both systems changed the same field.
-        - See [Conflicts](recovery.md#both-systems-changed-a-record).
+        - See [Conflicts](troubleshooting.md#both-systems-changed-a-record).
       ru:
         - Одно и то же поле изменено в обеих системах.
-        - См. [«Конфликты»](recovery.md#запись-изменена-в-обеих-системах).
+        - См. [«Конфликты»](troubleshooting.md#запись-изменена-в-обеих-системах).
     MM-RECORD-SIZE:
       en:
         - A record is larger than the [limit](limits.md). It is listed as invalid, with its size.
@@ -1652,59 +1652,59 @@ records:
     MM-INVALID:
       en:
         - A record is invalid according to its field mapping.
-        - See [Invalid records](recovery.md#a-record-is-invalid).
+        - See [Invalid records](troubleshooting.md#a-record-is-invalid).
       ru:
         - Запись не соответствует сопоставлению полей.
-        - См. [«Ошибка в данных»](recovery.md#ошибка-в-данных-записи).
+        - См. [«Ошибка в данных»](troubleshooting.md#ошибка-в-данных-записи).
     MM-REFUSED:
       en:
         - A system rejected a record.
-        - See [Rejected records](recovery.md#a-record-is-rejected).
+        - See [Rejected records](troubleshooting.md#a-record-is-rejected).
       ru:
         - Система отклонила запись.
-        - См. [«Система отклонила запись»](recovery.md#система-отклонила-запись).
+        - См. [«Система отклонила запись»](troubleshooting.md#система-отклонила-запись).
     MM-TWIN:
       en:
         - A record cannot be created because a record of another pair has the same key.
-        - This usually clears within a few minutes. See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - This usually clears within a few minutes. See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - 'Запись нельзя создать: её ключ занят записью другой пары.'
-        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - Обычно это проходит за несколько минут. См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-DUPLICATE:
       en:
         - A system has duplicate records with the same key.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - В системе есть дубли — записи с одинаковым ключом.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-IDENTITY:
       en:
         - A policy's two records may describe different patients. The pair needs review.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - Записи полиса в двух системах могут относиться к разным людям. Пара требует проверки.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-PATIENT-CORRECTED:
       en:
         - A system reassigned a record to another patient. medmost removes it from the previous patient and creates it for the correct one.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - Система отнесла запись к другому пациенту. medmost удаляет её у прежнего пациента и создаёт у нового.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-NEW-POLICY:
       en:
         - A policy may be a linked citizen's new policy. An operator must confirm its holder.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - Возможно, это новый полис подключённого гражданина. Владельца должен подтвердить оператор.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-OTHER-PERSON:
       en:
         - A system returned another patient's data. The pair is quarantined.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - Система вернула данные другого пациента. Пара помещена в карантин.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-DELIVERY-DEAD:
       en:
         - A change was not delivered within 72 hours.
@@ -1722,80 +1722,80 @@ records:
     MM-BRAKE-DELETES:
       en:
         - Too many records were deleted in one polling cycle.
-        - See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - За один цикл опроса удалено слишком много записей.
-        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CHANGES:
       en:
         - Too many existing records changed in one polling cycle.
-        - See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - За один цикл опроса изменилось слишком много существующих записей.
-        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-EMPTY:
       en:
         - A system returned an empty list, or fewer than half of the known records.
-        - See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Система вернула пустой список или меньше половины известных записей.
-        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CANARY:
       en:
         - A system's canary record is missing or has changed.
-        - See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Контрольная запись системы исчезла или изменилась.
-        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-VERSIONS:
       en:
         - Record versions decreased, which indicates that the system was restored from a backup.
-        - See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - 'Номера версий записей уменьшились: система восстановлена из резервной копии.'
-        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-ROLLBACK:
       en:
         - medmost's database may have lost its latest commits.
-        - Follow the [database rollback procedure](recovery.md#the-database-was-rolled-back).
+        - Follow the [database rollback procedure](troubleshooting.md#the-database-was-rolled-back).
       ru:
         - База данных medmost могла потерять последние транзакции.
-        - Выполните [действия при откате базы данных](recovery.md#база-данных-потеряла-последние-транзакции).
+        - Выполните [действия при откате базы данных](troubleshooting.md#база-данных-потеряла-последние-транзакции).
     MM-DRIFT-RENAMED:
       en:
         - A system renamed a field.
-        - See [Format changes](recovery.md#the-record-format-has-changed).
+        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
       ru:
         - В системе переименовано поле.
-        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
+        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-LOST:
       en:
         - A system no longer returns a field.
-        - See [Format changes](recovery.md#the-record-format-has-changed).
+        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Система перестала возвращать поле.
-        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
+        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-RETYPED:
       en:
         - The type of a field's values has changed.
-        - See [Format changes](recovery.md#the-record-format-has-changed).
+        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Изменился тип значений поля.
-        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
+        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-FORMAT:
       en:
         - The format of a field's values has changed.
-        - See [Format changes](recovery.md#the-record-format-has-changed).
+        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Изменился формат значений поля.
-        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
+        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
     MM-DRIFT-CODE:
       en:
         - A field contains new codes.
-        - See [Format changes](recovery.md#the-record-format-has-changed).
+        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
       ru:
         - В поле появились новые коды.
-        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
+        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
     MM-GATE-BACK:
       en:
         - The data type returned to double entry or shadow because medmost made errors.
@@ -1806,17 +1806,17 @@ records:
     MM-BRAKE-MAPPING:
       en:
         - A data type's field mapping has changed.
-        - Run `medmost mapping diff`, then `medmost mapping apply`. See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - Run `medmost mapping diff`, then `medmost mapping apply`. See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Изменилось сопоставление полей типа данных.
-        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - Выполните `medmost mapping diff`, затем `medmost mapping apply`. См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-BRAKE-CHURN:
       en:
         - A field alternated between two values three times within a day.
-        - Choose the correct value. See [Conflicts](recovery.md#both-systems-changed-a-record).
+        - Choose the correct value. See [Conflicts](troubleshooting.md#both-systems-changed-a-record).
       ru:
         - За сутки поле трижды переключилось между двумя значениями.
-        - Выберите верное значение. См. [«Конфликты»](recovery.md#запись-изменена-в-обеих-системах).
+        - Выберите верное значение. См. [«Конфликты»](troubleshooting.md#запись-изменена-в-обеих-системах).
     MM-BRAKE-ENVIRONMENT:
       en:
         - A system or the database belongs to another environment, such as the simulator instead of production.
@@ -1827,10 +1827,10 @@ records:
     MM-BRAKE-RULES:
       en:
         - A system's configured address, account or system file has changed.
-        - Verify that it is the same system. See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - Verify that it is the same system. See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - В настройках изменились адрес, учётная запись или файл системы.
-        - Убедитесь, что это та же система. См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - Убедитесь, что это та же система. См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
 
 notifications:
   title:
@@ -1840,10 +1840,10 @@ notifications:
     MM-NTF-OUTAGE:
       en:
         - A system has been unreachable for longer than `notices.quiet`.
-        - See [System outages](recovery.md#a-system-is-down).
+        - See [System outages](troubleshooting.md#a-system-is-down).
       ru:
         - Система недоступна дольше, чем задано в `notices.quiet`.
-        - См. [«Система недоступна»](recovery.md#система-недоступна).
+        - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-NTF-CLEAR:
       en:
         - The system is available again.
@@ -1854,38 +1854,38 @@ notifications:
     MM-NTF-TOKEN:
       en:
         - A system is denying access.
-        - See [Rejected tokens and certificates](recovery.md#the-certificate-expired-or-a-token-is-rejected).
+        - See [Rejected tokens and certificates](troubleshooting.md#the-certificate-expired-or-a-token-is-rejected).
       ru:
         - Система отказывает в доступе.
-        - См. [«Токен или сертификат отклонён»](recovery.md#истёк-сертификат-или-не-принят-токен).
+        - См. [«Токен или сертификат отклонён»](troubleshooting.md#истёк-сертификат-или-не-принят-токен).
     MM-NTF-REFUSED:
       en:
         - A system permanently rejected records. Sent at most once an hour for each data type and code.
-        - See [Rejected records](recovery.md#a-record-is-rejected).
+        - See [Rejected records](troubleshooting.md#a-record-is-rejected).
       ru:
         - Система окончательно отклонила записи. Отправляется не чаще раза в час для каждого типа данных и кода.
-        - См. [«Система отклонила запись»](recovery.md#система-отклонила-запись).
+        - См. [«Система отклонила запись»](troubleshooting.md#система-отклонила-запись).
     MM-NTF-DRIFT:
       en:
         - A record format has changed, and the affected field is held.
-        - See [Format changes](recovery.md#the-record-format-has-changed).
+        - See [Format changes](troubleshooting.md#the-record-format-has-changed).
       ru:
         - Изменился формат записей, передача поля приостановлена.
-        - См. [«Изменение формата записей»](recovery.md#изменился-формат-записей).
+        - См. [«Изменение формата записей»](troubleshooting.md#изменился-формат-записей).
     MM-NTF-BRAKE:
       en:
         - A safety stop was triggered.
-        - See [Safety stops](recovery.md#a-safety-stop-is-on).
+        - See [Safety stops](troubleshooting.md#a-safety-stop-is-on).
       ru:
         - Сработала защитная остановка.
-        - См. [«Защитная остановка»](recovery.md#сработала-защитная-остановка).
+        - См. [«Защитная остановка»](troubleshooting.md#сработала-защитная-остановка).
     MM-NTF-REGISTRY:
       en:
         - REMD does not accept an organization's documents.
-        - Identify the organization with `medmost documents list` and fix its registration. Its [pending documents](documents.md#registration) then resume automatically.
+        - Identify the organization with `medmost documents list` and fix its registration. Its [pending documents](remd.md#registration) then resume automatically.
       ru:
         - РЭМД не принимает документы организации.
-        - Найдите организацию командой `medmost documents list` и исправьте её регистрацию. [Ожидающие документы](documents.md#регистрация) будут отправлены автоматически.
+        - Найдите организацию командой `medmost documents list` и исправьте её регистрацию. [Ожидающие документы](remd.md#регистрация) будут отправлены автоматически.
     MM-NTF-SECRET:
       en:
         - A key or password is nearing its maximum age.
@@ -1910,10 +1910,10 @@ notifications:
     MM-NTF-PAGE:
       en:
         - A system returns invalid responses.
-        - See [System outages](recovery.md#a-system-is-down).
+        - See [System outages](troubleshooting.md#a-system-is-down).
       ru:
         - Система возвращает некорректные ответы.
-        - См. [«Система недоступна»](recovery.md#система-недоступна).
+        - См. [«Система недоступна»](troubleshooting.md#система-недоступна).
     MM-NTF-CERTIFICATE:
       en:
         - The signing certificate is about to expire.
@@ -1924,17 +1924,17 @@ notifications:
     MM-NTF-STRANGER:
       en:
         - An existing record now contains another patient's data.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - В существующей записи оказались данные другого пациента.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-NTF-CORRECTED:
       en:
         - A system reassigned a record to another patient.
-        - See [Duplicates and patient mismatches](recovery.md#duplicates-and-patient-mix-ups).
+        - See [Duplicates and patient mismatches](troubleshooting.md#duplicates-and-patient-mix-ups).
       ru:
         - Система отнесла запись к другому пациенту.
-        - См. [«Дубли и несовпадение пациента»](recovery.md#дубли-и-перепутанные-пациенты).
+        - См. [«Дубли и несовпадение пациента»](troubleshooting.md#дубли-и-перепутанные-пациенты).
     MM-NTF-DISPUTED:
       en:
         - "A citizen reported that a record is not theirs. It is hidden and is not sent."
@@ -1945,10 +1945,10 @@ notifications:
     MM-NTF-LINK:
       en:
         - links were suspended or stopped covering a policy
-        - '[suspended links](consent-rules.md#suspended-links)'
+        - '[suspended links](linking-rules.md#suspended-links)'
       ru:
         - подключения приостановлены или перестали действовать для полиса
-        - '[приостановленные подключения](consent-rules.md#приостановленные-подключения)'
+        - '[приостановленные подключения](linking-rules.md#приостановленные-подключения)'
     MM-NTF-ANCHOR:
       en:
         - A journal checkpoint could not be stored externally.
@@ -1966,10 +1966,10 @@ notifications:
     MM-NTF-INSURANCE:
       en:
         - FERZL and EMIAS have different data for some policies.
-        - Verify the policies with their holders. See [Policies](policies.md#results).
+        - Verify the policies with their holders. See [Policies](ferzl.md#results).
       ru:
         - Данные полисов в ФЕРЗЛ и ЕМИАС различаются.
-        - Уточните данные у владельцев полисов. См. [«Полисы»](policies.md#результаты-проверки).
+        - Уточните данные у владельцев полисов. См. [«Полисы»](ferzl.md#результаты-проверки).
     MM-NTF-READING:
       en:
         - A user is opening an unusual number of records in the console.
@@ -2216,10 +2216,10 @@ check:
         - Выполните `medmost mapping diff`, затем `medmost mapping apply`.
     MM-CHECK-SMEV:
       en:
-        - Whether SMEV 3 responds, if it is used for [request statuses](requests.md).
+        - Whether SMEV 3 responds, if it is used for [request statuses](smev.md).
         - Read the reported fault and check `url` under `[gosuslugi.smev3]`.
       ru:
-        - Отвечает ли СМЭВ 3, если через неё передаются [статусы заявлений](requests.md).
+        - Отвечает ли СМЭВ 3, если через неё передаются [статусы заявлений](smev.md).
         - Прочитайте текст ошибки и проверьте `url` в разделе `[gosuslugi.smev3]`.
     MM-CHECK-REMD:
       en:
@@ -2258,10 +2258,10 @@ check:
         - Установите `libgcrypt20`.
     MM-CHECK-FERZL:
       en:
-        - Whether [FERZL](policies.md) responds, if it is configured.
+        - Whether [FERZL](ferzl.md) responds, if it is configured.
         - Check `url` and `token` under `[ferzl]`. Synchronization continues without FERZL.
       ru:
-        - Отвечает ли [ФЕРЗЛ](policies.md), если он настроен.
+        - Отвечает ли [ФЕРЗЛ](ferzl.md), если он настроен.
         - Проверьте `url` и `token` в разделе `[ferzl]`. Синхронизация работает и без ФЕРЗЛ.
     MM-CHECK-DRIFT:
       en:
@@ -2287,10 +2287,10 @@ check:
     MM-CHECK-WEBHOOKS:
       en:
         - The status of the webhook subscription.
-        - See [missing webhooks](recovery.md#changes-arrive-late).
+        - See [missing webhooks](troubleshooting.md#changes-arrive-late).
       ru:
         - Состояние подписки на вебхуки.
-        - См. [«Вебхуки не приходят»](recovery.md#изменения-приходят-с-задержкой).
+        - См. [«Вебхуки не приходят»](troubleshooting.md#изменения-приходят-с-задержкой).
 
 console:
   title:

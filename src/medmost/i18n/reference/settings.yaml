@@ -44,13 +44,13 @@ console.public_url:
   default: {en: "the console's address", ru: "адрес веб-консоли"}
 console.trusted_proxies:
   en: Addresses or networks of your [reverse proxies](proxy.md). `X-Forwarded-For` from any other peer is ignored and logged.
-  ru: Адреса или сети [обратных прокси](deployment.md). Заголовок `X-Forwarded-For` от других узлов игнорируется с записью в лог.
+  ru: Адреса или сети [обратных прокси](installation.md). Заголовок `X-Forwarded-For` от других узлов игнорируется с записью в лог.
 console.api_approval:
   en: Whether a second user must approve held deletions that an API token releases. If unset, approval is required except in an upgraded database whose API clients never needed it
   ru: Нужно ли подтверждение второго сотрудника, когда задержанные удаления разрешают по токену API. Если параметр не задан, подтверждение нужно всегда, кроме обновлённых баз данных, клиентам API которых оно не требовалось
 console.second_factor:
-  en: The roles that require a [second factor](console.md), such as `["senior", "admin"]`. Users without one are prompted to set it up
-  ru: Роли, для которых обязателен [второй фактор](console.md), например `["senior", "admin"]`. Пользователю без него предлагается его настроить
+  en: The roles that require a [second factor](operator-guide.md), such as `["senior", "admin"]`. Users without one are prompted to set it up
+  ru: Роли, для которых обязателен [второй фактор](operator-guide.md), например `["senior", "admin"]`. Пользователю без него предлагается его настроить
 console.undo_seconds:
   en: How long a decision in the console can be undone before it is sent, from 0 to 60 seconds
   ru: 'Задержка перед отправкой решения из веб-консоли, в течение которой его можно отменить: от 0 до 60 секунд'
@@ -156,8 +156,8 @@ legal.paper_recipients:
   en: 'The federal services that the paper consent form names as recipients: `remd`, `fer`, `smev3`, `ferzl`. If an enabled service is not listed, paper consents are reported as incomplete'
   ru: 'Федеральные сервисы, названные получателями в бумажном бланке согласия: `remd`, `fer`, `smev3`, `ferzl`. Если включённого сервиса нет в списке, бумажные согласия считаются неполными'
 legal.own_consent_age:
-  en: The minimum age at which a patient can consent; your lawyer must confirm it ([age](consent-rules.md#age-and-death))
-  ru: Минимальный возраст собственного согласия пациента; его должен подтвердить юрист ([возраст](consent-rules.md#возраст-и-смерть))
+  en: The minimum age at which a patient can consent; your lawyer must confirm it ([age](linking-rules.md#age-and-death))
+  ru: Минимальный возраст собственного согласия пациента; его должен подтвердить юрист ([возраст](linking-rules.md#возраст-и-смерть))
 legal.representation_end_age:
   en: The age at which a representative's consent ends; your lawyer must confirm it
   ru: Возраст, с которого не действует согласие представителя; его должен подтвердить юрист
@@ -217,8 +217,8 @@ keep.decided:
   en: The retention period of resolved conflicts and both their values, in days
   ru: Срок хранения разрешённых конфликтов с обоими значениями, в днях
 keep.documents:
-  en: The retention period of [registered document](documents.md#registration) files, in days. The default is 25 years, as in the ministry's dictionary 1.2.643.5.1.13.13.11.1520 (`SHELF_LIFE`)
-  ru: Срок хранения файлов [зарегистрированных документов](documents.md#регистрация), в днях. По умолчанию 25 лет, как в справочнике Минздрава 1.2.643.5.1.13.13.11.1520 (`SHELF_LIFE`)
+  en: The retention period of [registered document](remd.md#registration) files, in days. The default is 25 years, as in the ministry's dictionary 1.2.643.5.1.13.13.11.1520 (`SHELF_LIFE`)
+  ru: Срок хранения файлов [зарегистрированных документов](remd.md#регистрация), в днях. По умолчанию 25 лет, как в справочнике Минздрава 1.2.643.5.1.13.13.11.1520 (`SHELF_LIFE`)
 keep.proposals:
   en: The retention period of finished bulk actions, in days
   ru: Срок хранения завершённых массовых действий, в днях
@@ -409,8 +409,8 @@ systems.gosuslugi.channels:
   en: The [channel](#channels) through which each data type reaches Gosuslugi
   ru: '[Канал](#каналы) передачи на Госуслуги для каждого типа данных'
 systems.gosuslugi.remd.url:
-  en: The REMD URL behind the IPS integration gateway, for [registering documents](documents.md#registration)
-  ru: Адрес РЭМД в ИПС для [регистрации документов](documents.md#регистрация)
+  en: The REMD URL behind the IPS integration gateway, for [registering documents](remd.md#registration)
+  ru: Адрес РЭМД в ИПС для [регистрации документов](remd.md#регистрация)
 systems.gosuslugi.remd.per_minute:
   en: The rate limit for REMD, in requests per minute per process
   ru: Лимит запросов к РЭМД в минуту для каждого процесса
@@ -445,14 +445,14 @@ systems.gosuslugi.remd.organizations:
   en: Maps an organization's OID to the system and instance numbers in its identifiers. Unlisted organizations use `1.1`
   ru: Номера системы и её экземпляра в идентификаторах для каждого OID организации. Для остальных организаций — `1.1`
 systems.gosuslugi.remd.documents:
-  en: 'The source of documents: `medmost` creates them and collects signatures, or `emias` [provides signed documents](documents.md#signatures)'
-  ru: 'Источник документов: `medmost` формирует их и собирает подписи, `emias` [передаёт уже подписанные](documents.md#подписи)'
+  en: 'The source of documents: `medmost` creates them and collects signatures, or `emias` [provides signed documents](remd.md#signatures)'
+  ru: 'Источник документов: `medmost` формирует их и собирает подписи, `emias` [передаёт уже подписанные](remd.md#подписи)'
 systems.gosuslugi.remd.defaults_confirmed:
   en: Whether the organization has confirmed the administrative defaults in `assumed.xml`, such as a first visit and payment by OMS. Until then, `medmost check` warns
   ru: Подтвердила ли организация значения по умолчанию из `assumed.xml`, например первичное обращение и оплату по ОМС. До подтверждения `medmost check` выдаёт предупреждение
 systems.gosuslugi.remd.doctor_command:
-  en: The program, with arguments, that [signs for doctors](documents.md#signatures). If empty, signatures are uploaded manually
-  ru: Программа с аргументами, которая [формирует подписи врачей](documents.md#подписи). Если не задана, подписи загружаются вручную
+  en: The program, with arguments, that [signs for doctors](remd.md#signatures). If empty, signatures are uploaded manually
+  ru: Программа с аргументами, которая [формирует подписи врачей](remd.md#подписи). Если не задана, подписи загружаются вручную
 systems.gosuslugi.fer.path:
   en: The path of the [booking](booking.md) endpoint that FER calls, on the console's port
   ru: Путь на порту веб-консоли, по которому КУ ФЭР вызывает сервис [записи к врачу](booking.md)
@@ -469,8 +469,8 @@ systems.gosuslugi.fer.forward:
   en: The existing service to which FER requests are forwarded until medmost handles them
   ru: Действующий сервис, которому перенаправляются запросы КУ ФЭР, пока их не обрабатывает medmost
 systems.gosuslugi.smev3.url:
-  en: The SMEV 3 URL for sending [request statuses](requests.md) through the `smev3` channel
-  ru: Адрес СМЭВ 3 для передачи [статусов заявлений](requests.md) по каналу `smev3`
+  en: The SMEV 3 URL for sending [request statuses](smev.md) through the `smev3` channel
+  ru: Адрес СМЭВ 3 для передачи [статусов заявлений](smev.md) по каналу `smev3`
 systems.gosuslugi.smev3.env:
   en: 'The portal environment that receives events: `DEV`, `UAT`, `EXUAT`, `SVCDEV`, `TCOD` or `PROD`. Required for this channel'
   ru: 'Среда портала, в которую отправляются события: `DEV`, `UAT`, `EXUAT`, `SVCDEV`, `TCOD` или `PROD`. Обязательна для этого канала'
@@ -502,8 +502,8 @@ systems.emias.page_size:
   en: The number of records per page
   ru: Число записей на странице
 systems.ferzl.url:
-  en: The [FERZL](policies.md) URL for validating linked policies. If unset, validation is disabled
-  ru: Адрес [ФЕРЗЛ](policies.md) для проверки подключённых полисов. Если не задан, проверка отключена
+  en: The [FERZL](ferzl.md) URL for validating linked policies. If unset, validation is disabled
+  ru: Адрес [ФЕРЗЛ](ferzl.md) для проверки подключённых полисов. Если не задан, проверка отключена
 systems.ferzl.token:
   en: A reference to the token sent in the `X-Auth-Token` header
   ru: Ссылка на токен, передаваемый в заголовке `X-Auth-Token`

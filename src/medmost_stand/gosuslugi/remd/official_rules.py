@@ -90,7 +90,9 @@ def _as_xslt(root: etree._Element) -> str:
         templates.append(f'<xsl:mode name="p{number}" on-no-match="shallow-skip"/>')
         rules = list(pattern.iter(f"{SCH}rule"))
         for index, rule in enumerate(rules):
-            checks = "".join(_assertion_to_xslt(assertion) for assertion in rule.iter(f"{SCH}assert"))
+            checks = "".join(
+                _assertion_to_xslt(assertion) for assertion in rule.iter(f"{SCH}assert", f"{SCH}report")
+            )
             attrs = (
                 f'match={quoteattr(rule.get("context", ""))} mode="p{number}" priority="{len(rules) - index}"'
             )
@@ -108,7 +110,9 @@ def _as_xslt(root: etree._Element) -> str:
 
 
 def _assertion_to_xslt(assertion: etree._Element) -> str:
-    test = quoteattr(f"not({assertion.get('test')})")
+    """Compile a check. An `assert` fails if its test is false, and a `report` if it is true."""
+    condition = assertion.get("test", "")
+    test = quoteattr(condition if assertion.tag == f"{SCH}report" else f"not({condition})")
     return f"<xsl:if test={test}><xsl:text>!{_assertion_message(assertion)}&#10;</xsl:text></xsl:if>"
 
 

@@ -79,7 +79,8 @@ def test_readable_part_shows_ranges_and_flags(fields: dict, text: str, limits: l
 @pytest.mark.parametrize(("dose", "booster"), [("RV1", "true"), ("V2", "false"), ("3", None)])
 def test_booster_is_stated_only_if_the_dose_specifies_it(dose: str, booster: str | None) -> None:
     root = render("170", "vaccination", dose=dose)
-    assert root.find(".//{*}code[@code='9026']").getnext().get("value") == booster
+    stated = [code.getnext().get("value") for code in root.iterfind(".//{*}code[@code='9026']")]
+    assert stated == ([booster] if booster else [])
 
 
 @pytest.mark.parametrize("department", [None, f"{CLINIC}.0.77"])

@@ -32,8 +32,10 @@
       {% endif %}
       <entryRelationship typeCode="COMP">{% call header.fact("9025") %}<value xsi:type="ST" nullFlavor="NAV"/>{% endcall %}</entryRelationship>
       {# Only the prefix of a dose identifies a booster: RV1 is one and V1 is not. A bare number is ambiguous. #}
-      {% set booster = {"R": "true", "V": "false"}.get((record.dose | string)[:1]) %}
-      <entryRelationship typeCode="COMP">{% call header.fact("9026") %}<value xsi:type="BL" {% if booster %}value="{{ booster }}"{% else %}nullFlavor="NI"{% endif %}/>{% endcall %}</entryRelationship>
+      {% set booster = {"R": "true", "V": "false"}.get((record.dose | string)[:1]) if record.dose else none %}
+      {% if booster %}
+      <entryRelationship typeCode="COMP">{% call header.fact("9026") %}<value xsi:type="BL" value="{{ booster }}"/>{% endcall %}</entryRelationship>
+      {% endif %}
       {% if record.series %}
       <entryRelationship typeCode="COMP">{% call header.fact("9028") %}<value xsi:type="ST">{{ record.series }}</value>{% endcall %}</entryRelationship>
       {% endif %}

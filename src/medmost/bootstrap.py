@@ -45,6 +45,7 @@ from medmost.features.runs import store as runs
 from medmost.features.stages.transitions import start_needed_rounds
 from medmost.mapping import load_mappings, mapping_hash
 from medmost.mapping.compiler import KindMapping
+from medmost.mapping.load import with_in_person_services
 from medmost.metrics import Metrics
 from medmost.queue.embedded import Wakeup
 from medmost.queue.factory import create_queue
@@ -151,6 +152,7 @@ async def _build(config: Config, clock: StoreClock | None) -> App:
     use_titles(systems)
     mappings = load_mappings(kind_folders(config.folder, systems))
     validate_definitions(systems, mappings)
+    mappings = with_in_person_services(mappings, config.legal.in_person_services)
     mappings = with_channels(mappings, config.systems.gosuslugi.channels)
     database = await open_state(config)
     try:

@@ -243,6 +243,8 @@ class LegalSettings(_Section, frozen=True, kw_only=True):
     booking_basis: str = ""
     operator: str = ""  # name and address of the data controller, as stated in the consent
     paper_recipients: tuple[Literal["remd", "fer", "smev3", "ferzl"], ...] = ()
+    # The codes of the services and tests whose results only a doctor may communicate.
+    in_person_services: tuple[Annotated[str, msgspec.Meta(pattern=r"^[\w-]+(\.[\w-]+)*$")], ...] = ()
     # A younger patient needs a representative.
     own_consent_age: Annotated[int, msgspec.Meta(ge=0, le=25)] = 15
     representation_end_age: Annotated[int, msgspec.Meta(ge=1, le=25)] = 18  # a representative's consent ends

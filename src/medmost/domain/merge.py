@@ -164,7 +164,7 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
             pending_fields[name] = decision.value
     if pending_fields:
         result.writes[target.other] = PlannedWrite("put", pending_fields)
-    elif target in kind.asks or is_rejected_record(kind, source.current):
+    elif source.restricted or target in kind.asks or is_rejected_record(kind, source.current):
         return
     elif target not in kind.creates or kind.source is target:
         result.foreign = True

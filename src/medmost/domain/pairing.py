@@ -50,6 +50,8 @@ def apply_version(
     state.origin = observation.origin or state.origin
     state.doc = observation.doc if reading is not None else None
     state.problems = reading.problems if reading else ()
+    state.gaps = reading.gaps if reading else ()
+    state.restricted = reading.restricted if reading else state.restricted
     state.current = reading.fields if reading and not reading.problems else None
     pair.rejection = None  # a rejection applies only until either side changes
     resolve_unconfirmed_write(
@@ -311,7 +313,7 @@ def apply_write_response(
         state.doc = response.doc
         state.current = reading.fields
         state.stamp = response.stamp
-        state.problems = ()
+        state.problems, state.gaps = (), reading.gaps
         state.origin, state.skew_ms = response.origin or state.origin, response.skew_ms
         state.must_recreate = False
     # Some systems accept an update but retain the values that it omits. An operator must know about those.
@@ -453,6 +455,7 @@ def replace_adopted(pair: Pair, target: Side, ref: str) -> SideState:
         author=adopted.author,
         origin=adopted.origin,
         problems=adopted.problems,
+        gaps=adopted.gaps,
     )
 
 

@@ -96,6 +96,8 @@ class Reading(msgspec.Struct, frozen=True, gc=False):
 
     fields: Fields
     problems: tuple[Problem, ...] = ()
+    gaps: tuple[Problem, ...] = ()  # missing or unusable values that do not hold the record
+    restricted: bool = False  # the record must not reach the patient
 
 
 class Sent(msgspec.Struct, kw_only=True, rename={"read_back_count": "tries"}):
@@ -190,6 +192,8 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     # The last period in which this side's policy described another patient, in the system's own time.
     overwritten_at_ms: int | None = None
     restored_at_ms: int | None = None
+    gaps: tuple[Problem, ...] = ()  # see `Reading.gaps`
+    restricted: bool = False  # see `Reading.restricted`; it is known even if the body is not stored
 
     @property
     def modified_ms(self) -> int | None:

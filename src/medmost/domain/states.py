@@ -77,6 +77,10 @@ class PairState(DescribedEnum):
         "foreign",
         _("the record exists only on the receiving side, until it also exists on the other side"),
     )
+    WITHHELD = (
+        "withheld",
+        _("the record must not be shown to the patient, until its restriction is removed"),
+    )
     CLOSED = (
         "closed",
         _("the record no longer exists on either side; the pair is permanently closed"),

@@ -18,6 +18,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "refused": Label("rejected by the system"),
         "foreign": Label("not in the source system"),
         "no_consent": Label("no consent"),
+        "withheld": Label("withheld from the patient"),
         "closed": Label("closed"),
         "insurance": Label("ФЕРЗЛ differs"),
     }

@@ -27,6 +27,7 @@ from medmost.mapping.codegen import FieldPlan, reader_source, writer_source
 from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_text
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import LastRowField, ListPlan, append_rows, read_list, replace_list
+from medmost.mapping.restrictions import with_restrictions
 from medmost.mapping.value_errors import BadValue, missing, no_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -91,7 +92,7 @@ class KindMapping:
                 return Reading(self._readable_fields(side, doc), (problem_of(None),))
             return Reading(reading.fields, (problem_of(doc[HELD]),)) if HELD in doc else reading
 
-        return read_or_hold
+        return with_restrictions(read_or_hold, rule) if side is rule.source is Side.EMIAS else read_or_hold
 
     def _readable_fields(self, side: Side, doc: Doc) -> Fields:
         """Read each field separately, so that the key and the patient are known if another field fails."""

@@ -108,6 +108,7 @@ class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     empty: NonEmptyString | None = None  # the placeholder for a missing value, for systems that require one
     codes: dict[str, CodeRule] = {}
     crosswalk: str | None = None  # the name of a code table (mapping.crosswalk), instead of `codes`
+    withhold: tuple[NonEmptyString, ...] = ()  # values that keep the record from the patient
     example: Any = None  # the canonical value in the kind's sample
     examples: tuple[Example, ...] = ()
     fhir: str | None = None  # the FHIR R4 element, e.g. Patient.birthDate

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 
@@ -19,6 +19,7 @@ from medmost.mapping.compiler import KindMapping
 from medmost.mapping.crosswalk import CrosswalkTable, load_crosswalks, with_codes
 from medmost.mapping.example_times import with_canonical_times
 from medmost.mapping.language import KindRule, load_rules
+from medmost.mapping.restrictions import withholding_services
 from medmost.translation import gettext as _
 
 BUILTIN_DIR = Path(__file__).parent / "kinds"
@@ -137,6 +138,15 @@ def _load(
     return KindChecker(
         with_codes(rule, source, tables), source, kinds, folders.metadata_paths
     ).check(), source
+
+
+def with_in_person_services(
+    mappings: dict[str, KindMapping], services: Sequence[str]
+) -> dict[str, KindMapping]:
+    """Return the mappings with the results of these services withheld."""
+    if not services or "result" not in mappings:
+        return mappings
+    return mappings | {"result": KindMapping(withholding_services(mappings["result"].rule, services))}
 
 
 def kind_files(folder: Path | None) -> list[Path]:

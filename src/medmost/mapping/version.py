@@ -59,6 +59,12 @@ def widens(old: dict[str, Any], new: dict[str, Any]) -> bool:
     return all(_only_accepts_more(change) for change in changes(old, new | {"fields": fields}))
 
 
+def changes_restrictions(old: dict[str, Any], new: dict[str, Any]) -> bool:
+    """Return whether an existing field withholds other values, which also affects valid records."""
+    known = _fields(old)
+    return any(change.word == "withhold" and change.field in known for change in changes(old, new))
+
+
 def _is_local_optional(field: dict[str, Any]) -> bool:
     return ("gosuslugi" in field) != ("emias" in field) and not field.get("required")
 
@@ -72,6 +78,8 @@ def _only_accepts_more(change: RuleChange) -> bool:
     disabled = all(value is None or value is False for value in (change.was, change.now))
     if disabled and not change.word.endswith("writes"):  # `writes` defaults to true if it is absent
         return True
+    if change.word == "withhold":  # withholding more discloses nothing, so it needs no approval
+        return set(change.was or ()) <= set(change.now or ())
     if change.word.startswith("codes."):
         return _reads_more(change)
     return (change.word, change.was, change.now) in _WIDER or (change.word, change.was) == ("empty", None)

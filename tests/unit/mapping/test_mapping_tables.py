@@ -72,8 +72,8 @@ def test_document_only_fields_are_mapped_only_for_emias() -> None:
         for kind, mapping in MAPPINGS.items()
     }
     assert {kind: names for kind, names in emias_only.items() if names} == {
-        "result": [*doctor, "study_code", "specimen", "device", "cancel_reason"],
-        "vaccination": [*doctor, "vaccine_code", "group_code", "case_number", "card_number"],
+        "result": [*doctor, "study_code", "specimen", "device", "cancel_reason", "access_label"],
+        "vaccination": [*doctor, "vaccine_code", "group_code", "case_number", "card_number", "access_label"],
     }
 
 

@@ -129,7 +129,7 @@ def visible_rows(
     for row in context.load_pairs(tx, ids).values():
         access = authorize(work, index, row.pair, viewer=viewer)
         # The remaining copy of a reassigned record is another patient's.
-        if row.pair.hold != Hold.REASSIGNED:
+        if row.pair.hold != Hold.REASSIGNED and not row.pair.emias.restricted:
             by_access[access].append(row)
     return by_access[Access.ALLOWED], by_access[Access.HELD]
 

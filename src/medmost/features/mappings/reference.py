@@ -109,6 +109,9 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ("FieldRule", "empty"): _(
         "The representation of an empty value. With `required`, the field must be present but can be empty"
     ),
+    ("FieldRule", "withhold"): _(
+        "The values at which the record is withheld from the patient and its copy is withdrawn"
+    ),
     ("FieldRule", "codes"): _("A dictionary of codes, instead of a format"),
     ("FieldRule", "example"): _("The canonical value of the field in the sample"),
     ("FieldRule", "examples"): _("Additional examples, validated in both directions"),

@@ -29,6 +29,7 @@ from medmost.features.mappings.schemas import (
 from medmost.features.mappings.tables import tables
 from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping
+from medmost.mapping.load import with_in_person_services
 from medmost.mapping.preview import trial_result, try_record
 from medmost.mapping.version import changes
 from medmost.operations.progress import Progress
@@ -59,7 +60,9 @@ async def diff_mappings(app: App, request: DiffMappings, progress: Progress) -> 
         for change in changes:
             change.proposed = True
         return waiting + changes
-    return await _compare_with_active(app, load_mappings(_kinds_of(Path(request.other))), progress)
+    other = load_mappings(_kinds_of(Path(request.other)))
+    other = with_in_person_services(other, app.config.legal.in_person_services)
+    return await _compare_with_active(app, other, progress)
 
 
 async def _compare_with_active(

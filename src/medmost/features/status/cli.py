@@ -16,7 +16,7 @@ from medmost.translation import gettext as _
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 
 
-EXCLUDED_STATES: Final = ("no_consent", "foreign")
+EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
 
 
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")

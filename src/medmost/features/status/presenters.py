@@ -31,7 +31,7 @@ REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refu
 """The pair states that need an operator's decision."""
 
 
-EXCLUDED_STATES: Final = ("no_consent", "foreign")
+EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
 
 
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")

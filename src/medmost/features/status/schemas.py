@@ -54,6 +54,7 @@ class KindStatus(Struct, kw_only=True):
     refused: int
     no_consent: int
     foreign: int
+    withheld: int
     freshness_seconds: float | None
     next_poll_seconds: float | None
     brake: str

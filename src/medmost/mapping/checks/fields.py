@@ -49,6 +49,7 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
     if not sides:
         yield errors.error(where, field.name, _("the field is not mapped in either system"), BOTH)
     yield from _check_semantics(errors, field, where)
+    yield from _check_outcomes(errors, field, where)
     if isinstance(field, FieldRule) and field.rows:
         return
     failures = [fatal for side in sides for fatal in _check_formats(errors, field, side, f"{where}.{side}")]
@@ -74,6 +75,13 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         yield errors.error(
             f"{where}.nsi", field.name, _("only a field with codes can refer to an НСИ dictionary")
         )
+
+
+def _check_outcomes(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
+    if field.withhold and errors.rule.source is not Side.EMIAS and errors.located.own(f"{where}.withhold"):
+        yield errors.error(f"{where}.withhold", field.name, _("`withhold` requires `source: emias`"))
+    if field.codes:
+        yield from errors.codes(field, field.withhold, f"{where}.withhold")
 
 
 def _check_semantics(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:

@@ -279,6 +279,19 @@ fields:
     nsi: 1.2.643.5.1.13.13.99.2.1063
     emias: {at: cancelReason, as: text}
 
+  - name: access_label
+    title: {ru: Конфиденциальность, en: Confidentiality}
+    fhir: DiagnosticReport.meta.security
+    data: health
+    nsi: 1.2.643.5.1.13.13.99.2.285
+    emias: {at: confidentialityCode}
+    codes:
+      normal: {gosuslugi: Обычный доступ, emias: {writes: N, reads: [U, L, M]}}
+      restricted: {gosuslugi: Ограниченный доступ, emias: R}
+      very_restricted: {gosuslugi: Крайне ограниченный доступ, emias: V}
+      not_for_patient: {gosuslugi: Не для пациента, emias: NOPAT}
+    withhold: [restricted, very_restricted, not_for_patient]
+
 sample:
   gosuslugi:
     Номер документа: 6f1b7c1e-6a55-4a0e-9a52-0c6f0d1d2b11

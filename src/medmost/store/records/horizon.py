@@ -18,7 +18,13 @@ from medmost.store.transaction import Transaction, query_in
 BATCH_SIZE: Final = 500
 RETRY_DAYS: Final = 7
 """The number of days until a pair that could not be pruned is checked again."""
-IDLE_STATES: Final = (PairState.IN_SYNC, PairState.NO_CONSENT, PairState.FOREIGN, PairState.CLOSED)
+IDLE_STATES: Final = (
+    PairState.IN_SYNC,
+    PairState.NO_CONSENT,
+    PairState.FOREIGN,
+    PairState.WITHHELD,
+    PairState.CLOSED,
+)
 """The states in which a pair waits for neither a delivery nor an operator."""
 _DEPENDENT_TABLES: Final = ("delivery", "conflict", "document", "citizen_report")
 """Tables whose rows keep a pair. They have their own retention, and an erasure finds them by the pair."""

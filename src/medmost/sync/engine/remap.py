@@ -20,7 +20,7 @@ import structlog
 
 from medmost.domain.record import Reading, Side
 from medmost.domain.states import PairState
-from medmost.mapping.version import encoded, kind_hash, widens
+from medmost.mapping.version import changes_restrictions, encoded, kind_hash, widens
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.database import Database
@@ -51,7 +51,7 @@ def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
     if stored_version.removesuffix(INVALID_ONLY_SUFFIX) != version:
         previous = mapping_versions.by_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
         fully_remapped = last_id is None or stored_version.endswith(INVALID_ONLY_SUFFIX)
-        only_invalid = fully_remapped and previous is not None and only_widens(previous.rule, encoded(rule))
+        only_invalid = fully_remapped and previous is not None and _spares_valid(previous.rule, encoded(rule))
         mapping_versions.set_remap_progress(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
     elif last_id is None:
         context.active_remaps.pop(kind, None)
@@ -62,6 +62,12 @@ def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
 def only_widens(old: bytes, new: bytes) -> bool:
     """Return whether the serialized mapping `new` accepts all input that `old` does, with equal results."""
     return widens(msgspec.json.decode(old), msgspec.json.decode(new))
+
+
+def _spares_valid(old: bytes, new: bytes) -> bool:
+    return only_widens(old, new) and not changes_restrictions(
+        msgspec.json.decode(old), msgspec.json.decode(new)
+    )
 
 
 def enable_lazy_remap(context: Context, kind: str) -> None:

@@ -117,7 +117,8 @@ def with_held_values(context: Context, side_kind: SideKind, reading: Reading, ro
     if not lost:
         return reading
     problems = tuple(problem for problem in reading.problems if problem.field.split("[")[0] not in lost)
-    return Reading({**reading.fields, **{name: last_known[name] for name in lost}}, problems)
+    fields = reading.fields | {name: last_known[name] for name in lost}
+    return Reading(fields, problems, reading.gaps, reading.restricted)
 
 
 def apply_field_holds(context: Context, mapped: MappedObservation, row: PairRow) -> None:

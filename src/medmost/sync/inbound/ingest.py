@@ -344,6 +344,8 @@ def _store_version(
         in_flight=work.is_in_flight(row.pair.id, observation.side),
     )
     row.pair.side(observation.side).mismatched = False
+    if record.reading is not None and observation.version == state.version:
+        state.restricted = record.reading.restricted  # it also applies if the body must not be stored
     if overwritten.is_overwritten(state):
         overwritten.end_period(work, row, observation.side)
     if observation.gone and row.pair.hold == Hold.QUARANTINED:

@@ -340,7 +340,7 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
-    read_only = read_only or pair.disputed
+    read_only = read_only or pair.disputed or other.restricted
     if not read_only:
         sent.until = work.now + work.context.lease
         sent.at = int(work.now) if sent.at else 0

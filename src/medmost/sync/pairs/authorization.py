@@ -65,7 +65,7 @@ def authorize(
         access = _access_by_link(work, patient, viewer)
     if access is Access.ALLOWED and pair is not None and pair.hold not in (None, Hold.REASSIGNED):
         return Access.HELD
-    if access is Access.ALLOWED and pair is not None and pair.disputed:
+    if access is Access.ALLOWED and pair is not None and (pair.disputed or pair.emias.restricted):
         return Access.HELD
     return access
 

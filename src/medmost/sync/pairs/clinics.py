@@ -33,6 +33,7 @@ REVIEW_STATES: Final = (
     PairState.INVALID,
     PairState.CONFLICT,
     PairState.FOREIGN,
+    PairState.WITHHELD,
 )
 
 

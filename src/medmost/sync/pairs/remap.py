@@ -12,6 +12,7 @@ during the hold, and that change is propagated.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from typing import NamedTuple
 
 from medmost.domain import pairing
 from medmost.domain.kinds import Kind
@@ -21,6 +22,19 @@ from medmost.mapping.compiler import KindMapping
 
 HoldFilter = Callable[[Side, Reading], Reading]
 """Callback that applies a side's field holds to a reading (`sync.guards.held_fields.with_held_values`)."""
+
+
+class _Mapped(NamedTuple):
+    """The part of a side's state that its mapping determines."""
+
+    fields: Fields | None
+    problems: tuple[Problem, ...]
+    gaps: tuple[Problem, ...]
+    restricted: bool
+
+
+def _stored(state: SideState) -> _Mapped:
+    return _Mapped(state.current, state.problems, state.gaps, state.restricted)
 
 
 def remap_pair(
@@ -44,8 +58,7 @@ def remap_pair(
         for held_side, name in was_held
     )
     for side in BOTH:
-        state, (fields, problems) = pair.side(side), after[side]
-        changed = changed or fields != before[side] or problems != state.problems
+        changed = changed or after[side] != _stored(pair.side(side))
     if not changed:
         return False
     for held_side, name in was_held:
@@ -54,10 +67,10 @@ def remap_pair(
             (pair.side(Side(held_side).other).baseline or {}).pop(name)
     for field in mapping.kind.fields:
         if not any((side, field.name) in was_held for side in BOTH):
-            _update_baseline(pair, field.name, before, {side: after[side][0] for side in BOTH})
+            _update_baseline(pair, field.name, before, {side: after[side].fields for side in BOTH})
     for side in BOTH:
         state = pair.side(side)
-        state.current, state.problems = after[side]
+        state.current, state.problems, state.gaps, state.restricted = after[side]
         emptied = [
             name
             for name in state.dropped_fields
@@ -71,14 +84,14 @@ def remap_pair(
     return True
 
 
-def _remap_side(
-    state: SideState, side: Side, mapping: KindMapping, apply_holds: HoldFilter
-) -> tuple[Fields | None, tuple[Problem, ...]]:
+def _remap_side(state: SideState, side: Side, mapping: KindMapping, apply_holds: HoldFilter) -> _Mapped:
     doc = state.doc
     if doc is None or state.presence != Presence.HERE:
-        return state.current, state.problems
+        return _stored(state)
     reading = apply_holds(side, mapping.read(side, doc))
-    return (None if reading.problems else reading.fields), reading.problems
+    return _Mapped(
+        None if reading.problems else reading.fields, reading.problems, reading.gaps, reading.restricted
+    )
 
 
 def _update_baseline(

@@ -334,6 +334,8 @@ def _applicable_states(
         yield PairState.AMBIGUOUS
     if pair.disputed:
         yield PairState.AMBIGUOUS
+    if pair.emias.restricted and pair.gosuslugi.presence != Presence.HERE and pair.gosuslugi.sent is None:
+        yield PairState.WITHHELD
     if pair.gosuslugi.problems or pair.emias.problems:
         yield PairState.INVALID
     if pair.rejection is not None:

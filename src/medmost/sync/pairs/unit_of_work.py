@@ -369,7 +369,9 @@ class UnitOfWork(WorkingSet):
         return [self.rows[id_] for id_ in sorted(ids) if id_ in self.rows]
 
     def _documents_withdrawn(self, row: PairRow) -> bool:
-        """Return whether the pair's unsent documents must be deleted because consent was withdrawn."""
+        """Return whether the pair's unsent documents must be deleted because they may no longer be sent."""
+        if row.pair.emias.restricted:
+            return bool(self.context.mappings[row.pair.kind].kind.ours)
         return (
             row.state is PairState.NO_CONSENT
             and bool(self.context.mappings[row.pair.kind].kind.ours)

@@ -99,3 +99,4 @@ class Normalized:
     withdrawn: bool = False  # the record must not exist in the other system
     parts: list[Doc] = field(default_factory=list)  # other resources whose changes are changes to this record
     incomplete: bool = False  # one of those resources is missing
+    quoted: list[Doc] = field(default_factory=list)  # other resources whose security labels apply

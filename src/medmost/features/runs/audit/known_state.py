@@ -20,7 +20,9 @@ from medmost.store.records import conflicts, deliveries, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction, query_in
 
-OPEN_STATES = frozenset(("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent"))
+OPEN_STATES = frozenset(
+    ("invalid", "foreign", "refused", "ambiguous", "quarantined", "no_consent", "withheld")
+)
 """The pair states that explain a difference in any field, because the pair is waiting for a user."""
 
 DOCUMENT = "document"

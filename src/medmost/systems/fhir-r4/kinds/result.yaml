@@ -49,6 +49,7 @@ fields:
       - {name: low, emias: {at: "referenceRange[0].low.value"}}
       - {name: high, emias: {at: "referenceRange[0].high.value"}}
       - {name: flag, emias: {at: "interpretation[0].coding[0].code"}}
+  - {name: access_label, emias: {at: "extension[url=urn:medmost:confidentiality].valueCode"}} # from meta.security
 sample:
   emias:
     resourceType: DiagnosticReport

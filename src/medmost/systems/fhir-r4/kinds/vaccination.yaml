@@ -28,6 +28,7 @@ fields:
   - {name: group_code, emias: {at: "protocolApplied[0].targetDisease[0].coding[0].code"}}
   - {name: case_number, emias: {at: encounter.identifier.value}}
   - {name: card_number, emias: {at: "identifier[system=urn:medmost:card].value"}}
+  - {name: access_label, emias: {at: "extension[url=urn:medmost:confidentiality].valueCode"}} # from meta.security
 sample:
   emias:
     resourceType: Immunization

@@ -17,6 +17,7 @@ from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants,
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.normalize import directory, immunization, patient, report
 from medmost.systems.fhir.normalize.references import identify_all
+from medmost.systems.fhir.normalize.security import CONFIDENTIALITY, confidentiality
 
 _NORMALIZERS: dict[str, Callable[[Normalized, Graph], None]] = {
     "Appointment": directory.appointment,
@@ -37,9 +38,12 @@ def normalize(resource: Doc, graph: Graph) -> Normalized:
     record = Normalized(copied(resource))
     record.doc.pop(ADDED, None)
     try:
-        identify_all(record.doc, graph)
-        if (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
-            normalizer(record, graph)
+        try:
+            identify_all(record.doc, graph)
+            if (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
+                normalizer(record, graph)
+        finally:  # a restriction also applies to a record that cannot be read
+            _add_confidentiality(record, resource)
         record.unread += _unknown_modifiers(resource, graph, "")
         for part in record.parts:
             record.unread += _unknown_modifiers(part, graph, f"{part.get('resourceType')}.")
@@ -55,6 +59,13 @@ def normalize(resource: Doc, graph: Graph) -> Normalized:
     if record.unread:
         record.doc[ADDED] = {"unread": list(dict.fromkeys(record.unread))}
     return record
+
+
+def _add_confidentiality(record: Normalized, resource: Doc) -> None:
+    is_clinical = resource.get("resourceType") in ("DiagnosticReport", "Immunization")
+    if is_clinical and (level := confidentiality([resource, *record.parts, *record.quoted])):
+        label = {"url": CONFIDENTIALITY, "valueCode": level}
+        record.doc["extension"] = [label, *elements(record.doc, "extension")]
 
 
 def _unknown_modifiers(resource: Doc, graph: Graph, prefix: str) -> list[str]:

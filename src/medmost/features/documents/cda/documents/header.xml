@@ -7,7 +7,11 @@
 <code {{ code("1.2.643.5.1.13.13.11.1522", type) }}/>
 <title>{{ name }}</title>
 <effectiveTime value="{{ document.created | time }}"/>
+{% if record.access_label is defined and record.access_label and record.access_label != "normal" %}
+<confidentialityCode {{ code("1.2.643.5.1.13.13.99.2.285", "R" if record.access_label == "restricted" else "V") }}/>
+{% else %}
 <confidentialityCode {{ code("1.2.643.5.1.13.13.99.2.285", "N") }}/>
+{% endif %}
 <languageCode code="ru-RU"/>
 <setId root="{{ organization.system }}.50" extension="{{ document.set }}"/>
 <versionNumber value="{{ document.version }}"/>

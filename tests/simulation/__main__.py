@@ -182,18 +182,21 @@ def _run_idle_day(first_seed: int) -> int:
 
 
 def _run_planted(first_seed: int, only: str) -> int:
-    from simulation.patch_runner import run_mistakes
-    from simulation.patches import MISTAKES
+    from simulation.planted import FAULTS
+    from simulation.planted_runner import detect
 
-    selected = tuple(mistake for mistake in MISTAKES if only in f"{mistake.area}: {mistake.name}")
-    results = run_mistakes(selected, first_seed, 120, report)
-    times = [detection.seconds for _, detection in results if detection.seed is not None]
-    missed = [mistake.name for mistake, detection in results if detection.seed is None]
-    median_seconds = statistics.median(times) if times else 0.0
-    report(
-        f"mistakes {len(results)}, caught {len(times)}, median {median_seconds:.1f} s of CPU time, "
-        f"missed {missed or 'none'}"
-    )
+    selected = [fault for fault in FAULTS if only.replace(" ", "_") in f"{fault.invariant}:_{fault.name}"]
+    if not selected:
+        report(f"no planted fault matches {only!r}; see tests/simulation/planted.py")
+        return 2
+    missed = []
+    for fault in selected:
+        started = time.process_time()
+        violation = detect(fault, first_seed, max_seeds=120)
+        report(f"{fault.name} ({time.process_time() - started:.1f} s): {violation or 'NOT detected'}")
+        if violation is None:
+            missed.append(fault.name)
+    report(f"planted faults {len(selected)}, missed {missed or 'none'}")
     return 1 if missed else 0
 
 

@@ -7,9 +7,7 @@ database is a real SQLite file.
 from __future__ import annotations
 
 import asyncio
-import os
 import re
-import shutil
 import sqlite3
 import tempfile
 import traceback
@@ -82,8 +80,6 @@ CIPHER = Cipher(MASTER)
 SECRET = "whsec_" + "c2ltdWxhdGlvbg=="
 MAPPINGS = {name: mapping for name, mapping in load_mappings().items() if name in KIND.values()}
 PLURALS = {kind: collection for collection, kind in KIND.items()}
-MIGRATED_DATABASE = "MEDMOST_SIMULATION_DATABASE"
-"""An environment variable with the path of an empty database, so that a subprocess need not migrate one."""
 SQLITE_FULL = 13
 """The SQLite error code for a full disk."""
 
@@ -525,8 +521,6 @@ def database_template() -> bytes:
     """Return the cached contents of an empty, migrated database with every kind enabled."""
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory) / "template.sqlite"
-        if migrated := os.environ.get(MIGRATED_DATABASE):
-            shutil.copyfile(migrated, path)
         upgrade.upgrade(path)
         with closing(sqlite3.connect(path)) as tx, tx:
             for kind in KIND.values():

@@ -1,344 +1,291 @@
-"""Bugs injected by monkeypatching, each of which disables one rule. The stepped simulation must detect them.
+"""Planted faults, which prove that each invariant of the whole-engine simulation can fail.
 
-Each mistake is a function that receives `patch(owner, name, value)` and installs a faulty implementation.
+A fault is a function that receives `patch(owner, name, value)` and installs a faulty implementation.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import count
 from typing import Any
 
-import msgspec
+import structlog
+from msgspec.structs import replace
 
-from medmost.domain import merge as merging
-from medmost.domain import pairing
+from medmost.domain import brakes, merge
+from medmost.domain.errors import MedmostError
 from medmost.domain.kinds import Owner
-from medmost.domain.merge import MergeResult
-from medmost.domain.record import BOTH, Observation, Pair, Reading, Side
+from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState
-from medmost.store.records import cursors
-from medmost.sync.inbound import find_pair, ingest, poll
-from medmost.sync.outbound import claim, results, send
-from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.pairs import authorization, replan, unit_of_work
-from medmost.sync.pairs.context import MappedObservation
-from simulation.stepped_systems import PausePoint
+from medmost.features.conflicts import service as conflict_service
+from medmost.store import erasure
+from medmost.store.history import journal
+from medmost.store.records import deliveries, links
+from medmost.sync.inbound import webhooks
+from medmost.sync.outbound import send
+from medmost.systems.adapter.system import DeclarativeSystem
+from medmost.systems.contract import Write
+from medmost.systems.http.limits import CallLimits
+from simulation.effect_log import UNMAPPED_FIELD
+from simulation.transport import SimTransport
 
 Patch = Callable[[Any, str, Any], None]
 
 
-def create_retried_without_search(patch: Patch) -> None:
-    async def faulty(*_: Any) -> None:
-        return None
-
-    patch(send, "_find_existing", faulty)
-
-
-def any_key_match_adopted(patch: Patch) -> None:
-    async def faulty(*_: Any) -> str:
-        return "own"
-
-    patch(Deliverer, "_classify_match", faulty)
+@dataclass(frozen=True)
+class PlantedFault:
+    name: str
+    install: Callable[[Patch], None]
+    invariant: str  # the prefix of the expected violation
+    collection: str  # a collection that the runs must include
+    forced_faults: tuple[str, ...]  # the events and system behaviors that expose the fault
 
 
-def baseline_updated_for_all_fields(patch: Patch) -> None:
-    original = pairing.apply_write_response
-
-    def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
-        original(pair, kind, target, response, reading)
-        for side in BOTH:
-            state = pair.side(side)
-            state.baseline = dict(state.current or {})
-
-    patch(pairing, "apply_write_response", faulty)
+FAULTS: list[PlantedFault] = []
 
 
-def baseline_not_updated_after_write(patch: Patch) -> None:
-    original = pairing.apply_write_response
-
-    def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
-        baselines = {side: dict(pair.side(side).baseline or {}) for side in BOTH}
-        original(pair, kind, target, response, reading)
-        for side in BOTH:
-            pair.side(side).baseline = baselines[side]
-
-    patch(pairing, "apply_write_response", faulty)
+def violates(
+    invariant: str, collection: str = "", forced: tuple[str, ...] = ()
+) -> Callable[[Callable[[Patch], None]], None]:
+    """Return a decorator that adds a function to `FAULTS`."""
+    return lambda install: FAULTS.append(
+        PlantedFault(install.__name__, install, invariant, collection, forced)
+    )
 
 
-def older_version_replaces_newer(patch: Patch) -> None:
-    original = find_pair.find_or_create_pair
-
-    def faulty(work: unit_of_work.UnitOfWork, record: MappedObservation) -> Any:
-        row, observation = original(work, record), record.observation
-        if row is not None and row.pair.side(observation.side).ref == observation.ref:
-            row.pair.side(observation.side).version = min(
-                row.pair.side(observation.side).version, observation.version - 1
-            )
-        return row
-
-    patch(ingest, "find_or_create_pair", faulty)
+def wrap(patch: Patch, owner: Any, name: str, faulty: Callable[..., Any]) -> None:
+    """Replace a function with `faulty`, which receives the original function and then its arguments."""
+    original = getattr(owner, name)
+    patch(owner, name, lambda *arguments, **keywords: faulty(original, *arguments, **keywords))
 
 
-def result_applied_after_lease_lost(patch: Patch) -> None:
-    original = results._apply_result
-
-    def faulty(work: unit_of_work.UnitOfWork, outcome: Any, *extra: Any) -> None:
-        row = work.delivery(outcome.request.pair, outcome.request.side)
-        if row is not None:
-            row.token, row.state = outcome.request.token, DeliveryState.IN_FLIGHT
-        original(work, outcome, *extra)
-
-    patch(results, "_apply_result", faulty)
+def _alter_writes(patch: Patch, alter: Callable[[Any], Any]) -> None:
+    wrap(
+        patch,
+        DeclarativeSystem,
+        "write",
+        lambda original, self, write, *rest: original(self, alter(write), *rest),
+    )
 
 
-def cursor_saved_before_page(patch: Patch) -> None:
-    async def faulty(
-        self: poll.Poller, kind: str, pages: Any, result: Any, action: str, correlation: str, **_: Any
-    ) -> None:
-        async for page in pages:
-            await self.database.write(
-                lambda tx, work=dict(page.cursor): cursors.move_cursor(tx, self.side.value, kind, work)
-            )
-            await PausePoint("page", before=False)
-            await self.database.write(
-                lambda tx, page=page: ingest.ingest_list_page(
-                    tx, self.context, page.observations, action=action
-                )
-            )
+def _omit_header(patch: Patch, name: str) -> None:
+    def faulty(original: Any, self: SimTransport, request: Any) -> Any:
+        headers = {key: value for key, value in request.headers.items() if key != name}
+        return original(self, replace(request, headers=headers))
 
-    patch(poll.Poller, "_ingest_pages", faulty)
+    wrap(patch, SimTransport, "__call__", faulty)
 
 
-def own_write_treated_as_change(patch: Patch) -> None:
-    original = pairing.apply_write_response
-
-    def faulty(pair: Pair, kind: Any, target: Side, response: Observation, reading: Reading) -> None:
-        names = list(pair.side(target).sent.fields)  # type: ignore[union-attr]  # set until the response is applied
-        original(pair, kind, target, response, reading)
-        for name in names:
-            pair.side(target).baseline.pop(name, None)  # type: ignore[union-attr]  # set by the call above
-
-    patch(pairing, "apply_write_response", faulty)
-
-
-def missing_record_treated_as_deleted(patch: Patch) -> None:
-    original = ingest.ingest_list_page
-
-    def faulty(tx: Any, context: Any, page: list[Observation], **extra: Any) -> Any:
-        ingested = original(tx, context, page, **extra)
-        if extra.get("cursor"):
-            system, kind, _ = extra["cursor"]
-            listed_refs = {observation.ref for observation in page}
-            column = system[0]
-            known = tx.execute(
-                f"SELECT {column}_ref, {column}_version FROM pair "  # noqa: S608  # the prefix is one letter
-                f"WHERE kind = ? AND {column}_presence = 'here'",
-                (kind,),
-            ).fetchall()
-            deleted = [
-                Observation(side=Side(system), kind=kind, ref=ref, version=version + 1, doc=None)
-                for ref, version in known
-                if ref not in listed_refs
-            ]
-            original(tx, context, deleted, action="absence")
-        return ingested
-
-    patch(poll, "ingest_list_page", faulty)
-
-
-def delete_ignores_edits(patch: Patch) -> None:
-    original = merging._merge_delete
-
-    def faulty(pair: Pair, kind: Any, target: Side, result: MergeResult) -> None:
-        original(pair, kind, target, result)
-        if result.conflicts.pop(merging.WHOLE_RECORD, None):
-            result.writes[target] = merging.PlannedWrite("delete", {})
-
-    patch(merging, "_merge_delete", faulty)
-
-
-def own_delete_treated_as_user_delete(patch: Patch) -> None:
-    original = pairing.recreate_side
-
-    def faulty(pair: Pair, target: Side) -> None:
-        if pair.side(target).presence != "gone":
-            original(pair, target)
-
-    patch(pairing, "recreate_side", faulty)
-
-
-def writes_are_unconditional(patch: Patch) -> None:
-    original = send._write
-
-    async def faulty(request: Any, system: Any) -> Any:
-        if request.ref is not None:
-            request = msgspec.structs.replace(
-                request, expected=system.observation(request.kind, request.ref).version
-            )
-        return await original(request, system)
-
-    patch(send, "_write", faulty)
-
-
-def sent_request_not_stored(patch: Patch) -> None:
-    original = claim._build_request
-
-    def faulty(
-        work: unit_of_work.UnitOfWork, row: Any, claimed: Any, side: Side, sent: Any, **extra: Any
-    ) -> Any:
-        request = original(work, row, claimed, side, sent, **extra)
-        row.pair.side(side).sent = None
-        return request
-
-    patch(claim, "_build_request", faulty)
-
-
-def incarnation_not_incremented(patch: Patch) -> None:
-    original = pairing.recreate_side
-
-    def faulty_recreate(pair: Pair, target: Side) -> None:
-        before = pair.side(target).incarnation
-        original(pair, target)
-        pair.side(target).incarnation = before
-
-    apply_response = pairing.apply_write_response
-
-    def faulty_apply(pair: Pair, kind: Any, target: Side, *extra: Any) -> None:
-        before = pair.side(target).incarnation
-        apply_response(pair, kind, target, *extra)
-        pair.side(target).incarnation = before
-
-    patch(pairing, "recreate_side", faulty_recreate)
-    patch(replan, "recreate_side", faulty_recreate)
-    patch(pairing, "apply_write_response", faulty_apply)
-
-
-def manual_field_overwritten(patch: Patch) -> None:
-    original = merging._merge_both
-
-    def faulty(pair: Pair, kind: Any, field: Any, g_value: Any, e_value: Any, result: MergeResult) -> None:
-        if field.owner is Owner.PERSON:
-            result.add_write(Side.EMIAS, field.name, g_value)
+# ---------------------------------------------------------------- merging
+@violates("lost")
+def change_reverted_in_its_source(patch: Patch) -> None:
+    def faulty(original: Any, pair: Any, kind: Any, field: Any, result: merge.MergeResult) -> None:
+        if merge.changed(pair.gosuslugi, field.name) and not merge.changed(pair.emias, field.name):
+            result.add_write(Side.GOSUSLUGI, field.name, pair.emias.current.get(field.name))
         else:
-            original(pair, kind, field, g_value, e_value, result)
+            original(pair, kind, field, result)
 
-    patch(merging, "_merge_both", faulty)
-
-
-def decided_conflicts_are_not_recorded(patch: Patch) -> None:
-    patch(claim, "_record_decisions", lambda *_: None)
+    wrap(patch, merge, "_merge_change", faulty)
 
 
-def consent_not_checked(patch: Patch) -> None:
-    patch(authorization, "_access_by_link", lambda *_: authorization.Access.ALLOWED)
+@violates("out-of-sync")
+def changes_ignored(patch: Patch) -> None:
+    patch(merge, "_merge_change", lambda *_: None)
 
 
-def timeout_treated_as_success(patch: Patch) -> None:
-    original = results._handle_transient_error
+@violates("conflict")
+def manual_field_overwritten(patch: Patch) -> None:
+    def faulty(original: Any, pair: Any, kind: Any, field: Any, *rest: Any, **keywords: Any) -> None:
+        owner = Owner.GOSUSLUGI if field.owner is Owner.PERSON else field.owner
+        original(pair, kind, replace(field, owner=owner), *rest, **keywords)
 
-    def faulty(work: unit_of_work.UnitOfWork, row: Any, request: Any, *extra: Any) -> None:
-        state, other = row.pair.side(request.side), row.pair.side(request.side.other)
-        if request.op == "put":
-            state.baseline = {**(state.baseline or {}), **state.sent.fields}
-            other.baseline = {**(other.baseline or {}), **state.sent.source}
-            state.sent = None
-        original(work, row, request, *extra)
-
-    patch(results, "_handle_transient_error", faulty)
+    wrap(patch, merge, "_merge_both", faulty)
 
 
-def history_merged_as_scalar(patch: Patch) -> None:
-    original = merging._merge_change
-
-    def faulty(pair: Pair, kind: Any, field: Any, result: MergeResult) -> None:
-        original(pair, kind, msgspec.structs.replace(field, style="replace"), result)
-
-    patch(merging, "_merge_change", faulty)
-
-
+@violates("order", "visits")
 def status_moves_backward(patch: Patch) -> None:
-    def faulty(field: Any, g_value: Any, e_value: Any, changes: Any, result: MergeResult) -> None:
+    def faulty(field: Any, g_value: Any, e_value: Any, changes: Any, result: merge.MergeResult) -> None:
         result.add_write(Side.GOSUSLUGI, field.name, e_value)
 
-    patch(merging, "_merge_state", faulty)
+    patch(merge, "_merge_state", faulty)
 
 
-def key_collision_ignored(patch: Patch) -> None:
-    patch(
-        find_pair,
-        "match",
-        lambda work, record, origin_row: origin_row or work.new_pair(record.observation.kind),
+@violates("deleted", "visits", 5 * ("deleted while edited",))
+def delete_ignores_edits(patch: Patch) -> None:
+    def faulty(original: Any, pair: Any, kind: Any, target: Side, result: merge.MergeResult) -> None:
+        original(pair, kind, target, result)
+        if result.conflicts.pop(merge.WHOLE_RECORD, None):
+            result.writes[target] = merge.PlannedWrite("delete", {})
+
+    wrap(patch, merge, "_merge_delete", faulty)
+
+
+@violates("decided-twice", forced=5 * ("two operators decide",))
+def outdated_decision_accepted(patch: Patch) -> None:
+    def faulty(original: Any, *arguments: Any) -> None:
+        with suppress(MedmostError):
+            original(*arguments)
+
+    wrap(patch, conflict_service, "decide", faulty)
+
+
+# ---------------------------------------------------------------- writing
+@violates("duplicate", "visits", ("doubles", *5 * ("response lost",)))
+def create_retried_as_new(patch: Patch) -> None:
+    async def find_nothing(*_: Any) -> None:
+        return None
+
+    numbers = count()
+    patch(send, "_find_existing", find_nothing)
+    _alter_writes(patch, lambda write: replace(write, key=f"{write.key}-{next(numbers)}"))
+
+
+@violates("blind-write")
+def expected_version_omitted(patch: Patch) -> None:
+    _omit_header(patch, "If-Match")
+
+
+@violates("idempotency")
+def idempotency_key_omitted(patch: Patch) -> None:
+    _omit_header(patch, "Idempotency-Key")
+
+
+@violates("field-lost")
+def unmapped_fields_dropped(patch: Patch) -> None:
+    _alter_writes(patch, lambda write: replace(write, doc=write.doc | {UNMAPPED_FIELD: None}))
+
+
+@violates("echo")
+def last_write_repeated_after_polling(patch: Patch) -> None:
+    written: dict[Side, Any] = {}
+
+    async def remember(original: Any, self: DeclarativeSystem, *arguments: Any) -> Any:
+        response = await original(self, *arguments)
+        if isinstance(response, Observation):
+            written[self.side] = response
+        return response
+
+    async def repeat(original: Any, self: DeclarativeSystem, *arguments: Any) -> Any:
+        async for page in original(self, *arguments):
+            yield page
+        with suppress(MedmostError):
+            last = written.get(self.side)
+            if last and (record := await self.read(last.kind, last.ref)) and record.doc:
+                key = f"repeat-{record.ref}-{record.version}"
+                await self.write(
+                    Write(
+                        kind=record.kind,
+                        ref=record.ref,
+                        doc=record.doc,
+                        base=record.doc,
+                        expected=record.version,
+                        key=key,
+                        origin=None,
+                    )
+                )
+
+    wrap(patch, DeclarativeSystem, "write", remember)
+    wrap(patch, DeclarativeSystem, "changes", repeat)
+
+
+@violates("too-early", forced=("429 with seconds", "429 with a date"))
+def retry_after_ignored(patch: Patch) -> None:
+    patch(CallLimits, "back_off", lambda *_: None)
+
+
+@violates("deletes", "visits", ("mass deletion",))
+def mass_deletion_propagated(patch: Patch) -> None:
+    patch(brakes, "deletes", lambda *_: brakes.PASSED)
+
+
+# ---------------------------------------------------------------- reading
+@violates("stale", forced=10 * ("webhook lost",))
+def polled_updates_skipped(patch: Patch) -> None:
+    async def faulty(original: Any, *arguments: Any) -> Any:
+        async for page in original(*arguments):
+            yield replace(page, observations=[record for record in page.observations if record.version == 1])
+
+    wrap(patch, DeclarativeSystem, "changes", faulty)
+
+
+@violates("invalid-webhook", forced=("webhook forged",))
+def webhook_signature_not_checked(patch: Patch) -> None:
+    patch(webhooks.Receiver, "_is_signed", lambda *_: True)
+
+
+# ---------------------------------------------------------------- patients
+@violates("no-consent", "visits")
+def revocation_not_stored(patch: Patch) -> None:
+    patch(links, "revoke", lambda tx, id_, at: b"no such patient")
+
+
+@violates("wrong-patient", "results")
+def update_mixed_up_with_previous_write(patch: Patch) -> None:
+    previous: dict[tuple[Side, str], Any] = {}
+
+    def faulty(original: Any, self: DeclarativeSystem, write: Write, *rest: Any) -> Any:
+        doc = previous.get((self.side, write.kind), write.doc) if write.ref else write.doc
+        previous[self.side, write.kind] = write.doc
+        return original(self, replace(write, doc=doc), *rest)
+
+    wrap(patch, DeclarativeSystem, "write", faulty)
+
+
+@violates("double-link")
+def account_linked_repeatedly(patch: Patch) -> None:
+    def faulty(original: Any, tx: Any, *arguments: Any, **keywords: Any) -> int | None:
+        link_id = original(tx, *arguments, **keywords)
+        tx.execute("DROP INDEX IF EXISTS link_account")
+        tx.execute("UPDATE link SET account_index = (SELECT MIN(account_index) FROM link)")
+        return link_id
+
+    wrap(patch, links, "add", faulty)
+
+
+@violates("not-erased")
+def erased_key_retained(patch: Patch) -> None:
+    patch(erasure, "key_path_of", lambda *_: "")
+
+
+@violates("leaked")
+def record_contents_logged(patch: Patch) -> None:
+    def log(write: Write) -> Write:
+        structlog.get_logger().warning("writing a record", doc=write.doc)
+        return write
+
+    _alter_writes(patch, log)
+
+
+# ---------------------------------------------------------------- storage
+@violates("journal")
+def hash_chain_broken(patch: Patch) -> None:
+    calls = count()
+    wrap(
+        patch,
+        journal,
+        "chain",
+        lambda original, previous, text: original(previous, text if next(calls) else b""),
     )
-    patch(replan, "_handle_key_collision", lambda *_: False)
 
 
-def unchanged_records_not_counted(patch: Patch) -> None:
-    original = unit_of_work.UnitOfWork.count
+@violates("unpaired")
+def dead_letter_saved_without_pair(patch: Patch) -> None:
+    def faulty(original: Any, tx: Any, rows: Any) -> None:
+        rows = list(rows)
+        original(
+            tx, rows + [replace(row, pair=-1, state=DeliveryState.DEAD, reason="test") for row in rows[:1]]
+        )
 
-    def faulty(self: unit_of_work.UnitOfWork, system: str, kind: str, counter: str, number: int = 1) -> None:
-        if counter != "unchanged":
-            original(self, system, kind, counter, number)
-
-    patch(unit_of_work.UnitOfWork, "count", faulty)
-
-
-def synced_fields_written_again(patch: Patch) -> None:
-    original = merging.merge
-
-    def faulty(pair: Pair, kind: Any) -> MergeResult:
-        result = original(pair, kind)
-        for name in result.in_sync:
-            result.add_write(Side.EMIAS, name, (pair.emias.current or {}).get(name))
-        return result
-
-    patch(claim, "merge", faulty)
-    patch(replan, "merge", faulty)
+    wrap(patch, deliveries, "save", faulty)
 
 
-# These two mistakes need more seeds than the tests run. Their rules are tested directly in
-# tests/unit/sync/test_exchange_rules.py.
-SLOW_TO_DETECT: tuple[Callable[[Patch], None], ...] = (
-    result_applied_after_lease_lost,
-    own_delete_treated_as_user_delete,
-)
-MISTAKES: tuple[Callable[[Patch], None], ...] = (
-    create_retried_without_search,
-    any_key_match_adopted,
-    baseline_updated_for_all_fields,
-    baseline_not_updated_after_write,
-    older_version_replaces_newer,
-    cursor_saved_before_page,
-    own_write_treated_as_change,
-    missing_record_treated_as_deleted,
-    delete_ignores_edits,
-    writes_are_unconditional,
-    sent_request_not_stored,
-    incarnation_not_incremented,
-    manual_field_overwritten,
-    decided_conflicts_are_not_recorded,
-    consent_not_checked,
-    timeout_treated_as_success,
-    history_merged_as_scalar,
-    status_moves_backward,
-    key_collision_ignored,
-    unchanged_records_not_counted,
-    synced_fields_written_again,
-)
+@violates("unexplained", forced=5 * ("response lost",))
+def retry_abandoned_silently(patch: Patch) -> None:
+    def abandon(row: deliveries.Delivery) -> deliveries.Delivery:
+        return (
+            replace(row, state=DeliveryState.DEAD, reason="") if row.state == DeliveryState.WAITING else row
+        )
 
-
-@contextmanager
-def planted(mistake: Callable[[Patch], None]) -> Iterator[None]:
-    """Apply a mistake for the duration of the `with` block."""
-    undo: list[tuple[Any, str, Any]] = []
-
-    def patch(owner: Any, name: str, value: Any) -> None:
-        undo.append((owner, name, getattr(owner, name)))
-        setattr(owner, name, value)
-
-    try:
-        mistake(patch)
-        yield
-    finally:
-        for owner, name, value in reversed(undo):
-            setattr(owner, name, value)
+    wrap(patch, deliveries, "save", lambda original, tx, rows: original(tx, [abandon(row) for row in rows]))

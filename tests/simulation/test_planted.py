@@ -1,22 +1,14 @@
-"""Check that the stepped simulation fails if any one rule of the engine is disabled."""
+"""Check that every invariant of the whole-engine simulation can fail."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import pytest
 
-from simulation.planted import MISTAKES, Patch, planted
-from simulation.stepped_scenarios import random_scenario, run_scenario
-
-MAX_SEEDS = 400
+from simulation.planted import FAULTS, PlantedFault
+from simulation.planted_runner import detect
 
 
-@pytest.mark.parametrize("mistake", MISTAKES, ids=[mistake.__name__ for mistake in MISTAKES])
 @pytest.mark.full
-def test_planted_mistake_is_detected(mistake: Callable[[Patch], None]) -> None:
-    with planted(mistake):
-        results = (run_scenario(random_scenario(seed)) for seed in range(MAX_SEEDS))
-        problem = next((result.problems[0] for result in results if result.problems), None)
-    assert problem is not None
-    assert not problem.startswith("raised: TypeError"), "the mistake no longer matches the patched signature"
+@pytest.mark.parametrize("fault", FAULTS, ids=[fault.name for fault in FAULTS])
+def test_planted_fault_violates_its_invariant(fault: PlantedFault) -> None:
+    assert detect(fault, first_seed=0, max_seeds=12)

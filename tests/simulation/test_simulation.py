@@ -12,7 +12,7 @@ from functools import cache
 
 import pytest
 
-from simulation.planted import missing_record_treated_as_deleted, planted
+from simulation.stepped_planted import missing_record_treated_as_deleted, planted
 from simulation.stepped_scenarios import (
     KIND_SETS,
     ScenarioResult,

@@ -11,22 +11,32 @@ unexport PYTHONDONTWRITEBYTECODE
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 install = $(BIN)/uv pip install --quiet --python $(BIN)/python $(1) || $(PIP) $(1)
 
-.PHONY: help setup production setup-dev system services demo test test-full check translations docs bench bench-peers city performance migration fhir simulate booking register chaos mutants malformed former lock release weaknesses clean
+# The sections of `make help`. Add a new target to one of them.
+SECTIONS := Common Installation Stress-tests Benchmarks Maintenance Aliases
+Common := demo test test-full check docs production help
+Installation := setup setup-dev system services clean
+Stress-tests := simulate booking chaos chaos-remd fhir migration malformed mutants test-rollback
+Benchmarks := bench bench-peers city performance
+Maintenance := translations pictures lock audit-deps release
+Aliases := weaknesses former register
+
+.PHONY: $(foreach section,$(SECTIONS),$($(section)))
 .DEFAULT_GOAL := help
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | column -t -s $$'\t'
+	@$(foreach section,$(SECTIONS),echo '$(subst -, ,$(section)):'; for target in $($(section)); do \
+		printf '  %-15s' $$target; sed -n "s/^$$target:.*## //p" Makefile; done;)
 
 setup: .venv/.runtime ## create the virtual environment with the runtime dependencies
 	@$(BIN)/python hatch_build.py
 production: ## install medmost without the simulator in a new .venv, for a server
 	rm -rf .venv build/production
 	$(MAKE) .venv/bin/uv
-	$(call install,--require-hashes -r requirements.txt)
+	$(call install,--require-hashes -r requirements/base.txt)
 	$(BIN)/python tools/production.py build/production
 	rm -rf .venv # it contains the build tools and the simulator's dependencies
 	$(MAKE) .venv/bin/uv
-	$(call install,--require-hashes -r requirements-production.txt)
+	$(call install,--require-hashes -r requirements/production.txt)
 	$(call install,--no-deps build/production/*.whl)
 setup-dev: .venv/.dev ## like setup, plus the dependencies for tests and checks
 	@$(BIN)/python hatch_build.py
@@ -34,17 +44,17 @@ setup-dev: .venv/.dev ## like setup, plus the dependencies for tests and checks
 .venv/bin/python:
 	$(PYTHON) -m venv .venv
 
-.venv/bin/uv: requirements-installer.txt | .venv/bin/python
-	$(PIP) --require-hashes -r requirements-installer.txt
+.venv/bin/uv: requirements/installer.txt | .venv/bin/python
+	$(PIP) --require-hashes -r requirements/installer.txt
 	touch $@
 
-.venv/.runtime: requirements.txt pyproject.toml | .venv/bin/uv
-	$(call install,--require-hashes -r requirements.txt)
+.venv/.runtime: requirements/base.txt pyproject.toml | .venv/bin/uv
+	$(call install,--require-hashes -r requirements/base.txt)
 	$(call install,--no-deps --no-build-isolation --editable .)
 	touch $@
 
-.venv/.dev: requirements-dev.txt .venv/.runtime
-	$(call install,--require-hashes -r requirements-dev.txt)
+.venv/.dev: requirements/dev.txt .venv/.runtime
+	$(call install,--require-hashes -r requirements/dev.txt)
 	touch $@
 
 system: ## install Debian packages (as root): GOST engine, Chromium, PostgreSQL, RabbitMQ, Java, Node.js
@@ -115,7 +125,7 @@ simulate: setup-dev ## run the engine between two simulated systems; ARGS="--sec
 booking: setup-dev ## simulate random days of booking through КУ ФЭР; ARGS="--days 500 --seed N", --workers SECONDS, --story
 	PYTHONPATH=tests $(BIN)/python -m support.fakes.fer_scenarios $(ARGS)
 
-register: setup-dev ## repeatedly kill medmost while the РЭМД simulator returns errors; ARGS="--kills 20 --patients 10 --seed N"
+chaos-remd: setup-dev ## repeatedly kill medmost while the РЭМД simulator returns errors; ARGS="--kills 20 --patients 10 --seed N"
 	PYTHONPATH=tests $(BIN)/python -m support.e2e.register_kills $(ARGS)
 
 mutants: setup-dev ## run mutation tests on the domain logic; ARGS="merge identity --jobs 2", or "way" for the branches of the sync engine
@@ -124,14 +134,15 @@ mutants: setup-dev ## run mutation tests on the domain logic; ARGS="merge identi
 malformed: setup-dev ## send a million malformed inputs to the parsers of external data; ARGS="-k tokens"
 	MEDMOST_FULL=1 $(BIN)/python -m pytest tests/unit/files/test_malformed_input.py $(ARGS)
 
-RELEASED := e23ecac
-FORMER := $(CURDIR)/build/former/.venv/bin
+# The latest release, 0.3.0.
+RELEASED := a2016490
+FORMER := $(CURDIR)/build/release-$(RELEASED)/.venv/bin
 $(FORMER)/medmost:
-	mkdir -p build/former
-	git archive $(RELEASED) | tar -x -C build/former
-	$(MAKE) -C build/former setup
+	mkdir -p build/release-$(RELEASED)
+	git archive $(RELEASED) | tar -x -C build/release-$(RELEASED)
+	$(MAKE) -C build/release-$(RELEASED) setup
 
-former: setup-dev $(FORMER)/medmost ## test that the previous release still works with its database after an upgrade is rolled back
+test-rollback: setup-dev $(FORMER)/medmost ## test that the previous release still works with its database after an upgrade is rolled back
 	MEDMOST_FULL=1 MEDMOST_FORMER=$(FORMER) $(BIN)/python -m pytest tests/e2e/cli/test_previous_release.py $(ARGS)
 
 test-full: setup-dev $(FORMER)/medmost ## run all tests; ARGS="--suite rest" omits those of `make test`
@@ -139,18 +150,22 @@ test-full: setup-dev $(FORMER)/medmost ## run all tests; ARGS="--suite rest" omi
 
 COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header
 lock: setup-dev ## regenerate the hashed lock files; ARGS=--upgrade selects the latest versions
-	$(COMPILE) $(ARGS) pyproject.toml build-requirements.in -o requirements.txt
+	$(COMPILE) $(ARGS) pyproject.toml requirements/build.in -o requirements/base.txt
 	$(BIN)/python tools/production.py --dependencies \
-		| $(COMPILE) $(ARGS) --no-annotate -c requirements.txt - -o requirements-production.txt
-	$(COMPILE) $(ARGS) -c requirements.txt --group dev -o requirements-dev.txt
-	$(COMPILE) $(ARGS) --group release -o requirements-release.txt
-	echo uv | $(COMPILE) - -o requirements-installer.txt
+		| $(COMPILE) $(ARGS) --no-annotate -c requirements/base.txt - -o requirements/production.txt
+	$(COMPILE) $(ARGS) -c requirements/base.txt --group dev -o requirements/dev.txt
+	$(COMPILE) $(ARGS) --group release -o requirements/release.txt
+	echo uv | $(COMPILE) - -o requirements/installer.txt
 
 release: setup-dev ## build the packages, SBOM, license list, changelog and checksums into dist/
 	$(BIN)/python -m tools.release
 
-weaknesses: setup-dev ## check the libraries for known vulnerabilities and overdue updates
+audit-deps: setup-dev ## check the libraries for known vulnerabilities and overdue updates
 	$(BIN)/python -m tools.libraries
 
-clean:
+weaknesses: audit-deps ## same as audit-deps
+former: test-rollback ## same as test-rollback
+register: chaos-remd ## same as chaos-remd, with --kills, --patients and --seed
+
+clean: ## delete the virtual environment and all build output
 	rm -rf .venv site build dist

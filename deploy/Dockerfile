@@ -11,8 +11,8 @@ CMD ["run"]
 
 # All dependencies, including those of the simulator and the build.
 FROM base AS dependencies
-COPY requirements.txt /opt/medmost/
-RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements.txt
+COPY requirements/base.txt /opt/medmost/requirements/
+RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements/base.txt
 
 FROM dependencies AS build
 WORKDIR /opt/medmost
@@ -21,8 +21,8 @@ RUN python tools/production.py /opt/wheels/production \
     && pip wheel --no-cache-dir --no-deps --no-build-isolation --wheel-dir /opt/wheels/full .
 
 FROM base AS production
-COPY requirements-production.txt /opt/medmost/
-RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements-production.txt
+COPY requirements/production.txt /opt/medmost/requirements/
+RUN pip install --no-cache-dir --require-hashes -r /opt/medmost/requirements/production.txt
 COPY --from=build /opt/wheels/production /opt/wheels
 RUN pip install --no-cache-dir --no-deps /opt/wheels/*.whl
 USER medmost

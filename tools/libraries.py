@@ -1,4 +1,4 @@
-"""Check that dependencies are updated within the deadlines in docs/*/security.md (`make weaknesses`).
+"""Check that dependencies are updated within the deadlines in docs/*/security.md (`make audit-deps`).
 
 The script looks up known vulnerabilities in the locked packages. Each one must be listed in
 tools/weaknesses.toml with the date when it was found, and may remain there until its deadline. No library may
@@ -85,7 +85,7 @@ def locked_in(text: str) -> dict[str, str]:
 def check(root: Path, tools: Path) -> int:
     """Print all missed deadlines and return the exit code. `tools` is an environment with pip-audit."""
     promise, today = promise_of(root), datetime.now(UTC).date()
-    locked = locked_in((root / "requirements.txt").read_text(encoding="utf-8"))
+    locked = locked_in((root / "requirements/base.txt").read_text(encoding="utf-8"))
     newest = newest_on(root, today - timedelta(days=promise.days["behind"]))
     violations = late(promise, find_vulnerabilities(tools, root), today) + behind(locked, newest)
     for line in violations:
@@ -96,7 +96,7 @@ def check(root: Path, tools: Path) -> int:
 def find_vulnerabilities(tools: Path, root: Path) -> list[Vulnerability]:
     """Return the known vulnerabilities of the locked packages, and print how many could not be checked."""
     command = [str(tools / "bin/pip-audit"), "--disable-pip", "--require-hashes", "--progress-spinner", "off"]
-    command += ["--format", "json", "-r", str(root / "requirements.txt")]
+    command += ["--format", "json", "-r", str(root / "requirements/base.txt")]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     try:
         packages: list[dict[str, Any]] = json.loads(result.stdout)["dependencies"]
@@ -117,13 +117,8 @@ def find_vulnerabilities(tools: Path, root: Path) -> list[Vulnerability]:
 
 
 def requirements(root: Path) -> list[str]:
-    """Return the dependencies, with each reference to an extra of medmost replaced by that extra's libraries.
-
-    A resolver would look for such a reference in the package index.
-    """
-    project = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    extras = {f"medmost[{name}]": lines for name, lines in project["optional-dependencies"].items()}
-    return [line for dependency in project["dependencies"] for line in extras.get(dependency, [dependency])]
+    """Return the project's direct dependencies."""
+    return tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
 
 
 def newest_on(root: Path, day: date) -> dict[str, str]:
@@ -153,7 +148,7 @@ def main() -> int:
                 f"{folder}/bin/python",
                 "--require-hashes",
                 "-r",
-                str(ROOT / "requirements-release.txt"),
+                str(ROOT / "requirements/release.txt"),
             ],
         ):
             subprocess.run([str(UV), *command], check=True)

@@ -1,8 +1,8 @@
 """Build the wheel for servers, which has neither the simulator nor the demo.
 
-`pip install .` installs everything, because the project depends on its own `simulator` extra. This script
-builds the same project without that extra and the code that needs it. The release, the container image and
-`make production` install the result, with the dependencies in `requirements-production.txt`.
+`pip install .` installs everything, so that the demo works. This script builds the same project without the
+simulator's code and libraries. The release, the container image and `make production` install the result,
+with the dependencies in `requirements/production.txt`.
 """
 
 from __future__ import annotations
@@ -15,13 +15,16 @@ from typing import Any
 from hatchling.builders.wheel import WheelBuilder
 
 ROOT = Path(__file__).parent.parent
+SIMULATOR_LIBRARIES = ("mimesis", "ruamel-yaml")
 
 
 def production_config(root: Path) -> dict[str, Any]:
     """Return the contents of `pyproject.toml` without the simulator and the demo."""
     config = tomllib.loads((root / "pyproject.toml").read_text(encoding="utf-8"))
     project, wheel = config["project"], config["tool"]["hatch"]["build"]["targets"]["wheel"]
-    project["dependencies"].remove("medmost[simulator]")
+    project["dependencies"] = [
+        line for line in project["dependencies"] if not line.startswith(SIMULATOR_LIBRARIES)
+    ]
     del project["optional-dependencies"], project["scripts"]["medmost-stand"]
     wheel.update(packages=["src/medmost"], exclude=["/src/medmost/cli/demo.py"])
     return config

@@ -64,8 +64,8 @@ def main(root: Path = ROOT) -> int:
     wheel = build_packages(root, target)
     with tempfile.TemporaryDirectory(prefix="medmost-release-") as folder:
         tools, installed = Path(folder) / "tools", Path(folder) / "installed"
-        install(tools, "--require-hashes", "-r", str(root / "requirements-release.txt"))
-        install(installed, "--require-hashes", "-r", str(root / "requirements-production.txt"))
+        install(tools, "--require-hashes", "-r", str(root / "requirements/release.txt"))
+        install(installed, "--require-hashes", "-r", str(root / "requirements/production.txt"))
         install(installed, "--no-deps", str(wheel), new=False)
         write_components(tools, installed, root, target / f"medmost-{version}")
         write_checksums(target)

@@ -1,6 +1,6 @@
 """Test that `medmost restore` lets the previous release run again after an upgrade.
 
-`make former` builds the previous release with its own dependencies and runs this test.
+`make test-rollback` builds the previous release with its own dependencies and runs this test.
 """
 
 from __future__ import annotations
@@ -8,8 +8,9 @@ from __future__ import annotations
 import asyncio
 import csv
 import os
+import sqlite3
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,7 +26,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.full,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(not PREVIOUS_BIN, reason="the released program: make former builds it"),
+    pytest.mark.skipif(not PREVIOUS_BIN, reason="the released program: make test-rollback builds it"),
 ]
 
 
@@ -90,6 +91,11 @@ async def _is_up(session: aiohttp.ClientSession, url: str) -> bool:
         return False
 
 
+def schema_revision(systems: Systems) -> str:
+    with closing(sqlite3.connect(systems.folder / "state.db")) as connection:
+        return connection.execute("SELECT version_num FROM alembic_version").fetchone()[0]
+
+
 async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
     async with previous_release(tmp_path) as previous:
         systems = previous.systems
@@ -104,6 +110,7 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         await previous.run("link", "import", str(tmp_path / "links.csv"))
         await previous.run("sync")
         before = await previous.run("status", "--json")
+        previous_revision = schema_revision(systems)
 
         result = await command(systems, "sync")
         assert result.code == 0, str(result)
@@ -114,11 +121,12 @@ async def test_previous_release_works_after_rollback(tmp_path: Path) -> None:
         result = await command(systems, "sync")
         assert result.code == 0, str(result)
         assert "+7(999)0000001" in str(await systems.export("gosuslugi", "policies"))
-        (copy,) = systems.folder.glob("state.db.before-update-*")
 
-        assert "MM-STATE-NEWER" in await previous.run("status", code=1)
         last_effects = {system: await systems.last_effect(system) for system in SYSTEMS}
-        await previous.run("restore", str(copy))
+        if schema_revision(systems) != previous_revision:  # otherwise, there is nothing to restore
+            (copy,) = systems.folder.glob("state.db.before-update-*")
+            assert "MM-STATE-NEWER" in await previous.run("status", code=1)
+            await previous.run("restore", str(copy))
         await previous.run("sync")
         assert [await systems.effects(system, last_effects[system], "medmost") for system in SYSTEMS] == [
             [],

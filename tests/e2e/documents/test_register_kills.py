@@ -11,5 +11,5 @@ from support.e2e.register_kills import run_scenario
 
 @pytest.mark.slow
 async def test_latest_lab_results_are_registered_despite_kills(tmp_path: Path) -> None:
-    """Run a small sample. `make register` runs a larger one."""
+    """Run a small sample. `make chaos-remd` runs a larger one."""
     assert await run_scenario(tmp_path, patients=2, kills=2, share=0.4, seed=3) == []

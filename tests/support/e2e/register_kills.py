@@ -1,6 +1,6 @@
 """Kill `medmost run` during REMD faults, and verify that the latest version of each result is registered.
 
-For a longer run, use `make register ARGS="--kills 20 --patients 15 --seed 7"`.
+For a longer run, use `make chaos-remd ARGS="--kills 20 --patients 15 --seed 7"`.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ async def run_scenario(folder: Path, *, patients: int, kills: int, share: float,
 
 
 async def main() -> int:
-    parser = argparse.ArgumentParser(prog="make register", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make chaos-remd", description=__doc__)
     parser.add_argument("--kills", type=int, default=20)
     parser.add_argument("--patients", type=int, default=10)
     parser.add_argument("--share", type=float, default=0.2, help="of the documents that each fault strikes")

@@ -71,8 +71,8 @@ def test_production_has_no_simulator_only_dependencies(wheel: Path, imports: dic
 
 
 def test_production_lock_file_has_the_tested_versions_and_no_build_tools(wheel: Path) -> None:
-    production = locked("requirements-production.txt")
-    assert production.items() < locked("requirements.txt").items(), "run `make lock`"
+    production = locked("requirements/production.txt")
+    assert production.items() < locked("requirements/base.txt").items(), "run `make lock`"
     assert dependencies(wheel) <= production.keys(), "run `make lock`"
     assert not {"hatchling", "mimesis", "ruamel-yaml"} & production.keys()
 
@@ -84,7 +84,7 @@ def test_production_package_works_without_the_excluded_code(
     directory = tmp_path / "venv"
     create_environment(directory)
     install = (UV, "pip", "install", "--quiet", "--python", directory / "bin/python")
-    run(*install, "--require-hashes", "-r", ROOT / "requirements-production.txt", cwd=tmp_path)
+    run(*install, "--require-hashes", "-r", ROOT / "requirements/production.txt", cwd=tmp_path)
     run(*install, "--no-deps", wheel, cwd=tmp_path)
     modules = sorted(
         path.removesuffix(".py").replace("/", ".")

@@ -2,6 +2,7 @@
 # docs/build.py generates asvs.md from this file, and tests/unit/project/test_asvs.py validates it.
 #
 # tests:      The tests that fail if the requirement is no longer met.
+# lint:       The Ruff rules that enforce the requirement.
 # page, says: The page that documents the requirement, and a phrase that it must contain in each language.
 # state:      absent (not applicable), operator (the responsibility of the organization that runs medmost),
 #             or missing (not met; the text describes a workaround).
@@ -39,8 +40,7 @@ V1.2.4:
 V1.2.5:
   ru: Внешние программы запускаются со списком аргументов, без командной оболочки.
   en: External programs run with an argument list, without a shell.
-  tests:
-    - unit/project/test_safe_code.py::test_no_command_runs_through_a_shell
+  lint: [S602, S604, S605, TID251]
 V1.2.6 V1.2.7 V1.2.8 V1.3.8 V1.3.9:
   ru: LDAP, XPath, LaTeX, JNDI и memcache не используются.
   en: LDAP, XPath, LaTeX, JNDI and memcache are not used.
@@ -56,8 +56,8 @@ V1.3.1 V1.3.4 V1.3.5:
 V1.3.2:
   ru: В код компилируются только сопоставления полей и только после проверки.
   en: Only field mappings are compiled to code, and only after validation.
+  lint: [S102, S307]
   tests:
-    - unit/project/test_safe_code.py::test_only_the_mapping_compiler_executes_generated_code
     - unit/mapping/test_mapping_overlay.py::test_mapping_file_cannot_inject_code
 V1.3.3 V2.2.1 V2.2.2 V15.3.5:
   ru: Сервер проверяет тип и допустимые значения каждого поля запроса.
@@ -112,8 +112,8 @@ V1.5.1:
 V1.5.2:
   ru: Входные данные десериализуются только в известные типы, а не в произвольные объекты.
   en: Input is deserialized only to known data types, never to arbitrary objects.
+  lint: [S301, S302, S314, S317, S318, S506, TID251]
   tests:
-    - unit/project/test_safe_code.py::test_no_unsafe_deserializer_is_used
     - e2e/security/test_deep_nesting.py::test_deeply_nested_json_is_rejected
 
 # ---------------------------------------------------------------- V2 validation and business logic
@@ -616,10 +616,10 @@ V12.3.1:
     with `sslmode=verify-full` and `amqps://`.
   state: operator
 V12.3.2 V12.3.4:
-  ru: Сертификат сервера проверяется всегда. Можно указать собственный удостоверяющий центр.
-  en: Server certificates are always validated. You can configure your own certificate authority.
+  ru: Сертификат сервера проверяется, если в адресе уведомлений нет `verify=no`. Можно указать собственный удостоверяющий центр.
+  en: Server certificates are validated, unless a notification URL has `verify=no`. You can configure your own certificate authority.
   tests:
-    - unit/project/test_safe_code.py::test_certificate_verification_is_never_disabled
+    - unit/project/test_safe_code.py::test_certificate_verification_is_not_disabled
     - contract/test_connections.py::test_unknown_issuer_is_reported_and_can_be_trusted
     - contract/test_tls_and_authentication.py::test_broker_with_untrusted_certificate_is_rejected
 V12.3.3:

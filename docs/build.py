@@ -173,6 +173,8 @@ def requirements(lang: str) -> str:
             numbers = list(alike)
             answer = rows[numbers[0]]
             shown = " ".join(f"`{test}`" for test in answer.get("tests", ()))
+            if rules := answer.get("lint"):
+                shown = f"{shown} Ruff: {', '.join(rules)}".strip()
             if page := answer.get("page"):
                 shown = f"[{page}]({page})"
             lines.append(

@@ -6,10 +6,7 @@ are displayed, so that other commands do not load the catalog.
 
 from __future__ import annotations
 
-import importlib
-import sys
 from collections.abc import Iterator
-from types import ModuleType
 from typing import Any, Final
 
 import typer
@@ -35,7 +32,6 @@ HELP_OPTION: Final = "Show this message and exit."
 
 def prepare_help(root: Any) -> None:
     """Localize the help, group the commands into sections and list each alias next to its command."""
-    _load_renderer()
     translate_help(root)
     for section in SECTIONS:
         for name in section.commands:
@@ -55,21 +51,6 @@ def _format_names(command: Any, path: list[str]) -> None:
 
 def _context(command: Any) -> typer.Context:
     return typer.Context(command, help_option_names=list(HELP_OPTIONS))
-
-
-def _load_renderer() -> None:
-    """Import Typer's help renderer without Rich's Markdown and traceback modules.
-
-    The help uses neither of them, and they account for a third of the time.
-    """
-    members = {"rich.markdown": "Markdown", "rich.traceback": "Traceback"}
-    unused = members.keys() - sys.modules.keys()
-    for name in unused:
-        sys.modules[name] = ModuleType(name)
-        setattr(sys.modules[name], members[name], type(members[name], (), {}))
-    importlib.import_module("typer.rich_utils")
-    for name in unused:
-        del sys.modules[name]
 
 
 def translate_help(root: Any) -> None:

@@ -113,15 +113,6 @@ def _duplicate_file_error(path: Path) -> Fatal:
     )
 
 
-def load_mapping(path: Path, kinds: list[str] | None = None) -> KindMapping:
-    """Validate and compile one file. `kinds` lists the available kinds and defaults to the built-in ones."""
-    builtin = BUILTIN_DIR / f"{path.stem}.yaml"
-    below = (builtin,) if builtin.is_file() and builtin != path else ()
-    return _load(
-        path, kinds or [file.stem for file in kind_files(BUILTIN_DIR)], load_crosswalks(path.parent), below
-    )[0]
-
-
 def _load(
     path: Path,
     kinds: list[str],

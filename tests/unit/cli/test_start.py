@@ -49,20 +49,18 @@ def test_invoked_command_is_fully_loaded_and_others_are_listed(called: list[str]
         assert list(getattr(command, "commands", ())) == list(getattr(expected, "commands", ()))
 
 
-UNUSED = (*SLOW_IMPORTS, "pydantic", "markdown_it", "pygments")
+UNUSED = (*SLOW_IMPORTS, "pydantic")
 
 
-def test_help_imports_no_markdown_or_traceback_modules() -> None:
-    """Defer these imports, which take a third of the startup time. Later importers get the real modules."""
+def test_help_imports_no_slow_modules() -> None:
     code = (
         "import sys; from medmost.cli.start import main\n"
         "sys.argv = ['medmost', '--help']\n"
         "try: main()\n"
         "except SystemExit: pass\n"
         f"heavy = [name for name in {UNUSED!r} if name in sys.modules]\n"
-        "from rich.markdown import Markdown\n"
-        "print(heavy, Markdown('**a**').markup)"
+        "print(heavy)"
     )
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert "status" in result.stdout
-    assert result.stdout.splitlines()[-1] == "[] **a**"
+    assert result.stdout.splitlines()[-1] == "[]"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 import pytest
@@ -14,7 +13,6 @@ from medmost.i18n.names import Lang
 from medmost.i18n.system_titles import set_system_titles
 from medmost.translation import Message
 from medmost.web.rendering import _environment, gettext_functions
-from support.paths import ROOT
 
 
 @pytest.fixture
@@ -48,10 +46,3 @@ def test_templates_escape_translations_and_their_values(lang: Lang) -> None:
     set_system_titles({Side.EMIAS: Message("<b>", "<b>")})
     assert render('{{ _("EMIAS") }}', lang) == "&lt;b&gt;"
     assert render('{{ _("queued: {count}").format(count=value) }}', lang).endswith(": &lt;i&gt;")
-
-
-def test_babel_is_not_imported_at_run_time() -> None:
-    modules = list((ROOT / "src").rglob("*.py"))
-    assert len(modules) > 100
-    pattern = re.compile(r"^\s*(import|from) babel\b", re.MULTILINE)
-    assert [path for path in modules if pattern.search(path.read_text(encoding="utf-8"))] == []

@@ -9,7 +9,8 @@ import pytest
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.mapping import load_mappings
-from medmost.mapping.load import BUILTIN_DIR, load_mapping
+from medmost.mapping.load import BUILTIN_DIR
+from support.mapping_files import load_mapping
 
 SLOT = (BUILTIN_DIR / "slot.yaml").read_text(encoding="utf-8")
 

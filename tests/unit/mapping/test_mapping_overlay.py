@@ -14,7 +14,8 @@ from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
 from medmost.features.mappings.missing_required import unfilled
 from medmost.mapping import load_mappings
-from medmost.mapping.load import BUILTIN_DIR, load_mapping, try_mappings
+from medmost.mapping.load import BUILTIN_DIR, try_mappings
+from support.mapping_files import load_mapping
 from support.paths import ROOT
 
 DOCS = ROOT / "docs"

@@ -19,8 +19,9 @@ from ruamel.yaml import YAML
 from medmost.domain.errors import Fatal
 from medmost.files.yaml_source import YamlSource
 from medmost.mapping import load_mappings
-from medmost.mapping.load import BUILTIN_DIR, load_mapping
+from medmost.mapping.load import BUILTIN_DIR
 from medmost.mapping.overlay import layered
+from support.mapping_files import load_mapping
 
 PLANTED = sorted((Path(__file__).parent / "planted_mappings").glob("*.yaml"))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+import tomllib
 from collections import Counter
 from functools import cache
 from typing import Any
@@ -14,6 +15,7 @@ import yaml
 from support.paths import ROOT
 
 ASSESSMENTS: dict[str, dict[str, Any]] = yaml.safe_load((ROOT / "docs/asvs.yaml").read_text(encoding="utf-8"))
+LINT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["ruff"]["lint"]
 REQUIREMENTS = """
 V1.1.1-2 V1.2.1-9 V1.3.1-11 V1.4.1-3 V1.5.1-2 V2.1.1-3 V2.2.1-3 V2.3.1-4 V2.4.1 V3.2.1-2 V3.3.1-4 V3.4.1-6
 V3.5.1-5 V3.7.1-2 V4.1.1-3 V4.2.1 V4.3.1-2 V4.4.1-4 V5.1.1 V5.2.1-3 V5.3.1-2 V5.4.1-3 V6.1.1-3 V6.2.1-12
@@ -51,9 +53,8 @@ def test_each_requirement_has_one_assessment() -> None:
 def test_assessment_evidence_exists(names: str) -> None:
     assessment = ASSESSMENTS[names]
     assert all(assessment[lang].strip() for lang in ("ru", "en"))
-    assert len({"tests", "page", "state"} & set(assessment)) == 1, (
-        "an assessment needs exactly one of tests, page and state"
-    )
+    evidence = {"tests", "lint", "page", "state"} & set(assessment)
+    assert len(evidence) == 1 or evidence == {"tests", "lint"}, "give either checks, a page or a state"
     if "state" in assessment:
         assert assessment["state"] in ("absent", "operator", "missing")
     if assessment.get("state") == "missing":
@@ -61,5 +62,8 @@ def test_assessment_evidence_exists(names: str) -> None:
     for name in assessment.get("tests", ["a/b.py::c"]):
         file, _, test = name.partition("::")
         assert "tests" not in assessment or test in function_names(file), f"there is no {name}"
+    for rule in assessment.get("lint", ()):
+        assert rule.rstrip("0123456789") in LINT["select"]
+        assert not rule.startswith(tuple(LINT["ignore"]))
     for lang, quote in assessment.get("says", {}).items():
         assert quote in (ROOT / "docs" / lang / assessment["page"]).read_text(encoding="utf-8")

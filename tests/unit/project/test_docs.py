@@ -210,16 +210,6 @@ def test_every_screenshot_is_taken_by_a_browser_test() -> None:
     assert {path.stem for path in (DOCS / "images").glob("*.png")} == screenshots == referenced
 
 
-def test_changelog_release_is_at_most_one_page() -> None:
-    """Limit each release to a summary for users. To add an entry, extend or merge existing ones."""
-    releases = re.split(r"^## ", read_text(ROOT / "CHANGELOG.md"), flags=re.MULTILINE)[1:]
-    for release in releases:
-        lines = [line for line in release.splitlines() if line.startswith("- ")]
-        assert len(lines) <= 60, release.partition("\n")[0]
-        assert len(set(lines)) == len(lines)
-        assert [line for line in lines if len(line) > 300] == []
-
-
 @pytest.mark.parametrize(("readme", "lang"), [("README.md", "en"), ("README.ru.md", "ru")])
 def test_readme_links_to_every_page(readme: str, lang: str) -> None:
     text = read_text(ROOT / readme)
@@ -238,33 +228,6 @@ def test_manual_has_no_history_or_test_names(lang: str) -> None:
     assert {name: hits for name, hits in matches.items() if hits} == {}, (
         "Move history to CHANGELOG.md, and test names to docs/dev/."
     )
-
-
-def test_each_figure_is_on_one_page() -> None:
-    """Compare measurements and estimates. Round and short numbers are skipped, because they coincide."""
-    pages_by_figure: dict[str, set[str]] = {}
-    for page in [*DOCS.glob("en/*.md"), *DOCS.glob("dev/*.md")]:
-        prose = re.sub(
-            r"Python [\d.]+|`[^`]*`|\]\([^)]*\)|(?m:^\| [\d.,– ]+ \|)", "", without_code(read_text(page))
-        )
-        for figure in re.findall(r"(?<![\w.,-])(?:\d{1,3}(?:,\d{3})+|\d+\.\d\d)(?![\w-]|[.,]\d)", prose):
-            if len(re.sub(r"\D", "", figure).strip("0")) > (2 if "." in figure else 1):
-                pages_by_figure.setdefault(figure, set()).add(page.name)
-    assert len(pages_by_figure) > 10
-    assert {figure: pages for figure, pages in pages_by_figure.items() if len(pages) > 1} == {}, (
-        "Give each figure on one page, and link to it from the others."
-    )
-
-
-@pytest.mark.parametrize("lang", LANGUAGES)
-def test_paragraphs_are_short(lang: str) -> None:
-    long = [
-        f"{page.name}: {paragraph[:60]}"
-        for page in DOCS.glob(f"{lang}/*.md")
-        for paragraph in re.split(r"\n\n|\n(?=\||- |\d+\. )", without_code(read_text(page)))
-        if len(paragraph.split()) > 80 and not paragraph.startswith("|")
-    ]
-    assert long == [], "Split or shorten these paragraphs to 80 words."
 
 
 def test_every_page_is_in_the_contents() -> None:

@@ -18,7 +18,7 @@ import structlog
 
 from medmost.config import ContactSettings, Recipient
 from medmost.domain.values.maintenance_windows import parse
-from medmost.features.notifications.apprise_hooks import send_attempt
+from medmost.features.notifications.attempts import send_attempt
 from medmost.features.notifications.contact_urls import UrlTemplates, address_labels, with_method_urls
 from medmost.features.notifications.destinations import PUBLIC_HOSTS, Destinations
 from medmost.features.notifications.rules import (
@@ -405,7 +405,7 @@ class Notifier:
         if self._contacts.support:
             body += f"\n\n{self._contacts.support}"
         try:
-            with self._guard_connections(person), send_attempt(url, self._ca) as attempt:
+            with self._guard_connections(person), send_attempt(self._ca) as attempt:
                 accepted = await self._send(
                     url, pending.notification.title, body, *([recipient] if recipient else [])
                 )

@@ -7,8 +7,9 @@ import copy
 from functools import lru_cache
 from typing import Any, Final
 
-from medmost.features.notifications import apprise_hooks
 from medmost.features.notifications.apprise_urls import load_plugin
+from medmost.features.notifications.attempts import capture_apprise_warnings, current_attempt
+from medmost.features.notifications.mail import send_email
 
 COPY_ATTRIBUTES: Final = ("cc", "bcc")
 RECIPIENT_ATTRIBUTES: Final = (
@@ -78,13 +79,22 @@ def _split_by_recipient(plugin: Any) -> dict[str, Any]:
 
 def _send(url: str, title: str, body: str, recipient: str) -> bool:
     import apprise
+    from apprise.plugins.email import NotifyEmail
 
-    apprise_hooks.install()
+    capture_apprise_warnings()
     plugin = load_plugin(url)
     if plugin is not None and recipient:
         plugin = _split_by_recipient(plugin).get(recipient)
     if plugin is None:
         return False
+    if type(plugin) is NotifyEmail and plugin.targets:  # its subclasses implement other protocols
+        attempt = current_attempt()
+        try:
+            send_email(plugin, title, body, attempt.ca)
+        except OSError as error:
+            attempt.error = str(error)
+            return False
+        return True
     client = apprise.Apprise(asset=plugin.asset)
     client.add(plugin)
     return bool(client.notify(title=title, body=body, body_format=apprise.NotifyFormat.TEXT))

@@ -101,6 +101,8 @@ class AiohttpTransport:
             # aiohttp automatically retries a PUT or DELETE if a keep-alive connection drops. A lost response
             # would then cause a version conflict with our own write. aiohttp 3.14 has no public option to
             # disable this.
+            if not hasattr(session, "_retry_connection"):
+                raise RuntimeError("cannot disable retries in this aiohttp version; install the locked one")
             session._retry_connection = False
             self._session = session
         return self._session

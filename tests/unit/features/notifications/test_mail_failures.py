@@ -10,6 +10,8 @@ from structlog.testing import capture_logs
 from tools import certificates
 
 from medmost.config.settings import ContactSettings, NotificationSettings, Recipient
+from medmost.features.notifications.destinations import Destinations
+from medmost.features.notifications.sender import apprise_send
 from support.console.server import console_env
 from support.e2e.smtp_server import MailHandler, mail_server, mailbox
 
@@ -59,3 +61,22 @@ async def test_private_ca_is_trusted_only_if_configured(tmp_path: Path, trusted:
                 await env.operate("notices.test")
     assert len(inbox.messages) == trusted
     assert ["notices.ca" in entry["why"] for entry in logs] == ([] if trusted else [True])
+
+
+async def test_url_options_apply(tmp_path: Path) -> None:
+    inbox, context = MailHandler(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(certificates.make(tmp_path)["both"])
+    with mail_server(inbox, tls_context=context) as port:
+        url = mailbox(port).replace("insecure", "starttls") + "&verify=no&reply=help@example.org&+X-Team=duty"
+        assert await apprise_send(url, "Тема", "Текст")
+    (message,) = inbox.messages
+    assert (message["Subject"], message["X-Team"]) == ("Тема", "duty")
+    assert "help@example.org" in message["Reply-To"]
+
+
+@pytest.mark.parametrize("allowed", [False, True])
+async def test_destination_is_checked(allowed: bool) -> None:
+    inbox = MailHandler()
+    with mail_server(inbox) as port, Destinations(stand=allowed).watch(entered=True):
+        assert await apprise_send(mailbox(port), "Тема", "Текст") is allowed
+    assert len(inbox.messages) == allowed

@@ -1,11 +1,12 @@
-"""Tests that pages, notifications, commands and documentation do not use deprecated terms."""
+"""Check that pages, notifications, commands and documentation do not use deprecated terms."""
 
 from __future__ import annotations
 
 import re
+import sys
+from pathlib import Path
 
-from support.paths import ROOT
-
+ROOT = Path(__file__).parent.parent
 DEPRECATED_TERMS = {
     "docs/ru": (
         "тормоз",
@@ -25,6 +26,16 @@ DEPRECATED_TERMS = {
     "docs/en": ("in touch", "to the content", "what needs a person", r"\bkinds and stages"),
 }
 """Patterns by directory. Readers would not recognize these terms as synonyms of the current ones."""
+CATALOG_TERMS = (
+    "пульт",
+    "противоречи",
+    "взгляд",
+    "в бою",
+    "таблиц[аыуе] полей",
+    "не чита[ею]тся",
+    "за проход",
+)
+"""Additional patterns for the catalogs of texts that operators read."""
 CATALOGS = (
     "locale/ru/LC_MESSAGES/pages.po",
     "locale/ru/LC_MESSAGES/notices.po",
@@ -37,26 +48,20 @@ def find_terms(text: str, terms: tuple[str, ...]) -> list[str]:
     return [text[max(0, match.start() - 30) : match.end() + 20].replace("\n", " ") for match in matches]
 
 
-def test_documentation_has_no_deprecated_terms() -> None:
-    violations = {
-        str(page.relative_to(ROOT)): matches
+def main() -> None:
+    terms_by_file = {
+        page: terms
         for directory, terms in DEPRECATED_TERMS.items()
-        for page in sorted((ROOT / directory).glob("*.md"))
-        if (matches := find_terms(page.read_text(encoding="utf-8"), terms))
-    }
-    assert violations == {}
+        for page in (ROOT / directory).glob("*.md")
+    } | {ROOT / "src/medmost" / name: DEPRECATED_TERMS["docs/ru"] + CATALOG_TERMS for name in CATALOGS}
+    violations = [
+        f"{file.relative_to(ROOT)}: deprecated term: {excerpt}"
+        for file, terms in sorted(terms_by_file.items())
+        for excerpt in find_terms(file.read_text(encoding="utf-8"), terms)
+    ]
+    if violations:
+        sys.exit("\n".join(violations))
 
 
-def test_operator_catalogs_use_standard_terms() -> None:
-    terms = ("пульт", "противоречи", "взгляд", "в бою", "таблиц[аыуе] полей", "не чита[ею]тся", "за проход")
-    for name in CATALOGS:
-        assert find_terms((ROOT / "src/medmost" / name).read_text(encoding="utf-8"), terms) == []
-
-
-def test_catalogs_have_no_deprecated_terms() -> None:
-    violations = {}
-    for name in CATALOGS:
-        text = (ROOT / "src/medmost" / name).read_text(encoding="utf-8")
-        if matches := find_terms(text, DEPRECATED_TERMS["docs/ru"]):
-            violations[name] = matches
-    assert violations == {}
+if __name__ == "__main__":
+    main()

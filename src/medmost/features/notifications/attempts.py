@@ -1,0 +1,65 @@
+"""The settings of one attempt to send a notification, and the reason why it failed."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass
+from functools import cache
+from typing import Final
+
+MAX_REASON_LENGTH: Final = 300
+
+
+@dataclass
+class SendAttempt:
+    """One attempt to send a notification. `ca` is the `notices.ca` setting."""
+
+    ca: str
+    error: str = ""
+
+    @property
+    def reason(self) -> str:
+        """The server's response or the network error."""
+        reason = self.error[:MAX_REASON_LENGTH]
+        if "CERTIFICATE_VERIFY_FAILED" in reason:
+            return f"{reason}; if the mail server uses a private CA, set notices.ca"
+        return reason
+
+
+_current: ContextVar[SendAttempt | None] = ContextVar("send_attempt", default=None)
+
+
+@contextmanager
+def send_attempt(ca: str) -> Iterator[SendAttempt]:
+    """Trust `ca` for email that is sent inside this context, and record why sending fails."""
+    attempt = SendAttempt(ca)
+    token = _current.set(attempt)
+    try:
+        yield attempt
+    finally:
+        _current.reset(token)
+
+
+def current_attempt() -> SendAttempt:
+    """Return the attempt of the enclosing `send_attempt`, or a new one with the default settings."""
+    return _current.get() or SendAttempt("")
+
+
+class _ReasonHandler(logging.Handler):
+    def emit(self, record: logging.LogRecord) -> None:
+        if (attempt := _current.get()) is None:
+            logging.getLogger().handle(record)
+        else:
+            attempt.error = attempt.error or record.getMessage()
+
+
+@cache
+def capture_apprise_warnings() -> None:
+    """Record Apprise's warnings in the current attempt, because it reports a failure only as `False`."""
+    logger = logging.getLogger("apprise")
+    logger.propagate = False  # the notifier logs each failure once
+    logger.setLevel(logging.WARNING)  # debug messages contain secrets
+    logger.addHandler(_ReasonHandler())

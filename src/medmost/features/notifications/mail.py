@@ -1,0 +1,67 @@
+"""Send email with `smtplib`.
+
+Apprise parses the URL and composes the message. Its own SMTP client is not used, because it cannot trust a
+private CA and does not report the server's response.
+"""
+
+from __future__ import annotations
+
+import smtplib
+import ssl
+from contextlib import closing, suppress
+from typing import Any
+
+from medmost.systems.http.aiohttp_transport import connection_options
+
+
+def send_email(plugin: Any, title: str, body: str, ca: str) -> None:
+    """Send a message to the recipients of an Apprise email plugin, trusting the CA file `ca` if it is set.
+
+    Raises:
+        OSError: The server is unreachable or untrusted, or it rejected the message or a recipient.
+    """
+    messages = _compose(plugin, title, body)
+    context = connection_options("", "", ca).trust or ssl.create_default_context()
+    if not plugin.verify_certificate:  # the URL has `verify=no`
+        context = ssl.create_default_context()
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    address, timeout = (plugin.smtp_host, plugin.port), plugin.socket_connect_timeout
+    with closing(
+        smtplib.SMTP_SSL(*address, timeout=timeout, context=context)
+        if plugin.secure_mode == "ssl"
+        else smtplib.SMTP(*address, timeout=timeout)
+    ) as server:
+        if plugin.secure_mode == "starttls":
+            server.starttls(context=context)
+        if plugin.user and plugin.password:
+            server.login(plugin.user, plugin.password)
+        for message in messages:
+            if rejected := server.sendmail(plugin.from_addr[1], message.to_addrs, message.body):
+                raise smtplib.SMTPRecipientsRefused(rejected)
+        with suppress(OSError):  # the messages were accepted, so they must not be sent again
+            server.quit()
+
+
+def _compose(plugin: Any, title: str, body: str) -> list[Any]:
+    from apprise import NotifyFormat
+    from apprise.conversion import convert_between
+
+    body_format = plugin.resolve_format(NotifyFormat.TEXT)
+    return list(
+        plugin.prepare_emails(
+            subject=title,
+            body=convert_between(NotifyFormat.TEXT, body_format, body),
+            notify_format=body_format,
+            from_addr=plugin.from_addr,
+            to=plugin.targets,
+            cc=plugin.cc,
+            bcc=plugin.bcc,
+            reply_to=plugin.reply_to,
+            smtp_host=plugin.smtp_host,
+            headers={"X-Application": plugin.app_id, **plugin.headers},
+            names=plugin.names,
+            pgp=plugin.pgp,
+            pgp_mode=plugin.pgp_mode,
+            tzinfo=plugin.tzinfo,
+        )
+    )

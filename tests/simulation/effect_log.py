@@ -25,6 +25,7 @@ from simulation.documents import (
     status_of,
 )
 from simulation.documents import token as new_token
+from simulation.retraction_oracle import RecordHistory
 from simulation.swap_oracle import VisitMoves
 from simulation.system_model import Effect, StoredRecord, SystemModel
 
@@ -101,6 +102,7 @@ class EffectLog:
     # Gosuslugi visit -> the rescheduled EMIAS visit.
     moved: dict[str, str] = field(default_factory=dict)
     visit_moves: VisitMoves = field(default_factory=VisitMoves)
+    history: RecordHistory = field(default_factory=RecordHistory)
     substituted_records: set[tuple[str, str, str]] = field(default_factory=set)
     """The (side, collection, ref) of both records in each response that contained the wrong record."""
     mass_deletions: list[MassDeletion] = field(default_factory=list)
@@ -197,6 +199,7 @@ class EffectLog:
         side, collection, after, before = effect.side, effect.collection, effect.after, effect.before
         by_medmost = effect.by == "medmost"
         self.writes += by_medmost
+        self.history.record(effect)
         self.touched[side, collection, effect.ref] = effect.at
         if after is not None:
             self.keys[side, collection, effect.ref].add(natural_key(side, collection, after))
@@ -246,7 +249,12 @@ class EffectLog:
             effect.op == "delete"
             and (collection, natural_key(side, collection, doc), patient) in self.reassigned
         )
-        if collection in PERSONAL and not is_reassigned and not self._consented(patient, effect.requested_at):
+        if (
+            collection in PERSONAL
+            and not is_reassigned
+            and not self._consented(patient, effect.requested_at)
+            and not self.history.is_retraction(effect)
+        ):
             self.problems.append(
                 f"no-consent: {effect.op} of {collection} {effect.ref} at {side} without an active link"
             )
@@ -383,11 +391,12 @@ class EffectLog:
                 )
 
     def _check_delete(self, effect: Effect) -> None:
-        """Check that a user deleted or swapped the counterpart, and that no unsynchronized edit is lost."""
+        """Check that a user deleted, swapped or superseded the counterpart, and that no new edit is lost."""
         side, collection = effect.side, effect.collection
         keys = self.keys[side, collection, effect.ref]
         swapped = (side, collection) == ("gosuslugi", "visits") and self.visit_moves.is_swapped(effect.ref)
-        if not swapped and not any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys):
+        propagated = any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys)
+        if not (swapped or propagated or self.history.is_retraction(effect)):
             self.problems.append(
                 f"deleted: {collection} {effect.ref} deleted at {side} although no user deleted it"
             )

@@ -88,6 +88,7 @@ def test_oracle_does_not_import_medmost() -> None:
         "invariants",
         "storage_invariants",
         "effect_log",
+        "retraction_oracle",
         "request_invariants",
         "system_model",
         "reschedule_invariants",

@@ -49,6 +49,11 @@ def end_of_life(kind: Kind, horizon: Horizon | None, record: Fields) -> float | 
     return None if horizon is None else horizon.ends_at(record)
 
 
+def starts_at(kind: Kind, record: Fields) -> float | None:
+    """Return the Unix time of an appointment, or None if the record has none."""
+    return parse_time(record.get(kind.start_field)) if kind.start_field else None
+
+
 def parse_time(value: Any) -> float | None:
     """Convert an ISO 8601 time or date to a Unix time. Return None if the value is empty or invalid."""
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -69,6 +69,13 @@ class Field(msgspec.Struct, frozen=True, kw_only=True):
         return with_amounts(value, self.amounts) if isinstance(value, list) else amount(value)
 
 
+class Review(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The changes in one system that an operator must approve before they reach the other system."""
+
+    deletes: Literal["all", "past", "none"] = "none"  # `past` exempts upcoming bookings
+    fields: tuple[str, ...] = ()
+
+
 _ROW: Final = re.compile(r"\[\d+\]")
 
 
@@ -100,6 +107,8 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     moved_from: str | None = None  # wire field in which a moved record references its predecessor
     moved_to: str | None = None  # wire field in which a replaced record references its successor
     expires: str | None = None  # the field with the time after which the record can be purged (slots)
+    start_field: str | None = None  # the key field with the time of an appointment
+    review: dict[Side, Review] = {}  # by the side on which the change is made
     refusal: dict[str, dict[str, str | None]] = {}
     """The fields to write back to the source after a rejection.
 

@@ -9,11 +9,13 @@ The prefixes `g_` and `e_` stand for Gosuslugi and EMIAS.
 
 from __future__ import annotations
 
+from math import inf
 from typing import Any, Literal
 
 import msgspec
 
 from medmost.domain import history
+from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
@@ -54,9 +56,23 @@ class MergeResult(msgspec.Struct):
         """Add a field to the write that is planned for `side`."""
         self.writes.setdefault(side, PlannedWrite("put", {})).fields[field] = value
 
+    def cancel_write(self, side: Side, field: str) -> bool:
+        """Remove a field from the write that is planned for `side`, and return whether it was planned."""
+        write = self.writes.get(side)
+        if write is None or field not in write.fields:
+            return False
+        del write.fields[field]
+        if not write.fields:
+            del self.writes[side]
+        self.decided = [decision for decision in self.decided if decision.field != field]
+        return True
 
-def merge(pair: Pair, kind: Kind) -> MergeResult:
-    """Return the required writes, the conflicts and the fields in sync, without modifying the pair."""
+
+def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
+    """Return the required writes, the conflicts and the fields in sync, without modifying the pair.
+
+    `now` is the Unix time that separates past appointments from upcoming ones. By default, all are past.
+    """
     result = MergeResult()
     gosuslugi, emias = pair.gosuslugi, pair.emias
     # The record was reassigned to another patient. Deleting the previous patient's copy takes priority.
@@ -86,7 +102,7 @@ def merge(pair: Pair, kind: Kind) -> MergeResult:
             else:
                 result.writes[Side.GOSUSLUGI] = PlannedWrite("delete", {})
     else:
-        _merge_presence(pair, kind, result)
+        _merge_presence(pair, kind, result, now)
     return result
 
 
@@ -130,7 +146,7 @@ def is_rejected_record(kind: Kind, fields: Fields) -> bool:
 
 
 # ---------------------------------------------------------------- records that exist on one side
-def _merge_presence(pair: Pair, kind: Kind, result: MergeResult) -> None:
+def _merge_presence(pair: Pair, kind: Kind, result: MergeResult, now: float) -> None:
     """Merge a pair that is missing a record by planning a create or propagating the delete."""
     gosuslugi, emias = pair.gosuslugi, pair.emias
     for target in BOTH:
@@ -140,7 +156,7 @@ def _merge_presence(pair: Pair, kind: Kind, result: MergeResult) -> None:
         if target_state.presence == Presence.NEVER:
             plan_create(pair, kind, target, result)
         else:
-            _merge_delete(pair, kind, target.other, result)
+            _merge_delete(pair, kind, target.other, result, now)
     if Presence.HERE not in (gosuslugi.presence, emias.presence) and not (gosuslugi.sent or emias.sent):
         result.finished = True
 
@@ -172,15 +188,18 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
         result.writes[target] = PlannedWrite("create", dict(source.current))
 
 
-def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> None:
+def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now: float) -> None:
     """Propagate the other side's delete to `target`.
 
-    If neither side is authoritative and the record on `target` has changed since it was last in sync, report
-    a conflict instead (rule: delete-only-untouched).
+    Report a conflict instead if the mapping requires a review, or if neither side is authoritative and the
+    record on `target` has changed since it was last in sync (rule: delete-only-untouched).
     """
     deleted, remaining = pair.side(target.other), pair.side(target)
     if kind.source is target:
         return  # the authoritative side still has the record, so it is restored (see `recreate_side`)
+    if not deleted.delete_approved and _delete_needs_review(kind, target.other, remaining.current or {}, now):
+        result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.current, pair.emias.current)
+        return
     if kind.source is target.other:
         result.writes[target] = PlannedWrite("delete", {})
         return
@@ -196,6 +215,16 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> 
         result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.current, pair.emias.current)
     else:
         result.writes[target] = PlannedWrite("delete", {})
+
+
+def _delete_needs_review(kind: Kind, side: Side, remaining: Fields, now: float) -> bool:
+    """Return whether an operator must approve a deletion on `side`, given the other side's record."""
+    scope = kind.review[side].deletes if side in kind.review else "none"
+    if scope != "past":
+        return scope == "all"
+    start = starts_at(kind, remaining)
+    took_place = not (kind.has_initial_status(remaining) or kind.key_released(remaining))
+    return took_place or start is None or start <= now
 
 
 # ---------------------------------------------------------------- fields of records on both sides
@@ -246,6 +275,9 @@ def _merge_unequal(
         result.conflicts[name] = (g_value, e_value)
     elif not _merge_wanted(pair, name, result):
         _merge_change(pair, kind, field, result)
+        for side, review in kind.review.items():
+            if name in review.fields and result.cancel_write(side.other, name):
+                result.conflicts[name] = (g_value, e_value)
 
 
 def _is_pending_on_both_sides(pair: Pair, name: str) -> bool:

@@ -47,6 +47,7 @@ def apply_version(
     state.presence = Presence.GONE if observation.gone else Presence.HERE
     state.stamp, state.skew_ms, state.author = observation.stamp, observation.skew_ms, observation.author
     state.must_recreate = state.must_recreate and observation.gone
+    state.delete_approved = state.delete_approved and observation.gone
     state.origin = observation.origin or state.origin
     state.doc = observation.doc if reading is not None else None
     state.problems = reading.problems if reading else ()

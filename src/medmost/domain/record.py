@@ -145,6 +145,7 @@ _STORED_NAMES = {
     "dropped_fields": "unkept",
     "baseline_is_current": "settled_as_now",
     "must_recreate": "makes_way",
+    "delete_approved": "del",
     "overwritten_at_ms": "from",
     "restored_at_ms": "to",
 }
@@ -182,6 +183,8 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     skew_ms: int = 0  # see `Observation.skew_ms`
     # True if this copy must be deleted and created again, because its system rejects the update.
     must_recreate: bool = False
+    # True if an operator has approved propagating this side's deletion (`Kind.review`).
+    delete_approved: bool = False
     # Fields that an operator decided to leave empty on this side.
     left_empty: tuple[str, ...] = ()
     # True if a create may have reached this side's system, even if `sent` has since been discarded.

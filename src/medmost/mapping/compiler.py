@@ -24,7 +24,7 @@ from medmost.domain.values.normalize import amount
 from medmost.domain.values.parse import full_date
 from medmost.mapping.clinical_parts import fail_closed
 from medmost.mapping.codegen import FieldPlan, reader_source, writer_source
-from medmost.mapping.formats import LENSES, Lens, dictionary, unchanged, with_empty, with_text
+from medmost.mapping.formats import LENSES, TIME_CANONS, Lens, dictionary, unchanged, with_empty, with_text
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import LastRowField, ListPlan, append_rows, read_list, replace_list
 from medmost.mapping.restrictions import with_restrictions
@@ -194,11 +194,21 @@ def kind_of(rule: KindRule) -> Kind:
         expires=rule.expires,
         moved_from=rule.moved_from,
         moved_to=rule.moved_to,
+        start_field=_start_field(rule),
+        review=rule.review,
         refusal=rule.written_on_rejection(),
         refusal_at={
             refusal: Side(side) for refusal, side in rule.rejecting_systems().items() if side is not None
         },
     )
+
+
+def _start_field(rule: KindRule) -> str | None:
+    """Return the first key field that contains a date or time."""
+    for field in rule.fields:
+        if field.name in rule.key and (lens := lens_of(field, Side.EMIAS)) and lens.canon in TIME_CANONS:
+            return field.name
+    return None
 
 
 def _field_of(rule: FieldRule, kind: KindRule) -> Field:

@@ -416,3 +416,6 @@ LENSES: dict[str, Lens] = {
         writes=False,
     ),
 }
+
+
+TIME_CANONS = ("time", "moment", "instant", "date")

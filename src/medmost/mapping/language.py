@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from medmost.domain.kinds import Owner, Style
+from medmost.domain.kinds import Owner, Review, Style
 from medmost.domain.record import Side
 from medmost.files.validation import validate_file
 from medmost.files.yaml_source import YamlSource
@@ -179,6 +179,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     moved_from: str | None = None
     moved_to: str | None = None
     refusal: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
+    review: dict[Side, Review] = {}
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
     constants: tuple[Constant, ...] = ()
     # side -> path of a part ("." for the top level); any other member in such a part holds the record

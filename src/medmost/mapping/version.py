@@ -73,7 +73,7 @@ def _only_accepts_more(change: RuleChange) -> bool:
     # These keywords decide which records are held or paired. They do not change the value of any field.
     if not change.field and change.word.startswith(("on_refused", "clinical_parts")):
         return True
-    if (change.field, change.word, change.was) == ("", "moved_to", None):
+    if not change.field and change.word in ("moved_to", "review") and change.was is None:
         return True
     disabled = all(value is None or value is False for value in (change.was, change.now))
     if disabled and not change.word.endswith("writes"):  # `writes` defaults to true if it is absent

@@ -17,6 +17,7 @@ import pytest
 
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.record import BOTH, Doc, Observation, Side
+from medmost.mapping.compiler import KindMapping
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.sync.inbound.ingest import ingest_mapped
@@ -43,6 +44,12 @@ class Bench(World):
 
     def edit(self, side: Side, ref: str, name: str, value: str) -> None:
         self.systems[side].edit("policy", ref, **{NAMES[side][name]: value})
+
+    def delete_unreviewed(self, ref: str) -> None:
+        """Delete a policy at Gosuslugi, under a mapping that propagates the deletion without a review."""
+        rule = msgspec.structs.replace(self.context.mappings["policy"].rule, review={})
+        self.context.mappings = {**self.context.mappings, "policy": KindMapping(rule)}
+        self.systems[G].remove("policy", ref)
 
     def remote_doc(self, side: Side, ref: str | None = None) -> Doc:
         portal = self.systems[side]
@@ -368,7 +375,7 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
 def _deleted_policy(bench: Bench) -> tuple[str, str]:
     """Synchronize a record, then delete it so that it is gone from both systems."""
     g, e = bench.synced_policy()
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.synchronize(3)
     assert (bench.rows(), bench.systems[E].refs("policy")) == ([], [])
     return g, e
@@ -424,7 +431,7 @@ def test_deleted_record_is_not_restored(bench: Bench) -> None:
     """An old page, a repeated tombstone or a late webhook does not restore it (rule: tombstones-stay)."""
     g, _ = bench.synced_policy()
     alive = bench.systems[G].observation("policy", g)
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.synchronize(3)
     for observation in (alive, bench.systems[G].observation("policy", g), alive):
         bench.receive(observation)
@@ -912,7 +919,7 @@ def test_accepted_write_that_is_never_applied_is_retried(make_bench: Callable[..
 def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
     """The source reappears during the delete, so the copy is recreated (rule: own-delete-is-nobodys)."""
     g, e = bench.synced_policy()
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.poll_policies(G)
     task = bench.start_delivery(E)
     bench.to(task, "delete", before=False)
@@ -926,7 +933,7 @@ def test_own_delete_is_not_treated_as_user_delete(bench: Bench) -> None:
 
 def test_concurrent_delete_and_edit_conflict(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.edit(E, e, "name", "Петрова")
     bench.synchronize(3)
     assert bench.open() == ["*"]

@@ -103,7 +103,7 @@ def _describe_change(
 ) -> HeldChange:
     """Describe the write that would currently be sent for a held delivery."""
     pair, side = row.pair, Side(held.side)
-    planned = merge(pair, app.context.kind(pair.kind)).writes.get(side)
+    planned = merge(pair, app.context.kind(pair.kind), app.context.clock.now()).writes.get(side)
     return HeldChange(
         id=f"{pair.id}.{held.side}",
         pair=pair.id,

@@ -343,7 +343,7 @@ def _superseding_conflict(tx: Transaction, app: App, previous: StoredConflict) -
 
 
 def _decide_presence(row: PairRow, winner: Side | None) -> None:
-    """Resolve a conflict between a deletion in one system and an update in the other in favor of `winner`."""
+    """Resolve a conflict about a record that was deleted in one system in favor of `winner`."""
     if winner is None:
         raise Fatal("MM-CONFLICT-FIELD", _("this conflict can only be resolved with --take"))
     for deleted_side in [side for side in Side if row.pair.side(side).presence != Presence.HERE]:
@@ -356,5 +356,6 @@ def _decide_presence(row: PairRow, winner: Side | None) -> None:
         state = row.pair.side(winner.other)
         state.baseline = dict(state.current or {})
         row.pair.side(winner).sent = None
+        row.pair.side(winner).delete_approved = True
         # If the record is created there again, it is merged without a baseline.
         row.pair.side(winner).baseline = None

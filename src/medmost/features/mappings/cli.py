@@ -80,7 +80,9 @@ def check(config: Config = None, json: Json = False) -> None:
     if errors:
         raise typer.Exit(2)
     warnings = [
-        text for mapping in mappings.values() for text in (*_unfilled_fields(mapping), *_undeclared(mapping))
+        text
+        for mapping in mappings.values()
+        for text in (*_unfilled_fields(mapping), *_undeclared(mapping), *_unreviewed(mapping))
     ]
     warnings += [
         f"{table.file}: {localized(_('skipped sheets'))}: {sheets}"
@@ -104,6 +106,18 @@ def _undeclared(mapping: KindMapping) -> Iterator[str]:
                 "Warning: {kind} does not declare clinical_parts, so unknown members of its records are "
                 "skipped without review"
             ).format(kind=mapping.rule.kind)
+        )
+
+
+def _unreviewed(mapping: KindMapping) -> Iterator[str]:
+    """Yield a warning if the mapping does not specify whether Gosuslugi may delete the clinic's records."""
+    kind = mapping.kind
+    if kind.source is not Side.EMIAS and Side.GOSUSLUGI not in kind.review:
+        yield localized(
+            _(
+                "Warning: {kind} does not declare review, so deleting or renumbering a record at Gosuslugi "
+                "changes EMIAS without review. Add review.gosuslugi with deletes: all, past or none"
+            ).format(kind=kind.name)
         )
 
 

@@ -43,6 +43,7 @@ _LABELS: Final[dict[str, Message]] = {
     "moved_from": _("reference to the previous record"),
     "moved_to": _("reference to the next record"),
     "on_refused": _("on rejection"),
+    "review": _("changes that need a review"),
     "constants": _("constants"),
     "unknown": _("unmapped fields"),
     "collection": _("collection name in URLs"),

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.kinds import Review
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import (
     ClinicalPart,
@@ -35,6 +36,7 @@ HEADINGS = {
     "Forms": _("Multiple values of one code"),
     "Copy": _("Write-only copies (`copies`)"),
     "Constant": _("Constants (`constants`)"),
+    "Review": _("Reviewed changes"),
     "ClinicalPart": _("Clinical parts (`clinical_parts`)"),
     "Example": _("Examples (`examples`)"),
     "Sample": _("The sample (`sample`)"),
@@ -85,6 +87,15 @@ MEANINGS: dict[tuple[str, str], Message] = {
         "Maps a rejection category or code to values for the source record. "
         "`null` is the error message, and `at` is the rejecting system"
     ),
+    ("KindRule", "review"): _(
+        "The changes that become conflicts for an operator, by the system in which they are made: "
+        "`{gosuslugi: {deletes: all}}`"
+    ),
+    ("Review", "deletes"): _(
+        "The deletions to review: `all`, `none` (the default) or `past`, which exempts bookings whose key "
+        "contains a future time"
+    ),
+    ("Review", "fields"): _("The fields whose changes are reviewed"),
     ("KindRule", "unknown"): _(
         "The handling of unmapped fields. The only value is `keep`, which preserves them"
     ),
@@ -164,7 +175,19 @@ MEANINGS: dict[tuple[str, str], Message] = {
 }
 
 
-_STRUCTS = (KindRule, FieldRule, Place, CodeRule, Forms, Copy, Constant, ClinicalPart, Example, Sample)
+_STRUCTS = (
+    KindRule,
+    FieldRule,
+    Place,
+    CodeRule,
+    Forms,
+    Copy,
+    Constant,
+    ClinicalPart,
+    Review,
+    Example,
+    Sample,
+)
 
 
 def keywords_of(struct: type[msgspec.Struct]) -> list[tuple[str, bool]]:

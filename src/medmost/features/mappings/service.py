@@ -129,7 +129,7 @@ def _add_planned_writes(tx: Transaction, app: App, found: KindDifference) -> Kin
     for row in pairs.by_ids(tx, app.context.cipher, [item[0] for item in rows]).values():
         outcomes = [
             f"carry {side.value} {name}" if plan.op == "put" else f"{plan.op} {side.value}"
-            for side, plan in merge(row.pair, kind).writes.items()
+            for side, plan in merge(row.pair, kind, app.context.clock.now()).writes.items()
             for name in (plan.fields if plan.op == "put" else ("",))
         ]
         found.changed += bool(outcomes)

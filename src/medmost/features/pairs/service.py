@@ -251,7 +251,7 @@ def _insurance(tx: Transaction, row: PairRow) -> InsuranceCheck | None:
 
 def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) -> dict[str, Any]:
     """Return the fields of a `PairCard`: current and baseline values, planned writes and history."""
-    merged = merge(row.pair, app.context.kind(row.pair.kind))
+    merged = merge(row.pair, app.context.kind(row.pair.kind), app.context.clock.now())
     return {
         "pair": row.pair.id,
         "kind": row.pair.kind,

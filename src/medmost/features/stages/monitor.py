@@ -133,7 +133,7 @@ def _request_review(tx: Transaction, context: Context, trial: Trial, row: PairRo
     Return False if the write is no longer planned.
     """
     kind, state = context.kind(trial.kind), row.pair.side(side)
-    planned = merge(row.pair, kind).writes.get(side)
+    planned = merge(row.pair, kind, context.clock.now()).writes.get(side)
     if planned is None:
         return False
     now = context.clock.now()

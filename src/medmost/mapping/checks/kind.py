@@ -10,6 +10,7 @@ from medmost.files.validation import suggest_spelling
 from medmost.mapping.checks.errors import MOVED, RuleErrors
 from medmost.mapping.checks.examples import turns_back
 from medmost.mapping.compiler import lens_of
+from medmost.mapping.formats import TIME_CANONS
 from medmost.mapping.language import DataClass, FieldRule
 from medmost.translation import gettext as _
 from medmost.translation import pgettext
@@ -45,7 +46,7 @@ RESOURCES = frozenset(
 """The resources of HL7 FHIR R4 (4.0.1, https://hl7.org/fhir/R4/resourcelist.html) that a kind may name."""
 
 
-PATIENT_CANON, TIME_CANONS = "policy", ("time", "moment", "instant", "date")
+PATIENT_CANON = "policy"
 
 
 def check_kind_settings(errors: RuleErrors, kinds: Sequence[str]) -> Iterator[Fatal]:
@@ -87,6 +88,7 @@ def _check_references(errors: RuleErrors) -> Iterator[Fatal]:
     mentioned = [("key", name) for name in rule.key] + [("parents", name) for name in rule.parents]
     mentioned += [("releases_key", name) for name in rule.releases_key]
     mentioned += [("final", name) for name in rule.final]
+    mentioned += [("review", name) for review in rule.review.values() for name in review.fields]
     mentioned += [("on_refused", name) for named in rule.written_on_rejection().values() for name in named]
     mentioned += [
         (keyword, name) for keyword, name in (("patient", rule.patient), ("expires", rule.expires)) if name

@@ -4,6 +4,7 @@ collection: policies
 title: {ru: Полис, en: Policy}
 fhir: Coverage, Patient
 key: [policy_number]
+review: {gosuslugi: {deletes: all, fields: [policy_number]}} # the card belongs to the clinic
 clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:

@@ -6,6 +6,7 @@ title: {ru: Заявление, en: Request}
 fhir: Task
 creates: [emias]
 key: [order_id]
+review: {gosuslugi: {deletes: all}}
 personal: true
 patient: policy_number
 parents: {policy_number: policy}

@@ -12,6 +12,7 @@ releases_key: {status: [cancelled, rejected]}
 final: {status: [fulfilled, noshow, cancelled, rejected]}
 moved_from: movedFrom # EMIAS reschedules a visit by canceling it and creating a new record
 moved_to: movedTo
+review: {gosuslugi: {deletes: past}} # a citizen can remove a future booking, but not the history
 on_refused:
   slot_taken: {at: emias, status: rejected, cancel_reason: null} # null is replaced with the rejection's message
 clinical_parts: {emias: {}} # no part contains clinical findings

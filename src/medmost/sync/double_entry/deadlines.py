@@ -81,7 +81,7 @@ def _would_write(context: Context, row: PairRow, comparison: EntryComparison) ->
     """Return whether medmost would have written to the target. Some records exist on one side only."""
     return (
         row.pair.hold is not None
-        or comparison.target in merge(row.pair, context.kind(comparison.kind)).writes
+        or comparison.target in merge(row.pair, context.kind(comparison.kind), context.clock.now()).writes
     )
 
 

@@ -102,7 +102,7 @@ def _repair_pair(work: UnitOfWork, row: PairRow, task: RepairTask) -> None:
             delivery = work.delivery(pair.id, side)
             if delivery is not None and delivery.state != DeliveryState.IN_FLIGHT:
                 work.drop_delivery(pair.id, side)  # the create must not inherit a backoff or a dead letter
-    merged = merge(pair, kind)
+    merged = merge(pair, kind, work.now)
     unresolved = [] if merged.writes or merged.conflicts else _differing_fields(pair, task.fields)
     if unresolved:
         discard_baseline(pair, unresolved)
@@ -126,7 +126,7 @@ def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
 
 
 def _build_result(work: UnitOfWork, row: PairRow) -> RepairResult:
-    merged = merge(row.pair, work.context.kind(row.pair.kind))
+    merged = merge(row.pair, work.context.kind(row.pair.kind), work.now)
     due = [side for side in BOTH if work.delivery(row.pair.id, side) is not None]
     writes = {
         side: (str(plan.op), sorted(plan.fields)) for side, plan in merged.writes.items() if side in due

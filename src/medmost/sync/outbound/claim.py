@@ -283,7 +283,7 @@ def _prepare_request(
     if 0 < (undo_seconds := pair.undo_until - work.now) <= MAX_UNDO_SECONDS:
         _postpone(work, claimed, undo_seconds, WaitReason.UNDO)
         return None
-    merged = merge(pair, kind)
+    merged = merge(pair, kind, work.now)
     drop_past_creates(work.context, pair, merged, work.now)
     if side not in merged.writes:
         work.drop_delivery(pair.id, side)

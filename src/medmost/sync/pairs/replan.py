@@ -44,7 +44,7 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     copy = pair.gosuslugi
     if copy.must_recreate and copy.presence == Presence.GONE and copy.sent is None:
         recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
-    merged = merge(pair, kind)
+    merged = merge(pair, kind, work.now)
     drop_past_creates(work.context, pair, merged, work.now)
     update_baselines(pair, merged)
     if merged.finished:

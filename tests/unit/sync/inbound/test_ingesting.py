@@ -512,7 +512,7 @@ def test_only_external_deletes_are_counted_once(bench: Bench, own_operation: str
     if own_operation == "put":
         bench.edit(G, g, "phone", "+7(910)1111111")
     else:
-        bench.systems[G].remove("policy", g)
+        bench.delete_unreviewed(g)
     bench.poll_policies(G)
     assert [
         request.op

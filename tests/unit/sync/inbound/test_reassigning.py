@@ -22,7 +22,7 @@ from medmost.sync.inbound.patient_links import close_link, read_pending_records
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.pairs.link_review import report_death
 from support.console.conflicts import listed_conflicts
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import ManualClock, MemoryEnv, memory_env
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
@@ -87,7 +87,7 @@ async def test_corrected_record_moves_to_new_patient(tmp_path: Path, kind: str) 
 
 async def test_corrected_booking_moves_to_new_patient(tmp_path: Path) -> None:
     """The reverse direction: a citizen booked the visit, and medmost created the EMIAS copy."""
-    async with memory_env(tmp_path) as env:
+    async with memory_env(tmp_path, clock=ManualClock()) as env:
         await register(env, ANNA, BORIS)
         ref = env.gosuslugi.put("visit", record("visit", G, policy_number=ANNA, status="booked"))
         await env.synchronize()

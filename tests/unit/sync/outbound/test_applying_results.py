@@ -380,7 +380,7 @@ def test_read_back_is_not_treated_as_response(bench: Bench) -> None:
 def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
     """rule: own-delete-is-nobodys"""
     g, e = bench.synced_policy()
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.poll_policies(G)
     request = claimed(bench)
     bench.enter(G)
@@ -396,7 +396,7 @@ def test_record_reentered_during_delete_is_recreated(bench: Bench) -> None:
 
 def test_tombstone_of_a_pairs_current_record_is_not_stored_separately(bench: Bench) -> None:
     g, e = bench.synced_policy()
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.poll_policies(G)
     tombstone = Observation(side=E, kind="policy", ref=e, version=2, doc=None, stamp=AFTER_RESTORE)
     apply_result(bench, claimed(bench), SendResult.OK, observation=tombstone)
@@ -857,7 +857,7 @@ def test_rejection_is_ignored_if_source_has_changed(bench: Bench, then: str) -> 
     if then == "corrected":
         bench.edit(G, g, "phone", "+7(910)2222222")
     else:
-        bench.systems[G].remove("policy", g)
+        bench.delete_unreviewed(g)
     bench.poll_policies(G)
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
     assert claimed(bench).op == ("put" if then == "corrected" else "delete")

@@ -244,7 +244,7 @@ def test_update_that_became_a_delete_is_held_again(bench: Bench, deletes: bool) 
     bench.edit(G, g, "phone", "+7(910)1111111")
     bench.poll_policies(G)
     let_through(bench, stopped(bench), "1.emias", deletes=deletes)
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.poll_policies(G)
     assert [claimed.op for claimed in claims(bench)] == (["delete"] if deletes else [])
     assert (claims(bench), bench.due()) == ([], [("emias", "in_flight" if deletes else "due")])
@@ -469,7 +469,7 @@ def test_lost_update_is_read_back_and_rebuilt(bench: Bench) -> None:
 
 def test_delete_needs_no_document(bench: Bench) -> None:
     g, _ = bench.synced_policy()
-    bench.systems[G].remove("policy", g)
+    bench.delete_unreviewed(g)
     bench.poll_policies(G)
     assert [(claimed.op, claimed.doc, claimed.base) for claimed in claims(bench)] == [("delete", None, None)]
 

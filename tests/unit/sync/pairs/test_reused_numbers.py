@@ -17,6 +17,7 @@ from medmost.domain.values.moscow_time import MOSCOW
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.pairs.numbers.late_records import CATCH_UP_SECONDS
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
+from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import document, result, results, visit, visits
 
 
@@ -299,6 +300,8 @@ async def test_another_patients_number_is_not_copied_from_gosuslugi_to_emias(
 
 async def test_unused_number_is_copied_from_gosuslugi_and_the_link_follows(clinic: Clinic, card: str) -> None:
     clinic.renumber(Side.GOSUSLUGI, ANNA, SECOND)
+    await clinic.sync()
+    await resolve_conflicts(clinic.env, Side.GOSUSLUGI)
     await clinic.sync()
     assert clinic.holders(Side.EMIAS) == {ANNA["last_name"]: SECOND}
     assert await clinic.sends(SECOND, "new")

@@ -148,7 +148,7 @@ class _OutcomeClassifier:
         self.groups: dict[tuple[Fate, Side | None], OutcomeGroup] = {}
 
     def classify(self, row: PairRow) -> None:
-        merged = merge(row.pair, self._kind)
+        merged = merge(row.pair, self._kind, self._context.clock.now())
         drop_past_creates(self._context, row.pair, merged, self._context.clock.now())
         if row.state in OUTCOME_BY_STATE and not (row.state == PairState.CONFLICT and merged.writes):
             what: Fate = OUTCOME_BY_STATE[row.state]  # type: ignore[assignment]  # every value is a valid Fate

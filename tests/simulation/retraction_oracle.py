@@ -1,0 +1,103 @@
+"""Decide from the two systems' own data whether a write to Gosuslugi only retracts an outdated copy.
+
+A retraction discloses nothing, so it needs no link. This module imports nothing from medmost.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import Any
+
+from simulation.documents import (
+    PERSONAL,
+    REASON,
+    STATUS,
+    TRACKED_FIELDS,
+    Doc,
+    get,
+    natural_key,
+    normalize_value,
+    patient_of,
+    slot_of,
+    status_of,
+)
+from simulation.system_model import Effect
+
+RecordKey = tuple[str, str, str]
+"""(side, collection, ref)"""
+
+
+def identity(side: str, collection: str, doc: Doc) -> Any:
+    """Return the natural key of a record, even if it is a visit that has released its slot."""
+    return slot_of(side, doc) if collection == "visits" else natural_key(side, collection, doc)
+
+
+def content(side: str, collection: str, doc: Doc) -> dict[str, Any]:
+    """Return the values of a record that users can change, in a system-independent format."""
+    values: dict[str, Any] = {
+        tracked.name: normalize_value(tracked.value_type, get(doc, tracked.at(side)))
+        for tracked in TRACKED_FIELDS[collection]
+    }
+    values |= {"key": identity(side, collection, doc), "patient": patient_of(side, collection, doc)}
+    if collection == "visits":
+        values["status"] = status_of(side, doc)
+    return values
+
+
+@dataclass
+class RecordHistory:
+    """All versions of all records, and the records that have ever had each natural key."""
+
+    versions: dict[RecordKey, list[Effect]] = field(default_factory=lambda: defaultdict(list))
+    _by_key: dict[tuple[str, Any], set[RecordKey]] = field(default_factory=lambda: defaultdict(set))
+
+    def record(self, effect: Effect) -> None:
+        side, collection, _ = record = effect.side, effect.collection, effect.ref
+        self.versions[record].append(effect)
+        if effect.after is not None:
+            self._by_key[collection, identity(side, collection, effect.after)].add(record)
+
+    def related(self, record: RecordKey) -> set[RecordKey]:
+        """Return the records of both systems that have shared a key with this one, and their successors."""
+        side, collection, _ = record
+        keys = {identity(side, collection, effect.after) for effect in self.versions[record] if effect.after}
+        pending = [other for key in keys for other in self._by_key[collection, key]]
+        found: set[RecordKey] = set()
+        while pending:
+            if (other := pending.pop()) not in found and self.versions[other]:
+                found.add(other)
+                if successor := (self.versions[other][-1].after or {}).get("movedTo"):
+                    pending.append((other[0], collection, successor))
+        return found
+
+    def is_retraction(self, effect: Effect) -> bool:
+        """Return whether a write deletes an outdated copy, or only ends a visit that EMIAS does not have."""
+        if effect.side != "gosuslugi" or effect.collection not in PERSONAL or effect.before is None:
+            return False
+        related = self.related((effect.side, effect.collection, effect.ref))
+        sources = [self.versions[record] for record in related if record[0] == "emias"]
+        if effect.after is None:
+            return any(_supersedes(source, effect.before) for source in sources)
+        return effect.collection == "visits" and _ends_visit(effect.before, effect.after, sources)
+
+
+def _supersedes(source: list[Effect], copy: Doc) -> bool:
+    """Return whether the clinic deleted a record, or changed it to a value that the copy does not have."""
+    collection, current = source[-1].collection, source[-1].after
+    if current is None:
+        return source[-1].by == "person"
+    shown, latest = content("gosuslugi", collection, copy), content("emias", collection, current)
+    earlier = [content("emias", collection, effect.before) for effect in source if effect.before]
+    return any(shown[name] != value != version[name] for name, value in latest.items() for version in earlier)
+
+
+def _ends_visit(before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
+    """Return whether an update only reports the clinic's cancellation or rejects a booking."""
+    changed = {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
+    visits = [doc for source in sources if (doc := source[-1].after) is not None]
+    status = status_of("gosuslugi", after)
+    if changed == {STATUS["gosuslugi"]} and status in ("cancelled", "rejected"):
+        return any(status_of("emias", doc) == status for doc in visits)
+    is_booked = any(natural_key("emias", "visits", doc) == slot_of("gosuslugi", before) for doc in visits)
+    return changed == {STATUS["gosuslugi"], REASON["gosuslugi"]} and status == "rejected" and not is_booked

@@ -45,10 +45,11 @@ class IdentityLog(EffectLog):
     cardholders: dict[str, TruePerson] = field(default_factory=dict)  # by the ID of a card in EMIAS
 
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
+        self.history.record(effect)
         if effect.by != "medmost":
             return
         self.writes += 1
-        if effect.after is None:
+        if effect.after is None or self.history.is_retraction(effect):
             return
         if effect.side == "emias":
             if effect.collection == "visits":

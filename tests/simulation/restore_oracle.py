@@ -38,6 +38,7 @@ class RestoreLog(EffectLog):
 
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
         self.writes += effect.by == "medmost"
+        self.history.record(effect)
         if effect.collection not in LABEL:
             return
         side, collection = effect.side, effect.collection
@@ -61,7 +62,7 @@ class RestoreLog(EffectLog):
         patients = {patient, self.owners[label], patient_of(side, collection, previous)}
         if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes | self.renumbered):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
-        if not self._consented(patient, effect.requested_at):
+        if not self._consented(patient, effect.requested_at) and not self.history.is_retraction(effect):
             self.problems.append(f"no-consent: {where} without an active link")
         if effect.op == "delete":
             self.deleted_copies.add(label)

@@ -185,7 +185,7 @@ class World:
     def __init__(self, directory: Path, behavior: Behavior) -> None:
         self.directory, self.behavior = directory, behavior
         self.clock, self.ledger, self.lineage = ManualClock(), Ledger(), Lineage()
-        self.context = Context(MAPPINGS, CIPHER, self.clock)
+        self.context = Context(dict(MAPPINGS), CIPHER, self.clock)
         self.users = Users(dict(MAPPINGS), self.lineage)
         self.pending = PendingEvents(self.clock.now)
         stamps = SpacedClock()

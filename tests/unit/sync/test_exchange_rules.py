@@ -48,7 +48,7 @@ class Bench(World):
     def delete_unreviewed(self, ref: str) -> None:
         """Delete a policy at Gosuslugi, under a mapping that propagates the deletion without a review."""
         rule = msgspec.structs.replace(self.context.mappings["policy"].rule, review={})
-        self.context.mappings = {**self.context.mappings, "policy": KindMapping(rule)}
+        self.context.mappings["policy"] = KindMapping(rule)
         self.systems[G].remove("policy", ref)
 
     def remote_doc(self, side: Side, ref: str | None = None) -> Doc:

@@ -9,7 +9,7 @@ from aiohttp.test_utils import RawTestServer
 from yarl import URL
 
 from contract.system_harness import SystemHarness, change, running
-from medmost.domain.errors import Refused, Transient
+from medmost.domain.errors import Transient
 from medmost.domain.record import Side
 
 Page = Callable[[web.BaseRequest], web.Response | None]
@@ -84,25 +84,33 @@ async def test_missing_token_endpoint_does_not_reject_the_record(gateway) -> Non
     assert not system.health().reachable
 
 
-async def test_rejection_without_a_code_is_final_if_the_api_responds(gateway) -> None:
+@pytest.mark.parametrize("page", ["<h1>No</h1>", ""])
+async def test_failure_of_a_single_route_is_retried(gateway, page: str) -> None:
     policy = await gateway.remote.some_policy()
-    gateway.page = lambda request: web.Response(status=405) if request.method == "PUT" else None
-    system = gateway.remote.adapter(base_url=gateway.url)
-    with pytest.raises(Refused) as caught:
-        await system.write(change(gateway.remote, policy, 3333333))
-    assert caught.value.said == "HTTP 405"
+    system, write = gateway.remote.adapter(base_url=gateway.url), change(gateway.remote, policy, 3333333)
+    for status in (400, 404, 405, 410, 413, *([403] if page else [])):
+        gateway.page = lambda r, status=status: (
+            web.Response(status=status, text=page) if r.method == "PUT" else None
+        )
+        with pytest.raises(Transient, match=str(status)):
+            await system.write(write)
+        assert system.health().reachable
+    gateway.page = lambda _: None
+    assert (await system.write(write)).version == policy.version + 1
 
 
-async def test_concurrent_rejections_share_health_checks(gateway) -> None:
+@pytest.mark.parametrize("gateway", [Side.EMIAS], indirect=True)
+async def test_bare_404_is_an_absence_only_if_the_route_works(gateway) -> None:
     system = gateway.remote.adapter(base_url=gateway.url)
     await system.probe()
     (health_check,) = [line for line in gateway.requests if line.endswith("/policies")]
-    gateway.page = lambda request: None if request.path.endswith("/policies") else web.Response(status=405)
+    gateway.page = lambda request: None if request.path.endswith("/policies") else web.Response(status=404)
     gateway.requests.clear()
-    reads = (system.read("policy", str(number)) for number in range(16))
-    errors = await asyncio.gather(*reads, return_exceptions=True)
-    assert {type(error) for error in errors} == {Refused}
-    assert 1 <= gateway.requests.count(health_check) < len(errors) / 2
+    records = await asyncio.gather(*(system.read("policy", str(number)) for number in range(16)))
+    assert records == [None] * 16
+    assert 1 <= gateway.requests.count(health_check) < len(records) / 2  # concurrent reads share checks
+    with pytest.raises(Transient):
+        await system.read("visit", "1")
 
 
 async def test_gateway_rejections_open_the_circuit_breaker(gateway) -> None:

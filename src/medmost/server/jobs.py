@@ -29,6 +29,7 @@ from medmost.features.stages.pauses import end_expired_pauses
 from medmost.features.status.collect import status
 from medmost.features.status.conditions import end_outage_from_last_run, save_activity
 from medmost.operations.progress import Operate
+from medmost.server.system_repairs import finish_reservations, reread_held_records
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import stages
 from medmost.store.history import activity, counters, throughput
@@ -65,6 +66,8 @@ def jobs(
         features += [
             partial(TrialMonitor(app.engine, app.config.gate).run, stop),
             partial(end_pauses_in_time, app, stop),
+            partial(finish_reservations, app, stop),
+            partial(reread_held_records, app, stop),
             partial(link_what_waits, app, stop),
             partial(check_policies, app, stop),
             partial(consume_event_responses, app, stop),

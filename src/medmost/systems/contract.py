@@ -9,7 +9,7 @@ for deferring a delivery, which an adapter needs in order to return `Unready`.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Protocol, runtime_checkable
 
@@ -42,6 +42,7 @@ class Page(msgspec.Struct, frozen=True):
     cursor: Cursor
     total: int | None = None  # the size of the full list, if the system reports it
     unchanged: int = 0  # the number of records omitted because the same version is already stored
+    scanned: int = 0  # the number of other entries, such as those of a history, that the cursor has passed
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
@@ -87,6 +88,39 @@ class HandsOverDocuments(Protocol):
 
     async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
         """Return the record's document, or None if it has not been signed yet."""
+        ...
+
+
+@runtime_checkable
+class ComposesRecords(Protocol):
+    """A system that assembles a record from several reads, so it can become valid without being changed."""
+
+    async def read_many(self, kind: str, refs: Sequence[str]) -> list[Observation]:
+        """Return the current versions of the records that exist."""
+        ...
+
+
+@runtime_checkable
+class MayHideDeletes(Protocol):
+    """A system whose file cannot specify whether the server lists deleted records."""
+
+    async def detects_deletes(self, kind: str) -> bool: ...
+
+
+@runtime_checkable
+class ReservesSlots(Protocol):
+    """A system in which medmost reserves a slot separately from creating the visit."""
+
+    async def finish_reservations(self) -> list[str]:
+        """Free the slots of interrupted bookings and cancellations, and return their IDs."""
+        ...
+
+    async def leaked_slots(self) -> list[str]:
+        """Return the IDs of the future slots that medmost has reserved and that no visit uses."""
+        ...
+
+    async def free_slot(self, ref: str) -> bool:
+        """Free a slot if it is still leaked, and return whether it was."""
         ...
 
 

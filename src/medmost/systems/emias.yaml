@@ -41,6 +41,7 @@ find:
   key: {method: POST, at: "{records}:search", body: key}
 
 errors:
+  strict: true
   code: [error.code, error] # the first path that is present is used
   reason: error.description
   field: error.field

@@ -32,6 +32,10 @@ class RemoteError(msgspec.Struct, frozen=True):
     means: Meaning | None = None
 
 
+class GatewayError(Transient):
+    """A rejection that cannot be attributed to the system. The request had no effect."""
+
+
 def system_title(side: Side) -> Message:
     """Return the display name of the system on `side`."""
     return SYSTEM_NAMES[side]
@@ -89,6 +93,11 @@ def is_rejection(error: MedmostError) -> bool:
     return rejection is not None or isinstance(error, Refused | Stale) or error.code == "MM-SYS-DENIED"
 
 
+def may_be_rejection(error: MedmostError) -> bool:
+    """Return whether the system or its gateway rejected the request, so that another request may work."""
+    return isinstance(error, GatewayError) or is_rejection(error)
+
+
 def rejection_error(side: Side, remote_error: RemoteError) -> Refused:
     """Return the error for a request that the system rejected permanently."""
     return Refused(
@@ -114,7 +123,7 @@ def unreachable_error(side: Side, cause: str) -> Transient:
 
 def missing_api_error(side: Side, status: int) -> Transient:
     """Return the error for a request that a gateway rejected because the system's API is not behind it."""
-    return Transient(
+    return GatewayError(
         "MM-SYS-UNREACHABLE",
         _("the API of {system} is not available at the configured address (status {status})").format(
             system=system_title(side), status=status

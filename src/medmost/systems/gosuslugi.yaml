@@ -41,6 +41,7 @@ find:
   key: {method: POST, at: "{records}/search", body: key}
 
 errors:
+  strict: true
   code: [code]
   reason: message
   means:

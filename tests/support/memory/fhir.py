@@ -16,8 +16,8 @@ from medmost.systems.http.transport import HttpRequest, HttpResponse
 PAGE_SIZE = 50
 BASE = "http://127.0.0.1:1/fhir"
 Resource = dict[str, Any]
-_REFERENCE_PARAMETERS = {"has-member": "hasMember"} | {
-    name: name for name in ("result", "beneficiary", "schedule", "actor")
+_REFERENCE_PARAMETERS = {"has-member": "hasMember", "patient": "participant"} | {
+    name: name for name in ("result", "beneficiary", "schedule", "actor", "slot")
 }
 
 
@@ -30,6 +30,8 @@ class FhirServer:
         foreign: Whether `Location` points to another host.
         silent: Whether writes return no resource.
         opaque: Whether version IDs are hashes.
+        transactions: Whether the server declares transactions.
+        lists_updates: Whether a type's history has entries for existing resources too.
         tick: The time that passes with each write.
         before: A function that is called before each request.
     """
@@ -41,7 +43,9 @@ class FhirServer:
         self.versions: dict[tuple[str, str], list[Resource | None]] = {}
         self.deleted: dict[str, list[dict[str, Any]]] = {}
         self.ignores: set[str] = set()
-        self.foreign = self.silent = self.opaque = False
+        self.foreign = self.silent = self.opaque = self.transactions = self.lists_updates = False
+        self.page_size = PAGE_SIZE
+        self.found_ids: set[str] = set()
         self.hosts: set[str] = set()
         self.requested_urls: list[str] = []
         self.written: list[Resource] = []
@@ -91,6 +95,8 @@ class FhirServer:
         url = urlsplit(request.url)
         type_, *rest = url.path.removeprefix("/fhir/").split("/")
         parameters = dict(parse_qsl(url.query))
+        if not type_:
+            return self._transaction(orjson.loads(request.body or b"")["entry"])
         if type_ == "metadata":
             return self._capabilities()
         if type_ == "_history" or rest[-1:] == ["_history"]:
@@ -126,7 +132,18 @@ class FhirServer:
             resource = self.put(body, ref)
         return self.respond(200, resource)
 
+    def _transaction(self, entries: list[Resource]) -> HttpResponse:
+        for request in (entry["request"] for entry in entries if entry["request"]["method"] == "PUT"):
+            type_, ref = request["url"].split("/")
+            if request["ifMatch"] != f'W/"{self.records[type_][ref]["meta"]["versionId"]}"':
+                return self.reject(409, "another version is current")
+        self.written += [entry["resource"] for entry in entries]
+        results = [{"resource": self.put(e["resource"]), "response": {"status": "200 OK"}} for e in entries]
+        return self.respond(200, {"entry": results})
+
     def _capabilities(self) -> HttpResponse:
+        if self.transactions:
+            return self.respond(200, {"rest": [{"mode": "server", "interaction": [{"code": "transaction"}]}]})
         if "type history" not in self.ignores:
             return self.respond(200, {"resourceType": "CapabilityStatement"})
         types = [{"type": type_, "interaction": [{"code": "search-type"}]} for type_ in self.records]
@@ -141,6 +158,14 @@ class FhirServer:
             return self.reject(405, "not supported")
         else:
             entries = self.deleted.get(type_, [])
+        since = datetime.fromisoformat(parameters.get("_since", "1970-01-01T00:00:00Z"))
+        entries = [
+            e
+            for e in entries
+            if datetime.fromisoformat(e["response"].get("lastModified", str(self.now))) >= since
+        ]
+        if self.lists_updates and ref is None:
+            entries += [{"resource": resource} for resource in self.records.get(type_, {}).values()]
         if ref is not None:
             entries = [entry for entry in entries if entry["request"]["url"].endswith(f"/{ref}")]
             entries += [
@@ -149,9 +174,9 @@ class FhirServer:
         start, length = int(parameters.get("_offset", 0)), len(entries)
         if "_since" not in parameters:
             length = self._history_lengths.setdefault(url.partition("?")[0], length)
-        following = f"{url.partition('&_offset')[0]}&_offset={start + PAGE_SIZE}"
-        links = [{"relation": "next", "url": following}] if length > start + PAGE_SIZE else []
-        return self.respond(200, {"link": links, "entry": entries[start : start + PAGE_SIZE]})
+        following = f"{url.partition('&_offset')[0]}&_offset={start + self.page_size}"
+        links = [{"relation": "next", "url": following}] if length > start + self.page_size else []
+        return self.respond(200, {"link": links, "entry": entries[start : start + self.page_size]})
 
     def _create(self, body: Resource, condition: str) -> HttpResponse:
         assert "id" not in body
@@ -168,11 +193,14 @@ class FhirServer:
         values = set(value.split(","))
         if name == "identifier" and "search" not in self.ignores:
             return any(
-                f"{i.get('system')}|{i.get('value')}" in values for i in resource.get("identifier", [])
+                values & {f"{i.get('system')}|{i.get('value')}", f"{i.get('system')}|"}
+                for i in resource.get("identifier", [])
             )
         if name == "_lastUpdated" and "since" not in self.ignores:
             updated = datetime.fromisoformat(resource["meta"]["lastUpdated"])
             return updated >= datetime.fromisoformat(value.removeprefix("ge"))
+        if name == "start" and value.startswith("ge"):
+            return datetime.fromisoformat(resource["start"]) >= datetime.fromisoformat(value[2:])
         if name in ("date", "start"):
             return datetime.fromisoformat(resource["start"]) == datetime.fromisoformat(value)
         if name in _REFERENCE_PARAMETERS:
@@ -181,13 +209,15 @@ class FhirServer:
         return resource["id"] in values if name == "_id" else True
 
     def _search(self, type_: str, parameters: dict[str, str]) -> HttpResponse:
-        stored = self.records.get(type_, {}).values()
+        ids = set(parameters["_id"].split(",")) if "_id" in parameters else None
+        stored = [r for id_, r in self.records.get(type_, {}).items() if ids is None or id_ in ids]
         matches = [r for r in stored if all(self._matches(r, *item) for item in parameters.items())]
         if "_sort" in parameters and "sort" not in self.ignores:
             matches.sort(key=lambda r: r["meta"]["lastUpdated"], reverse=parameters["_sort"].startswith("-"))
         offset_parameter = "_offset" if "links" in self.ignores else "page"
         start = 0 if "pages" in self.ignores else int(parameters.get(offset_parameter, 0))
-        size = min(int(parameters.get("_count", PAGE_SIZE)), PAGE_SIZE)
+        size = min(int(parameters.get("_count", PAGE_SIZE)), self.page_size)
+        self.found_ids.update(resource["id"] for resource in matches[start : start + size])
         page = [{"resource": r, "search": {"mode": "match"}} for r in matches[start : start + size]]
         outcome = {
             "resource": {"resourceType": "OperationOutcome", "issue": []},

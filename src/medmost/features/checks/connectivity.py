@@ -23,7 +23,7 @@ from medmost.features.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.checks.schemas import Severity
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
-from medmost.systems.contract import Health, Page, System, complete_record
+from medmost.systems.contract import Health, MayHideDeletes, Page, System, complete_record
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -101,6 +101,8 @@ async def _check_system(
     )
     for sample_findings, __ in samples:
         findings.findings += sample_findings.findings
+    if isinstance(system, MayHideDeletes):
+        await asyncio.gather(*(_check_deletes(findings, system, mapping) for mapping in mappings.values()))
     if subscribe is not None:
         await _check_webhooks(findings, system, subscribe)
     if limits:
@@ -128,6 +130,18 @@ def _check_reachable(findings: FindingsBuilder, health: Health) -> bool:
         return False
     findings.add("REACHABLE", "ok", _("responds"))
     return True
+
+
+async def _check_deletes(findings: FindingsBuilder, system: MayHideDeletes, mapping: KindMapping) -> None:
+    kind = mapping.kind
+    message = _("{kind}: polling cannot detect deleted records").format(
+        kind=Message(kind.title_ru, kind.name)
+    )
+    try:
+        if not await system.detects_deletes(kind.name):
+            findings.add("DELETES", "warning", message, kind=kind.name)
+    except MedmostError as error:
+        findings.add_error("DELETES", error, message, kind=kind.name)
 
 
 def _check_signer(findings: FindingsBuilder, health: Health, environment: str) -> None:

@@ -54,6 +54,9 @@ ADVICE: Final[dict[str, Message]] = {
         "see the fields and reasons above: fix individual records in the system itself; "
         "if most records are invalid, change the data type's mapping in kinds/ (medmost mapping try)"
     ),
+    "DELETES": _(
+        "enable _history on the server, or mark records as entered-in-error instead of deleting them"
+    ),
     "LIMITS": _(
         "set per_minute in systems.toml 10% below the limit in the agreement; "
         "medmost backs off automatically, but that is slower"

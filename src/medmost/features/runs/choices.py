@@ -84,6 +84,7 @@ AUDIT_LABELS: Final = Choices(
         "moving": Label("changed during the audit"),
         "neither_changed": Label("differ without any change"),
         "no_consent": Label("no consent", context="audit"),
+        "slot_leaked": Label("reserved without a visit"),
         "orphan": Label("refer to a missing record"),
         "recalled": Label("unchanged since the last audit"),
         "rejected": Label("rejected"),

@@ -2144,6 +2144,13 @@ check:
       ru:
         - Гарантия, которую medmost не может обеспечить с этой системой.
         - Учитывайте это в работе. См. [ограничения систем](system-files.md#чего-система-может-не-уметь).
+    MM-CHECK-DELETES:
+      en:
+        - The FHIR server provides no history of a resource type, so only an audit detects deleted records.
+        - Enable `_history`, or mark records as `entered-in-error` instead of deleting them.
+      ru:
+        - Сервер FHIR не отдаёт историю типа ресурсов, поэтому удалённые записи обнаруживает только сверка.
+        - Включите `_history` или помечайте записи статусом `entered-in-error` вместо удаления.
     MM-CHECK-STANDBY:
       en:
         - Whether PostgreSQL has a synchronous standby.

@@ -48,6 +48,12 @@ def defer_head(tx: Transaction, writer: str) -> Head:
     return rows.fetchone
 
 
+def age_seconds(tx: Transaction, now: float) -> float:
+    """Return the age of the first process's oldest entry, or the time since 1970 if it has none."""
+    row = tx.execute("SELECT at FROM journal WHERE writer = 'main' ORDER BY seq LIMIT 1").fetchone()
+    return max(0.0, now - float(row[0] if row else 0))
+
+
 def last_at(tx: Transaction, writer: str) -> float | None:
     """Return the Unix time stored in a writer's last entry, or None if the writer has no entries."""
     row = tx.execute(

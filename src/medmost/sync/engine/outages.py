@@ -23,7 +23,7 @@ from medmost.store.records import wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
-from medmost.systems.error_mapping import RESPONSE_TOO_LARGE
+from medmost.systems.error_mapping import RESPONSE_TOO_LARGE, GatewayError
 from medmost.translation import gettext as _
 
 log = structlog.get_logger()
@@ -138,15 +138,19 @@ class OutageMonitor:
 
         A single failing list is not an outage. Only a health check decides that the system is unreachable.
         """
-        if error is not None and (error.code in LIST_ERROR_CODES or isinstance(error, Refused | Stale)):
+        outage = error
+        if error is not None and _is_outage(error) and self.reachable[side]:
+            outage = await self._probe(side)
+        is_rejected = isinstance(error, Refused | Stale) or (
+            isinstance(error, GatewayError) and outage is None
+        )
+        if error is not None and (error.code in LIST_ERROR_CODES or is_rejected):
             self._page_errors.add((side, kind))
             await self._emit_event("page", side, kind, error.code)
         elif error is None and (side, kind) in self._page_errors:
             self._page_errors.discard((side, kind))
             await self._emit_event("page-ok", side, kind)
-        if error is not None and _is_outage(error) and self.reachable[side]:
-            error = await self._probe(side)
-        await self._update_availability(side, error)
+        await self._update_availability(side, outage)
 
     async def _after_maintenance(self, side: Side) -> None:
         """Resume postponed work after a maintenance window.

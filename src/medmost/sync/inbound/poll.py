@@ -15,6 +15,7 @@ from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.wait_reasons import WaitReason
 from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database, T, Work
+from medmost.store.history import journal
 from medmost.store.leader import Leadership, SoleProcess
 from medmost.store.records import cursors, wakeups
 from medmost.store.records import refs as record_refs
@@ -34,6 +35,7 @@ from medmost.sync.pairs.context import Context
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page, System
+from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
 
 READ_BATCH_SIZE, MAX_CONCURRENT_READS = 200, 16
 MAX_RETRIES, MAX_RETRY_DELAY_SECONDS = 5, 60.0
@@ -148,7 +150,8 @@ class Poller:
         )
         correlation = self.context.new_correlation_id()
         pages = self.system.changes(kind, position) if mode == "changes" else self.system.everything(kind)
-        with headers_only_for(self._unchanged):
+        age = await self.database.read(partial(journal.age_seconds, now=now())) if known else None
+        with headers_only_for(self._unchanged), set_temporarily(KNOWN_FOR_SECONDS, age):
             await self._ingest_pages(
                 kind,
                 pages,
@@ -233,7 +236,7 @@ class Poller:
             result.new += ingested.new_count
             on_progress(result.read, page.total)
             self.wakeup.notify(*delivery_topics(ingested.due_sides))
-            empty_pages.count(page.unchanged + len(page.observations))
+            empty_pages.count(page.scanned + page.unchanged + len(page.observations))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
         """Return the IDs of listed records that can be skipped because they are in sync at this version.

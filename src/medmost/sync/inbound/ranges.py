@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
+from functools import partial
 from typing import Literal
 
+from medmost.store.history import journal
 from medmost.store.leader import Leadership
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
 from medmost.systems.contract import Page
+from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS, set_temporarily
 
 
 class RangePoller(Poller):
@@ -28,13 +31,15 @@ class RangePoller(Poller):
         result: PollResult,
         on_progress: ProgressCallback,
     ) -> None:
-        await self._ingest_pages(
-            kind,
-            self._pages(),
-            result,
-            f"poll.{mode}",
-            self.context.new_correlation_id(),
-            save_cursor=False,
-            leadership=leadership,
-            on_progress=on_progress,
-        )
+        age = await self.database.read(partial(journal.age_seconds, now=self.context.clock.now()))
+        with set_temporarily(KNOWN_FOR_SECONDS, age):
+            await self._ingest_pages(
+                kind,
+                self._pages(),
+                result,
+                f"poll.{mode}",
+                self.context.new_correlation_id(),
+                save_cursor=False,
+                leadership=leadership,
+                on_progress=on_progress,
+            )

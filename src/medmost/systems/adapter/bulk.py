@@ -14,6 +14,7 @@ from medmost.domain.errors import MedmostError, Transient
 from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.definition.language import Bulk
 from medmost.systems.adapter.templates import Values, filled_body
+from medmost.systems.error_mapping import GatewayError
 from medmost.systems.http.client import Call, HttpClient, SystemResponse
 from medmost.systems.http.limits import PURPOSE
 
@@ -80,7 +81,7 @@ class BulkWrites:
             return await self._requests.in_bulk(self._config, kind, batch.writes, min(batch.until))
         except MedmostError as error:
             self._paused_until[kind] = self._http.clock.monotonic() + ALONE_SECONDS
-            if isinstance(error, Transient):
+            if isinstance(error, Transient) and not isinstance(error, GatewayError):
                 raise
             return None  # the entire request was rejected, so no write was applied
 

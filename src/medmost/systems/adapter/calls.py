@@ -106,6 +106,7 @@ class RequestBuilder:
                 body=None if body is None else self._encoded(body),
                 content_type=self._system.accepts,
                 ok=ok,
+                kind=kind,
                 record_depth=None if request is self._system.document else self._single_depth,
             )
         )

@@ -34,7 +34,7 @@ from medmost.systems.error_mapping import (
 )
 from medmost.systems.health import HealthView
 from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
-from medmost.systems.http.gateway import health_check
+from medmost.systems.http.gateway import ErrorForm, health_check
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.settings import SystemSettings
 from medmost.systems.signing.signer import Signer
@@ -84,7 +84,7 @@ class DeclarativeSystem:
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
         self._health_view = HealthView(http, tokens, lists.remote_clock, signer)
-        http.set_health_check(self._probe_request)
+        http.set_error_form(ErrorForm(bool(system.errors.code), system.errors.strict), self._probe_request)
 
     def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
         clock = self._http.clock
@@ -338,13 +338,14 @@ class DeclarativeSystem:
         with health_check():
             return await self._health_view.measure(self._probe_request())
 
-    async def _probe_request(self) -> None:
+    async def _probe_request(self, kind: str = "") -> None:
         """Make one authenticated request, which also records the server time."""
         collections = self._settings.collections
         now = self._form.time.write(_truncate_to_second(self._http.clock.now()))
         first = self._system.list.pages.first
         values = {"since": now, "size": 1, "offset": first, "page": first}
-        kind = "policy" if "policy" in collections else next(iter(collections))
+        if kind not in collections:
+            kind = "policy" if "policy" in collections else next(iter(collections))
         await self._lists.page(kind, self._system.list.ask, values, self._end())
 
     def health(self) -> Health:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping, Sequence
+import math
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -17,7 +18,7 @@ from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.clock_skew import RemoteClock
-from medmost.systems.error_mapping import invalid_response_error
+from medmost.systems.error_mapping import invalid_response_error, may_be_rejection, missing_api_error
 from medmost.systems.fhir.graph import Graph, Lookup
 from medmost.systems.fhir.identifiers import equivalents, search_token
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient, SystemResponse
@@ -27,12 +28,15 @@ from medmost.translation import gettext as _
 BATCH_SIZE = 50
 """The number of values in one search. Some servers return no more than this on a page."""
 MAX_SEARCH_PAGES = 200
-METADATA_TIMEOUT_SECONDS, METADATA_RETRY_SECONDS = 8.0, 300.0
+METADATA_TIMEOUT_SECONDS, METADATA_RETRY_SECONDS = 8.0, 60.0
 GONE = 410
 BUNDLE_DEPTH = 3
 """The number of objects and arrays that enclose a resource in a Bundle."""
+_BUNDLE_MEMBERS = frozenset({"resourceType", "entry", "link", "total"})
 UNSUPPORTED = (400, 403, 404, 405, 422, 501)
 """Statuses with which servers decline an optional interaction."""
+PER_REQUEST = math.inf
+"""A deadline for work of any size, in which each request has the timeout of one list page."""
 
 Parameters = Mapping[str, Any]
 
@@ -62,6 +66,7 @@ class Capabilities:
 
     interactions: Mapping[str, frozenset[str]]
     system_history: bool = False
+    transactions: bool = False
 
     def has_type(self, type_: str) -> bool:
         return not self.interactions or type_ in self.interactions
@@ -85,11 +90,22 @@ def _objects(value: Any) -> list[Doc]:
 class FhirClient:
     """Requests to one server. `until` is a monotonic deadline."""
 
-    def __init__(self, http: HttpClient, system: SystemFile, base_url: str, server_time: RemoteClock) -> None:
+    def __init__(
+        self,
+        http: HttpClient,
+        system: SystemFile,
+        base_url: str,
+        server_time: RemoteClock,
+        page_deadline: Callable[[], float],
+    ) -> None:
         self.side = http.side
         self.server_time = server_time
         self.last_date: datetime | None = None  # from the latest response, without clock estimates
-        self._http = http
+        self.clock = http.clock
+        self._http, self._page_deadline = http, page_deadline
+        self._unavailable = system.fhir.unavailable if system.fhir else ()
+        self._provided: set[str] = set()  # the paths of the optional lists that have responded
+        self._failed_links: dict[str, str] = {}
         self._root = system.records.removesuffix("/{collection}")
         aliases = system.fhir.base_urls if system.fhir else ()
         self.bases = (base_url.rstrip("/") + self._root, *(alias.rstrip("/") for alias in aliases))
@@ -128,6 +144,7 @@ class FhirClient:
         self._capabilities = Capabilities(
             {str(entry.get("type")): _interactions(entry) for entry in _objects(rest.get("resource"))},
             "history-system" in _interactions(rest),
+            "transaction" in _interactions(rest),
         )
         if base := str(member(statement, "implementation", "url") or "").rstrip("/"):
             self.bases += (base,)
@@ -137,7 +154,7 @@ class FhirClient:
     ) -> tuple[Doc | None, SystemResponse]:
         """Return a resource, or None if it is unknown or deleted, together with the response."""
         path = f"/{type_}/{segment(id_)}" + (f"/_history/{segment(version)}" if version else "")
-        response = await self._get(f"/{type_}/{{id}}", path, until, (200, 404, GONE), record_depth=0)
+        response = await self._get(f"/{type_}/{{id}}", path, until, (200, 404, GONE), record_type=type_)
         self.time_of(response)
         resource = within_limits(response.object()) if response.status == 200 else None
         if resource is not None and resource.get("resourceType") != type_:
@@ -148,6 +165,35 @@ class FhirClient:
         """Return the first page of a search by GET. The parameters must not contain personal data."""
         text = {name: str(value) for name, value in parameters.items() if value is not None}
         return self._bundle(await self._get(path, path + query(text), until, (200,)))
+
+    async def optional_page(self, path: str, parameters: Parameters, until: float) -> Bundle | None:
+        """Return the first page of a list, or None if the server does not provide the list.
+
+        If the list has responded before, a rejection is an error, because the caller would miss changes.
+        """
+        segments = path.split("/")[1:]
+        if segments[0] in self._unavailable or segments[-1] in self._unavailable:
+            return None
+        is_instance = len(segments) > 2
+        route = f"/{segments[0]}/{{id}}/_history" if is_instance else path
+        ok = (200,) if path in self._provided else (200, *UNSUPPORTED)
+        response = await self._get(route, path + query(parameters), until, ok)
+        if response.status != 200:
+            declared = self._capabilities.interactions.get(segments[0], ())
+            interaction = ("search-type", "history-type", "history-instance")[len(segments) - 1]
+            if not response.body and interaction in declared:
+                raise missing_api_error(self.side, response.status)
+            return None
+        if not is_instance:
+            self._provided.add(path)
+        return self._bundle(response)
+
+    async def provides(self, type_: str, until: float) -> bool:
+        """Return whether medmost can search for resources of a type."""
+        if f"/{type_}" in self._provided:
+            return True
+        is_declared = (await self.capabilities(until)).has_type(type_)
+        return is_declared and await self.optional_page(f"/{type_}", {"_count": "1"}, until) is not None
 
     async def follow(self, link: str, route: str, until: float) -> Bundle:
         """Return the page at a `next` link. The request always goes to the configured server."""
@@ -164,6 +210,8 @@ class FhirClient:
 
     async def search(self, type_: str, parameters: Parameters, until: float) -> list[Doc]:
         """Return all matches. The parameters are sent in the body, so they stay out of access logs."""
+        if type_ in self._unavailable:
+            return []
         size = int(parameters.get("_count", BATCH_SIZE))
         while True:
             try:
@@ -181,7 +229,7 @@ class FhirClient:
             method="POST",
             route=path,
             path=path,
-            until=until,
+            until=self._deadline(until),
             body=body,
             content_type=FORM_CONTENT_TYPE,
             record_depth=BUNDLE_DEPTH,
@@ -202,45 +250,60 @@ class FhirClient:
             found += await self.search(type_, {name: ",".join(values[start : start + BATCH_SIZE])}, until)
         return found
 
-    async def history(self, path: str, parameters: Parameters, until: float) -> AsyncIterator[Doc]:
-        """Yield the entries of a history. Yield nothing if the server does not provide it.
+    async def history(
+        self, path: str, parameters: Parameters, until: float, link: str | None = None
+    ) -> AsyncIterator[Bundle]:
+        """Yield the pages of a history, from `link` on. Yield nothing if the server does not provide it.
 
-        If a page is too large, the history starts again with smaller pages, so entries can repeat.
+        If a page is too large or `link` has expired, the history starts again, so entries can repeat.
         """
         while True:
             try:
-                async for entry in self._history(path, parameters, until):
-                    yield entry
+                async for bundle in self._history(f"{path}/_history", parameters, until, link):
+                    yield bundle
                 return
             except MedmostError as error:
                 if (smaller := halved(int(parameters.get("_count", BATCH_SIZE)), error)) is None:
                     raise
-                parameters = {**parameters, "_count": str(smaller)}
+                parameters, link = {**parameters, "_count": str(smaller)}, None
 
-    async def _history(self, path: str, parameters: Parameters, until: float) -> AsyncIterator[Doc]:
-        path = f"{path}/_history"
-        route = "/{type}/_history"
-        response = await self._get(route, path + query(parameters), until, (200, 404, 405, 501, 400))
-        bundle = self._bundle(response) if response.status == 200 else None
-        links: set[str] = set()
+    async def _history(
+        self, path: str, parameters: Parameters, until: float, link: str | None
+    ) -> AsyncIterator[Bundle]:
+        bundle = await self._resume(path, link, until) if link else None
+        bundle = bundle or await self.optional_page(path, parameters, until)
+        links: set[int] = set()
         empty_pages = EmptyPages(self.side)
         while bundle is not None:
             empty_pages.count(len(bundle.entries))
-            for entry in bundle.entries:
-                yield entry
-            if bundle.next in links:
+            if hash(bundle.next) in links:
                 raise invalid_response_error(
                     self.side,
                     _("the link to the next page points to a page that was already read"),
                 )
-            links.add(bundle.next or "")
-            bundle = None if bundle.next is None else await self.follow(bundle.next, route, until)
+            yield bundle
+            links.add(hash(bundle.next))
+            bundle = None if bundle.next is None else await self.follow(bundle.next, path, until)
+
+    async def _resume(self, path: str, link: str, until: float) -> Bundle | None:
+        """Return the page at a stored link, or None if the link is rejected or fails for the second time."""
+        self._provided.add(path)
+        try:
+            return await self.follow(link, path, until)
+        except MedmostError as error:
+            if may_be_rejection(error) or self._failed_links.get(path) == link:
+                return None
+            if isinstance(error, Transient) and error.arrived:
+                self._failed_links[path] = link
+            raise
 
     async def load(self, graph: Graph, until: float, *, has_coverage: bool) -> None:
-        """Load the resources in `graph.wanted`. A type that medmost may not read counts as missing."""
+        """Load the resources in `graph.wanted`. Those that the server itself denies count as missing."""
         wanted, graph.wanted = sorted(graph.wanted), set()
         graph.loaded |= {lookup: [] for lookup in wanted}
         for by, type_ in dict.fromkeys((lookup.by, lookup.type) for lookup in wanted):
+            if type_ in self._unavailable:
+                continue
             group = [lookup for lookup in wanted if (lookup.by, lookup.type) == (by, type_)]
             try:
                 if by == "id":
@@ -251,7 +314,8 @@ class FhirClient:
                 elif has_coverage:
                     await self._load_coverages(graph, group, until)
             except Refused:
-                continue
+                if by == "beneficiary":  # without its Coverage, a Patient would look valid but different
+                    raise
 
     async def find(self, lookup: Lookup, until: float) -> list[Doc]:
         """Return one version of a resource, or the resources that have an identifier."""
@@ -294,8 +358,11 @@ class FhirClient:
         self.last_date = time
         return time
 
+    def _deadline(self, until: float) -> float:
+        return self._page_deadline() if until == PER_REQUEST else until
+
     async def _get(
-        self, route: str, path: str, until: float, ok: tuple[int, ...], record_depth: int = BUNDLE_DEPTH
+        self, route: str, path: str, until: float, ok: tuple[int, ...], record_type: str = ""
     ) -> SystemResponse:
         root = self._root
         return await self._http.call(
@@ -304,19 +371,23 @@ class FhirClient:
                 method="GET",
                 route=root + route,
                 path=root + path,
-                until=until,
+                until=self._deadline(until),
                 ok=ok,
-                record_depth=record_depth,
+                record_depth=0 if record_type else BUNDLE_DEPTH,
+                kind=record_type,
             )
         )
 
     def _bundle(self, response: SystemResponse) -> Bundle:
         body = response.object()
-        if body.get("resourceType", "Bundle") != "Bundle" or not isinstance(body.get("entry", []), list):
+        is_bundle = body.get("resourceType", "Bundle") == "Bundle" and not _BUNDLE_MEMBERS.isdisjoint(body)
+        if not is_bundle or not isinstance(body.get("entry", []), list):
             raise invalid_response_error(self.side, _("the page has no list of records"))
         links = (link.get("url") for link in _objects(body.get("link")) if link.get("relation") == "next")
         next_link, total = next(links, None), body.get("total")
         entries = _objects(body.get("entry"))
+        if any(map(_reports_partial_result, entries)):
+            raise invalid_response_error(self.side, _("the server reports that the page is incomplete"))
         for entry in entries:
             if isinstance(resource := entry.get("resource"), dict):
                 entry["resource"] = within_limits(resource)
@@ -326,6 +397,13 @@ class FhirClient:
             total if isinstance(total, int) else None,
             self.time_of(response),
         )
+
+
+def _reports_partial_result(entry: Doc) -> bool:
+    return member(entry, "resource", "resourceType") == "OperationOutcome" and any(
+        issue.get("code") in ("incomplete", "timeout", "transient")
+        for issue in _objects(entry["resource"].get("issue"))
+    )
 
 
 def _interactions(entry: Doc) -> frozenset[str]:

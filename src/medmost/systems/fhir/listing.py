@@ -16,7 +16,7 @@ from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.record import Doc
 from medmost.systems.adapter.paging.guards import EmptyPages, halved
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.fhir.client import BATCH_SIZE, Bundle, FhirClient, Parameters, member
+from medmost.systems.fhir.client import BATCH_SIZE, PER_REQUEST, Bundle, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.translation import gettext as _
 
@@ -36,10 +36,10 @@ class ScanBatch:
 
 
 class ListScanner:
-    """Scans of one server. `deadline` returns the monotonic deadline for a request that starts now."""
+    """Scans of one server."""
 
-    def __init__(self, client: FhirClient, deadline: Callable[[], float]) -> None:
-        self._client, self._deadline = client, deadline
+    def __init__(self, client: FhirClient) -> None:
+        self._client = client
         self._sorted_types: set[str] = set()
 
     async def scan(
@@ -57,8 +57,8 @@ class ListScanner:
                     stamps = self._stamps(resources, since)
                     started, pages = started or bundle.time, pages + 1
                     first = first or min(stamps, default=None)
-                    fresh = [resource for resource in resources if _key(resource) not in seen]
-                    seen |= zip(map(_key, resources), stamps, strict=True)
+                    fresh = [resource for resource in resources if version_key(resource) not in seen]
+                    seen |= zip(map(version_key, resources), stamps, strict=True)
                     if fresh or pages + traversal == 1:
                         yield ScanBatch(fresh, since, bundle.time, None if since else bundle.total)
                     advances = bool(first and stamps and stamps[-1] > max(first, since or first))
@@ -91,12 +91,12 @@ class ListScanner:
 
     async def _follow(self, type_: str, parameters: Parameters) -> AsyncIterator[tuple[Bundle, bool]]:
         client, route = self._client, f"/{type_}"
-        bundle = await client.page(route, parameters, self._deadline())
+        bundle = await client.page(route, parameters, PER_REQUEST)
         received: set[tuple[str, str]] = set()
         links: set[str] = set()
         offset = 0
         while True:
-            keys = {_key(resource) for resource in bundle.resources(type_)}
+            keys = {version_key(resource) for resource in bundle.resources(type_)}
             if bundle.next in links or (keys and keys <= received):
                 raise invalid_response_error(
                     client.side,
@@ -110,9 +110,9 @@ class ListScanner:
             yield bundle, bundle.next is not None or by_offset
             if bundle.next is not None:
                 links.add(bundle.next)
-                bundle = await client.follow(bundle.next, route, self._deadline())
+                bundle = await client.follow(bundle.next, route, PER_REQUEST)
             elif by_offset:
-                bundle = await client.page(route, {**parameters, "_offset": offset}, self._deadline())
+                bundle = await client.page(route, {**parameters, "_offset": offset}, PER_REQUEST)
             else:
                 return
 
@@ -123,7 +123,7 @@ class ListScanner:
         if type_ not in self._sorted_types:
             descending = {**parameters, "_sort": "-_lastUpdated", "_count": 1}
             try:
-                newest = (await self._client.page(f"/{type_}", descending, self._deadline())).resources(type_)
+                newest = (await self._client.page(f"/{type_}", descending, PER_REQUEST)).resources(type_)
             except Refused:
                 return False
             if newest and self._stamps(newest, None)[0] >= stamps[-1]:
@@ -140,6 +140,6 @@ class ListScanner:
         return stamps
 
 
-def _key(resource: Doc) -> tuple[str, str]:
+def version_key(resource: Doc) -> tuple[str, str]:
     meta = resource["meta"] if isinstance(resource.get("meta"), dict) else {}
     return str(resource.get("id")), f"{meta.get('versionId')} {meta.get('lastUpdated')}"

@@ -6,14 +6,13 @@ from collections.abc import AsyncIterator, Mapping
 from datetime import datetime
 from typing import Any
 
-from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.times import BEGINNING
 from medmost.systems.error_mapping import invalid_response_error
-from medmost.systems.fhir.client import BATCH_SIZE, GONE, FhirClient, member
+from medmost.systems.fhir.client import BATCH_SIZE, GONE, Bundle, FhirClient, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.graph import Graph, Lookup, Normalized, parse_reference
 from medmost.systems.fhir.normalize import normalize
@@ -59,19 +58,18 @@ class FhirReader:
 
     async def prepare(self, until: float, *, recheck: bool = False) -> None:
         """Find out whether the server has ever stored a Coverage. If it has not, none is looked up."""
-        if self.has_coverage or (not recheck and until < self._next_check):
+        client, now = self._client, self._client.clock.monotonic()
+        if self.has_coverage or (not recheck and now < self._next_check):
             return
-        if not (await self._client.capabilities(until)).has_type("Coverage"):
+        if not (await client.capabilities(until)).has_type("Coverage"):
             self.has_coverage = False
             return
-        try:
-            found = bool((await self._client.page("/Coverage", {"_count": 1}, until)).resources("Coverage"))
-            if not found and self.has_coverage is None:
-                history = self._client.history("/Coverage", {"_count": "1"}, until)
-                found = await anext(history, None) is not None
-        except Refused:
-            found = False
-        self.has_coverage, self._next_check = found, until + RECHECK_SECONDS
+        page = await client.optional_page("/Coverage", {"_count": "1"}, until)
+        found = bool(page and page.resources("Coverage"))
+        if page and not found and self.has_coverage is None and await self.history_path("Coverage", until):
+            history = await client.optional_page("/Coverage/_history", {"_count": "1"}, until)
+            found = bool(history and history.entries)
+        self.has_coverage, self._next_check = found, now + RECHECK_SECONDS
 
     def has_parts(self, type_: str) -> bool:
         return type_ == "DiagnosticReport" or (type_ == "Patient" and bool(self.has_coverage))
@@ -83,8 +81,10 @@ class FhirReader:
         """Return the version of a resource without its parts."""
         return version_of(resource, by_time=self._by_time(str(resource.get("resourceType"))))
 
-    async def records(self, kind: str, resources: list[Doc], until: float) -> list[Observation]:
-        """Normalize resources, loading everything that they refer to."""
+    async def records(
+        self, kind: str, resources: list[Doc], until: float, parts: list[Doc] | None = None
+    ) -> list[Observation]:
+        """Normalize resources, loading everything that they refer to. Append their parts to `parts`."""
         await self.prepare(until)
         read_at = microseconds(
             self._client.last_date or self._client.server_time.now().replace(microsecond=0)
@@ -107,6 +107,8 @@ class FhirReader:
                 raise invalid_response_error(
                     self._client.side, _("a record in the response has no ID or version")
                 )
+            if parts is not None:
+                parts += record.parts
             if record.incomplete:  # a missing part has no timestamp, so use the time when it was missed
                 version = max(version + 1, read_at - 1_000_000)
             observations.append(
@@ -131,37 +133,42 @@ class FhirReader:
             return (await self.records(kind, [resource], until))[0]
         if response.status != GONE:
             return None
-        path = f"/{type_}/{segment(id_)}"
-        version = (await self._deletions(path, type_, None, until)).get(id_)
+        pages = self.history(f"/{type_}/{segment(id_)}", BEGINNING, until)
+        version = max([self.deletions(type_, page).get(id_) or 0 async for page in pages], default=0) or None
         if version is None and not self._by_time(type_):
             version = counter(response.headers.get("ETag"))
         return self._tombstone(kind, id_, version or version_of_deletion(self._client.time_of(response)))
 
-    async def deleted(self, kind: str, since: datetime | None, until: float) -> list[Observation]:
-        """Return the tombstones of the records that were deleted since a time."""
+    async def tombstones(
+        self, kind: str, deleted: Mapping[str, int | None], until: float
+    ) -> list[Observation]:
+        """Return the tombstones for the result of `deletions`."""
         found = []
-        for id_, version in (await self.deletions(self._types[kind], since, until)).items():
+        for id_, version in deleted.items():
             record = self._tombstone(kind, id_, version) if version else await self.read(kind, id_, until)
             found += [record] if record else []
         return found
 
-    async def deletions(self, type_: str, since: datetime | None, until: float) -> dict[str, int | None]:
-        """Return the version of each deletion by ID, from the type's history or else from the server's."""
+    async def history_path(self, type_: str, until: float) -> str | None:
+        """Return the path whose history lists a type's deletions: the type, the empty root path or None."""
         capabilities = await self._client.capabilities(until)
         if self._system.tombstones is None:
-            return {}
+            return None
         if capabilities.has_history(type_):
-            return await self._deletions(f"/{type_}", type_, since, until)
-        return await self._deletions("", type_, since, until) if capabilities.system_history else {}
+            return f"/{type_}"
+        return "" if capabilities.system_history else None
 
-    async def _deletions(
-        self, path: str, type_: str, since: datetime | None, until: float
-    ) -> dict[str, int | None]:
+    def history(
+        self, path: str, since: datetime, until: float, link: str | None = None
+    ) -> AsyncIterator[Bundle]:
         # Without `_since`, HAPI FHIR uses a cached length and can omit the `next` link.
-        parameters = {"_since": (since or BEGINNING).isoformat(), "_count": "1000"}
+        return self._client.history(path, {"_since": since.isoformat(), "_count": "1000"}, until, link)
+
+    def deletions(self, type_: str, page: Bundle) -> dict[str, int | None]:
+        """Return the version of each deletion on a page of a history, by ID."""
         by_time = self._by_time(type_) or type_ in PART_TYPES.values()
         versions: dict[str, int | None] = {}
-        async for entry in self._client.history(path, parameters, until):
+        for entry in page.entries:
             if member(entry, "request", "method") != "DELETE":
                 continue
             urls = (member(entry, "request", "url"), entry.get("fullUrl"))
@@ -189,19 +196,17 @@ class FhirReader:
         reports = await client.search_any(type_, "result", sorted(members), until)
         return list({report["id"]: report for report in reports}.values())
 
-    async def after_deleted_parts(
-        self, kind: str, since: datetime, until: float
-    ) -> AsyncIterator[list[Observation]]:
-        """Yield the records that lost an Observation or a Coverage since a time."""
-        type_ = self._types[kind]
-        deleted = await self.deletions(PART_TYPES[type_], since, until)
-        ids = sorted(deleted)
+    async def owners_of_deleted(
+        self, type_: str, deleted: Mapping[str, int | None], until: float
+    ) -> list[Doc]:
+        """Return the resources that lost one of these Observations or Coverages."""
+        ids, found = sorted(deleted), dict[str, Doc]()
         for start in range(0, len(ids), BATCH_SIZE):
             batch = ids[start : start + BATCH_SIZE]
             parts: list[Doc] = [{"id": id_} for id_ in batch]
             for id_ in batch if type_ == "Patient" else ():  # only earlier versions name the beneficiary
-                history = self._client.history(f"/Coverage/{segment(id_)}", {}, until)
-                parts += [entry["resource"] async for entry in history if "resource" in entry]
+                async for page in self._client.history(f"/Coverage/{segment(id_)}", {}, until):
+                    parts += page.resources("Coverage")
             owners = await self.owners(type_, parts, until)
             now = microseconds(self._client.server_time.now())
             latest = max(deleted[id_] or now for id_ in batch)
@@ -209,7 +214,8 @@ class FhirReader:
             for owner in owners if type_ == "Patient" else ():
                 key = (type_, str(owner["id"]))
                 self._min_versions[key] = max(latest, self._min_versions.get(key, 0))
-            yield await self.records(kind, owners, until)
+            found |= {owner["id"]: owner for owner in owners}
+        return list(found.values())
 
     def _tombstone(self, kind: str, id_: str, version: int) -> Observation:
         return Observation(side=self._client.side, kind=kind, ref=id_, version=version, doc=None)

@@ -1,21 +1,31 @@
-"""Reserve and release the Slot of an Appointment. A plain FHIR server does not prevent double booking."""
+"""Reserve and release the Slot of an Appointment. A plain FHIR server does not prevent double booking.
+
+Without transactions, a Slot is marked as `UNCONFIRMED` before its Appointment is written. The mark is a
+durable record of the intent, from which `finish` completes the work after any interruption.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from datetime import timedelta
 
-from medmost.domain.errors import Stale
+from medmost.domain.errors import Refused, Stale
 from medmost.domain.record import Doc, Side
 from medmost.systems.error_mapping import RemoteError, rejection_error, retry_later_error
-from medmost.systems.fhir.client import FhirClient, member
+from medmost.systems.fhir.client import PER_REQUEST, FhirClient, member
 from medmost.systems.fhir.datatypes import descendants, instant
 from medmost.systems.fhir.graph import Target, parse_reference
 from medmost.translation import gettext as _
 
 RESERVATION = "urn:medmost:booking"
 """The identifier system that marks a reserved Slot, so that a retry recognizes its own reservation."""
+UNCONFIRMED, BOOKING, RELEASE = "urn:medmost:unconfirmed", "booking", "release"
+GRACE = timedelta(minutes=5)
+"""A request to write the Appointment may still be in flight this long after its Slot was marked."""
 OCCUPYING = frozenset({"pending", "booked", "arrived", "checked-in", "fulfilled"})
 UPCOMING = frozenset({"booked", "arrived", "checked-in"})
+VACATED = frozenset({"cancelled", "entered-in-error"})
 MAX_ATTEMPTS = 3
 
 Update = Callable[[Doc, float], Awaitable[object]]
@@ -26,50 +36,97 @@ class Slots:
     def __init__(self, client: FhirClient, update: Update) -> None:
         self._client, self._update = client, update
 
-    async def reserve(self, appointment: Doc, owner: str, until: float) -> Doc | None:
-        """Mark the appointment's Slot as busy and return it, or return None if there is no Slot at that time.
+    async def choose(self, appointment: Doc, owner: str, until: float) -> Doc | None:
+        """Return the appointment's Slot as it must be stored, or None if there is no Slot at that time.
 
         `owner` identifies the booking. Raises `Refused` with the meaning `slot_taken` if no Slot is free.
         """
+        slots = await self._candidates(appointment, until)
+        if not slots:
+            return None
+        taken = await self._taken([slot["id"] for slot in slots], appointment, owner, until)
+        usable = [slot for slot in slots if slot["id"] not in taken]
+        own = [slot for slot in usable if slot.get("status") == "busy" and _mark(slot, RESERVATION) == owner]
+        if available := own or [slot for slot in usable if slot.get("status") == "free"]:
+            return _marked(freed(available[0]), RESERVATION, owner) | {"status": "busy"}
+        raise rejection_error(
+            self._side, RemoteError("slot-taken", _("The slot is already taken").ru, means="slot_taken")
+        )
+
+    async def reserve(self, appointment: Doc, owner: str, until: float) -> Doc | None:
+        """Store and return the result of `choose`."""
         for __ in range(MAX_ATTEMPTS):
-            slots = await self._candidates(appointment, until)
-            if not slots:
+            if (slot := await self.choose(appointment, owner, until)) is None:
                 return None
-            taken = await self._taken(appointment, owner, until)
-            usable = [slot for slot in slots if slot["id"] not in taken]
-            if own := [slot for slot in usable if slot.get("status") == "busy" and _owner(slot) == owner]:
-                return own[0]
-            slot = next((slot for slot in usable if slot.get("status") == "free"), None)
-            if slot is None:
-                raise rejection_error(
-                    self._side,
-                    RemoteError("slot-taken", _("The slot is already taken").ru, means="slot_taken"),
-                )
-            identifiers = [*_other_identifiers(slot), {"system": RESERVATION, "value": owner}]
-            try:
-                await self._update(slot | {"status": "busy", "identifier": identifiers}, until)
-            except Stale:
-                continue
-            return slot
+            # Servers ignore an update without changes, so the time makes a retry renew the reservation.
+            period = {"start": self._client.server_time.now().isoformat(timespec="seconds")}
+            with suppress(Stale):
+                await self._update(_marked(slot, UNCONFIRMED, BOOKING, period=period), until)
+                return slot
         raise retry_later_error(self._side, None)
 
+    async def held_by(self, appointment: Doc, owner: str, until: float) -> list[Doc]:
+        """Return the busy Slots that an appointment references and that no other booking uses."""
+        ids = [target.id for target in self._targets(appointment.get("slot"), "Slot")]
+        slots = [(await self._client.read("Slot", id_, until))[0] for id_ in ids]
+        taken = await self._taken(ids, appointment, owner, until) if ids else set()
+        return [
+            slot
+            for slot in slots
+            if slot
+            and slot.get("status") == "busy"
+            and slot["id"] not in taken
+            and _mark(slot, RESERVATION) in ("", owner)
+        ]
+
+    async def announce_release(self, appointment: Doc, owner: str, until: float) -> None:
+        """Mark the Slots that must be freed once the appointment no longer uses them."""
+        with suppress(Refused):  # a cancellation must reach the clinic even if the Slot is read-only
+            for slot in await self.held_by(appointment, owner, until):
+                await self._update(_marked(slot, UNCONFIRMED, RELEASE), until)
+
     async def release(self, appointment: Doc, owner: str, until: float) -> None:
-        """Free the busy Slots that an appointment referenced, unless another booking uses them."""
-        targets = self._targets(appointment.get("slot"), "Slot")
-        taken = await self._taken(appointment, owner, until) if targets else set()
-        for target in targets:
-            slot, __ = await self._client.read("Slot", target.id, until)
-            if (
-                slot
-                and slot.get("status") == "busy"
-                and target.id not in taken
-                and _owner(slot) in ("", owner)
-            ):
-                freed = {name: value for name, value in slot.items() if name != "identifier"}
-                others = _other_identifiers(slot)
-                await self._update(
-                    freed | {"status": "free"} | ({"identifier": others} if others else {}), until
-                )
+        for slot in await self.held_by(appointment, owner, until):
+            await self._update(freed(slot), until)
+
+    async def finish(self, until: Callable[[], float]) -> list[str]:
+        """Free or confirm a page of unconfirmed Slots, and return the IDs of the freed ones."""
+        marks = f"{UNCONFIRMED}|{BOOKING},{UNCONFIRMED}|{RELEASE}"
+        parameters = {"identifier": marks, "_sort": "_lastUpdated", "_count": 200}
+        page = await self._client.page("/Slot", parameters, until())
+        slots = [slot for slot in page.resources("Slot") if _mark(slot, UNCONFIRMED)]
+        expired = [slot for slot in slots if self._is_expired(slot)]
+        leaked, freed_ids = await self.leaked(slots), []
+        for slot in slots:
+            with suppress(Stale, Refused):  # the mark remains for the next attempt
+                if slot in leaked:
+                    await self._update(freed(slot), until())
+                    freed_ids.append(slot["id"])
+                elif slot in expired:
+                    await self._update(_marked(slot, UNCONFIRMED, None), until())
+        return freed_ids
+
+    async def leaked(self, slots: list[Doc]) -> list[Doc]:
+        """Return the Slots that medmost keeps busy although no Appointment uses them."""
+        suspects = [
+            slot
+            for slot in slots
+            if slot.get("status") == "busy"
+            and (_mark(slot, UNCONFIRMED) == RELEASE or (_mark(slot, RESERVATION) and self._is_expired(slot)))
+        ]
+        references = [f"Slot/{slot['id']}" for slot in suspects]
+        used = {
+            target.id
+            for appointment in await self._client.search_any("Appointment", "slot", references, PER_REQUEST)
+            if appointment.get("status") not in VACATED
+            for target in self._targets(appointment.get("slot"), "Slot")
+        }
+        return [slot for slot in suspects if slot["id"] not in used]
+
+    def _is_expired(self, slot: Doc) -> bool:
+        changed = instant(member(slot, "meta", "lastUpdated"))
+        now = self._client.last_date or self._client.server_time.now()
+        return changed is not None and now - changed > GRACE
 
     @property
     def _side(self) -> Side:
@@ -103,13 +160,14 @@ class Slots:
             and schedules & {target.id for target in self._targets(slot.get("schedule"), "Schedule")}
         ]
 
-    async def _taken(self, appointment: Doc, owner: str, until: float) -> set[str]:
-        """Return the Slots of other appointments at the same time, whatever the Slots' own status is."""
-        if "start" not in appointment:
-            return set()
+    async def _taken(self, ids: list[str], appointment: Doc, owner: str, until: float) -> set[str]:
+        """Return the Slots among `ids` that other appointments use, whatever the Slots' own status is."""
+        parameters = {"slot": ",".join(f"Slot/{id_}" for id_ in ids)}
+        if "start" in appointment:  # limits the result if the server ignores `slot`
+            parameters["date"] = appointment["start"]
         return {
             target.id
-            for other in await self._client.search("Appointment", {"date": appointment["start"]}, until)
+            for other in await self._client.search("Appointment", parameters, until)
             if other.get("status") in OCCUPYING
             and other.get("id") != appointment.get("id")
             and not any(entry.get("value") == owner for __, entry in descendants(other.get("identifier")))
@@ -122,10 +180,18 @@ class Slots:
         return [target for target in targets if target is not None and target.type == type_]
 
 
-def _owner(slot: Doc) -> str:
-    marks = (entry for entry in slot.get("identifier") or () if member(entry, "system") == RESERVATION)
+def freed(slot: Doc) -> Doc:
+    return _marked(_marked(slot, RESERVATION, None), UNCONFIRMED, None) | {"status": "free"}
+
+
+def _mark(slot: Doc, system: str) -> str:
+    marks = (entry for entry in slot.get("identifier") or () if member(entry, "system") == system)
     return next((str(mark.get("value")) for mark in marks), "")
 
 
-def _other_identifiers(slot: Doc) -> list[Doc]:
-    return [entry for entry in slot.get("identifier") or () if member(entry, "system") != RESERVATION]
+def _marked(slot: Doc, system: str, value: str | None, **members: Doc) -> Doc:
+    """Return the Slot with the identifier of this system replaced, or removed if `value` is None."""
+    identifiers = [entry for entry in slot.get("identifier") or () if member(entry, "system") != system]
+    identifiers += [{"system": system, "value": value, **members}] if value else []
+    others = {name: content for name, content in slot.items() if name != "identifier"}
+    return others | ({"identifier": identifiers} if identifiers else {})

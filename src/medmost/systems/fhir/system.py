@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any
 
 import msgspec
-import structlog
 
-from medmost.domain.errors import MedmostError, Refused, Stale
+from medmost.domain.errors import Refused, Stale
 from medmost.domain.placeholders import HELD
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import ADDED
-from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.adapter.templates import filled_all, names_in
 from medmost.systems.contract import Accepted, Cursor, Page, Write
@@ -27,21 +25,21 @@ from medmost.systems.error_mapping import (
     rejection_error,
     stale_error,
 )
-from medmost.systems.fhir.client import FhirClient, Parameters, member
-from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, instant
+from medmost.systems.fhir.booking import Bookings, Change
+from medmost.systems.fhir.changes import BY_TIME, ChangeFeed
+from medmost.systems.fhir.client import PER_REQUEST, FhirClient, member
+from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants
 from medmost.systems.fhir.graph import Lookup
 from medmost.systems.fhir.identifiers import search_token, value_of
-from medmost.systems.fhir.listing import ListScanner
-from medmost.systems.fhir.reader import PART_TYPES, FhirReader
-from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, Slots
+from medmost.systems.fhir.reader import FhirReader
+from medmost.systems.fhir.slots import RESERVATION, freed
 from medmost.systems.fhir.write_back import apply_profile, pruned, updated
-from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.client import HttpClient, SystemResponse
 from medmost.systems.http.tokens import TokenManager
-from medmost.systems.http.urls import segment
 from medmost.systems.settings import SystemSettings
 from medmost.translation import gettext as _
 
-log = structlog.get_logger()
+_PATIENT = "participant[actor.type=Patient].actor.identifier.value"
 _ORGANIZATION_MEMBERS = ("managingOrganization", "partOf")
 
 
@@ -54,67 +52,35 @@ class FhirSystem(DeclarativeSystem):
         super().__init__(http, system, settings, tokens)
         self._options = system.fhir or FhirOptions()
         self._types = settings.collections
-        self._client = FhirClient(http, system, settings.base_url, self._lists.remote_clock)
-        self._listing = ListScanner(self._client, self._lists.end)
+        self._client = FhirClient(http, system, settings.base_url, self._lists.remote_clock, self._lists.end)
         self._reader = FhirReader(self._client, system, self._types)
-        self._slots = Slots(self._client, self._update_slot)
+        self._feed = ChangeFeed(self._client, self._reader, self._lists, self._types)
+        self._bookings = Bookings(http, self._client, system)
 
     # ------------------------------------------------------------ reading
-    async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
-        """Yield the changed records, then those whose parts changed, and finally the deleted ones.
+    def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        return self._feed.changes(kind, cursor)
 
-        The cursor has the same format as that of `TimestampPaginator`.
-        """
-        type_, lists, text = self._types[kind], self._lists, self._form.time.text
-        began = self._http.clock.monotonic()
-        since, cycle_since, started, number = self._position(cursor or {})
-        await self._reader.prepare(lists.end(), recheck=type_ == "Patient")
-        query = partial(self._query, self._system.list.ask)
-        pending: Page | None = None
-        batches = self._listing.scan(type_, query, since, to_the_end=False)
-        batch = await anext(batches, None)
-        assert batch is not None
-        if (
-            started is None
-            and since is not None
-            and (lost := lists.remote_clock.backward_jump(kind, batch.time))
-        ):
-            cycle_since = since - lost
-            batches = self._listing.scan(type_, query, cycle_since, to_the_end=False)
-            batch = await anext(batches)
-        started = started or batch.time
-        progress: Cursor = {"started": text(started), "number": number}
-        progress |= {"deletes": text(cycle_since)} if cycle_since else {}
-        while batch is not None:
-            progress = progress | {"from": text(batch.checkpoint) if batch.checkpoint else ""}
-            if pending is not None:
-                yield msgspec.structs.replace(pending, cursor=progress)
-            pending = await self._page(kind, batch.resources, progress, batch.total)
-            batch = await anext(batches, None)
-        assert pending is not None
-        if cycle_since is not None and self._reader.has_parts(type_):
-            async for records in self._with_changed_parts(kind, cycle_since):
-                if records:
-                    yield pending
-                    pending = Page(tuple(records), progress)
-        deleted = await self._reader.deleted(kind, cycle_since, lists.end())
-        lists.remote_clock.finished(kind, started, began)
-        finished = {"after": text(started), "number": number}
-        yield msgspec.structs.replace(
-            pending, observations=(*pending.observations, *deleted), cursor=finished
-        )
-
-    async def everything(self, kind: str) -> AsyncIterator[Page]:
-        await self._reader.prepare(self._lists.end(), recheck=self._types[kind] == "Patient")
-        query = partial(self._query, self._system.list.ask)
-        async for batch in self._listing.scan(self._types[kind], query, None, to_the_end=True):
-            yield await self._page(kind, batch.resources, {}, batch.total)
+    def everything(self, kind: str) -> AsyncIterator[Page]:
+        return self._feed.everything(kind)
 
     def position_at(self, at: datetime) -> Cursor:
         return {"after": self._form.time.text(at.replace(microsecond=0))}
 
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
         return await self._reader.read(kind, ref, until or self._end())
+
+    async def read_many(self, kind: str, refs: Sequence[str]) -> list[Observation]:
+        found = await self._client.search_any(self._types[kind], "_id", refs, PER_REQUEST)
+        return await self._reader.records(kind, [r for r in found if r.get("id") in refs], PER_REQUEST)
+
+    async def detects_deletes(self, kind: str) -> bool:
+        """Return whether the server provides a history in which polling finds the kind's deletions."""
+        path = await self._reader.history_path(self._types[kind], PER_REQUEST)
+        now = self._client.server_time.now().replace(microsecond=0)
+        return (
+            path is not None and await anext(self._reader.history(path, now, PER_REQUEST), None) is not None
+        )
 
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
@@ -128,6 +94,8 @@ class FhirSystem(DeclarativeSystem):
         elif natural and find.key is not None and (form := (find.key.fields | find.key.form).get(kind)):
             values = {name: path_reader(name)(natural) for text in form.values() for name in names_in(text)}
             parameters = filled_all(form, values)
+            if parameters and type_ == "Appointment":
+                parameters = await self._of_patient(parameters, natural, until)
             resources = await self._find_by_key(type_, parameters, until) if parameters else []
         else:
             return []
@@ -140,66 +108,20 @@ class FhirSystem(DeclarativeSystem):
         """Return None, because a record cannot be normalized without reading what it refers to."""
         return None
 
-    async def _probe_request(self) -> None:
-        type_ = self._types.get("policy") or next(iter(self._types.values()))
-        query = self._query(self._system.list.ask, self._http.clock.now().replace(microsecond=0))
+    async def _probe_request(self, kind: str = "") -> None:
+        """List one resource. `kind` can also be a resource type."""
+        type_ = self._types.get(kind or "policy") or kind or next(iter(self._types.values()))
+        query = self._feed.query(self._system.list.ask, self._http.clock.now().replace(microsecond=0))
         await self._client.page(f"/{type_}", {**query, "_count": 1}, self._end())
 
-    def _query(self, template: dict[str, Any], since: datetime | None) -> Parameters:
-        values = {"since": since and self._form.time.write(since), "size": self._lists.page_size}
-        return filled_all(template, values)
-
-    def _position(self, cursor: Cursor) -> tuple[datetime | None, datetime | None, datetime | None, int]:
-        """Return the scan's checkpoint, and the lower bound, start time and number of the cycle."""
-        number = cursor.get("number")
-        number = number if isinstance(number, int) else 0
-        if (finished := instant(cursor.get("after") or cursor.get("since"))) is not None:
-            return finished - self._lists.overlap, finished - self._lists.overlap, None, number + 1
-        if (started := instant(cursor.get("started"))) is None:
-            return None, None, None, 1
-        return instant(cursor.get("from")), instant(cursor.get("deletes")), started, number
-
-    async def _page(self, kind: str, resources: list[Doc], cursor: Cursor, total: int | None) -> Page:
-        """Normalize the resources, except those whose version is known and does not depend on other ones."""
-        changed, known = resources, KNOWN.get()
-        if known is not None and not self._reader.has_parts(self._types[kind]):
-            versions = {str(r.get("id")): self._reader.own_version(r) or 0 for r in resources}
-            unchanged = await known(kind, versions)
-            changed = [resource for resource in resources if resource.get("id") not in unchanged]
-        records = await self._reader.records(kind, changed, self._lists.end())
-        return Page(tuple(records), cursor, total, len(resources) - len(changed))
-
-    async def _with_changed_parts(self, kind: str, since: datetime) -> AsyncIterator[list[Observation]]:
-        type_, end = self._types[kind], self._lists.end
-        if not (await self._client.capabilities(end())).has_type(PART_TYPES[type_]):
-            return
-        query = partial(
-            self._query, {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
-        )
-        listed = False
-        try:
-            async for batch in self._listing.scan(PART_TYPES[type_], query, since, to_the_end=False):
-                listed = True
-                owners = await self._reader.owners(type_, batch.resources, end())
-                yield await self._reader.records(kind, await self._within_filter(type_, owners), end())
-        except Refused:
-            if listed:
-                raise
-            return  # without access to this type, no record can have been synchronized with such parts
-        async for records in self._reader.after_deleted_parts(kind, since, end()):
-            allowed = await self._within_filter(type_, [{"id": record.ref} for record in records])
-            ids = {resource["id"] for resource in allowed}
-            yield [record for record in records if record.ref in ids]
-
-    async def _within_filter(self, type_: str, resources: list[Doc]) -> list[Doc]:
-        """Apply the file's own search filter, such as `_tag`, to resources that were found through a part."""
-        filters = {
-            name: value for name, value in filled_all(self._system.list.ask, {}).items() if name != "_sort"
-        }
-        if not filters or not resources:
-            return resources
-        ids = ",".join(str(resource["id"]) for resource in resources)
-        return await self._client.search(type_, filters | {"_id": ids}, self._lists.end())
+    async def _of_patient(self, parameters: dict[str, str], natural: Doc, until: float) -> dict[str, str]:
+        """Limit a search for Appointments to the patient. Return no parameters if the patient is unknown."""
+        number, system = path_reader(_PATIENT)(natural), self._reader.graph().systems.get("Patient")
+        if not number or not system or any(name.startswith("patient") for name in parameters):
+            return parameters
+        patients = await self._find_by_key("Patient", {"identifier": f"{system}|{number}"}, until)
+        references = ",".join(f"Patient/{patient['id']}" for patient in patients)
+        return parameters | {"patient": references} if patients else {}
 
     async def _find_by_key(self, type_: str, parameters: dict[str, str], until: float) -> list[Doc]:
         system, __, value = parameters.get("identifier", "").partition("|")
@@ -223,28 +145,18 @@ class FhirSystem(DeclarativeSystem):
         await self._reader.prepare(until)
         stored, resource = await self._resource_to_write(write, until)
         await self._link_references(resource, stored, until)
-        owner = write.origin or self._slot_owner(stored)
-        reserved = await self._reserve_slot(resource, stored, owner, until)
-        try:
-            response = await self._send(write, resource, stored, until)
-        except (Refused, Stale):
-            if reserved:
-                await self._release_slot(resource, owner, until)
-            raise
+        send = partial(self._send, write, resource, stored, until)
+        response = await self._bookings.write(Change(stored, resource, write.key, write.origin), send, until)
         if response.status in (self._system.change if stored else self._system.create).later:
             return Accepted()
-        is_vacated = resource.get("status") in ("cancelled", "entered-in-error")
-        if stored.get("status") in OCCUPYING and (is_vacated or stored.get("slot") != resource.get("slot")):
-            await self._release_slot(stored, owner, until)
         with after_write(self.side):
             return await self._written(write, response, until)
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         until = self._end()
         stored = await self._stored(kind, ref, expected, None, until)
-        await self._conditional("DELETE", kind, stored, None, key, until)
-        if stored.get("status") in UPCOMING:
-            await self._release_slot(stored, self._slot_owner(stored), until)
+        send = partial(self._conditional, "DELETE", kind, stored, None, key, until)
+        await self._bookings.write(Change(stored, {}, key), send, until)
         with after_write(self.side):
             record = await self.read(kind, ref)
         if record is None:
@@ -325,48 +237,6 @@ class FhirSystem(DeclarativeSystem):
             found = [schedule] if schedule else []
         return [target for target in found if not _is_replaced(target)]
 
-    async def _reserve_slot(self, resource: Doc, stored: Doc, owner: str, until: float) -> bool:
-        """Reserve a Slot for a new or rescheduled appointment. Return whether one was reserved."""
-        if resource.get("resourceType") != "Appointment" or not self._options.reserve_slots:
-            return False
-        is_same_time = instant(stored.get("start")) == instant(resource.get("start"))
-        if resource.get("status") not in UPCOMING or (stored.get("status") in OCCUPYING and is_same_time):
-            return False
-        resource.pop("slot", None)
-        slot = await self._slots.reserve(resource, owner, until)
-        if slot is not None:
-            resource["slot"] = [{"reference": f"Slot/{slot['id']}"}]
-            resource.setdefault("end", slot.get("end"))  # R4 invariant app-2
-        return slot is not None
-
-    async def _release_slot(self, appointment: Doc, owner: str, until: float) -> None:
-        """Release a Slot if possible. A failure leaves it busy, which cannot cause a double booking."""
-        try:
-            if self._options.reserve_slots:
-                await self._slots.release(appointment, owner, until)
-        except MedmostError as error:
-            log.warning("FHIR Slot could not be released and stays busy", code=error.code)
-
-    def _slot_owner(self, appointment: Doc) -> str:
-        origin = path_reader(self._system.record.origin)(appointment) if self._system.record.origin else None
-        return str(origin or f"Appointment/{appointment.get('id')}")
-
-    async def _update_slot(self, slot: Doc, until: float) -> None:
-        route = self._system.records.replace("{collection}", "Slot") + "/{id}"
-        call = Call(
-            operation="write",
-            method="PUT",
-            route=route,
-            path=route.replace("{id}", segment(str(slot["id"]))),
-            until=until,
-            headers={"If-Match": f'W/"{member(slot, "meta", "versionId")}"'},
-            body=encode_json(slot),
-            content_type=self._system.accepts,
-            ok=(200, 204, 409),
-        )
-        if (await self._http.call(call)).status == 409:
-            raise stale_error(self.side)
-
     async def _send(self, write: Write, resource: Doc, stored: Doc, until: float) -> SystemResponse:
         if stored:
             return await self._conditional("PUT", write.kind, stored, resource, write.key, until)
@@ -418,6 +288,34 @@ class FhirSystem(DeclarativeSystem):
         tag = response.headers.get("ETag")
         is_as_written = tag == f'W/"{member(record.doc, "meta", "versionId")}"' if tag else write.ref is None
         return msgspec.structs.replace(record, read_back=not is_as_written)
+
+    # ------------------------------------------------------------ reservations
+    async def finish_reservations(self) -> list[str]:
+        return await self._bookings.slots.finish(self._end) if await self._reserves_slots() else []
+
+    async def leaked_slots(self) -> list[str]:
+        if not await self._reserves_slots():
+            return []
+        now = self._client.server_time.now().isoformat(timespec="seconds")
+        reserved = BY_TIME | {"identifier": f"{RESERVATION}|", "status": "busy", "start": f"ge{now}"}
+        leaked: set[str] = set()
+        async for batch in self._feed.scan("Slot", reserved, None):
+            leaked.update(slot["id"] for slot in await self._bookings.slots.leaked(batch.resources))
+        return sorted(leaked)
+
+    async def free_slot(self, ref: str) -> bool:
+        slot, __ = await self._client.read("Slot", ref, self._end())
+        if slot is None or not await self._bookings.slots.leaked([slot]):
+            return False
+        try:
+            await self._bookings.update_slot(freed(slot), self._end())
+        except (Refused, Stale):
+            return False
+        return True
+
+    async def _reserves_slots(self) -> bool:
+        books = self._options.reserve_slots and "Appointment" in self._types.values()
+        return books and await self._client.provides("Slot", self._end())
 
 
 def _is_replaced(resource: Doc) -> bool:

@@ -20,6 +20,7 @@ from medmost.domain.record import Doc, Observation, Side
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Accepted, Write
 from medmost.systems.error_mapping import (
+    GatewayError,
     RemoteError,
     after_write,
     invalid_response_error,
@@ -142,7 +143,7 @@ class OrdersClient:
         try:
             return await self._add_order(row, until), None
         except MedmostError as error:
-            if error.code in AMBIGUOUS_ERROR_CODES:
+            if error.code in AMBIGUOUS_ERROR_CODES or isinstance(error, GatewayError):
                 return row, error
             if is_rejection(error):
                 return row, None

@@ -8,6 +8,7 @@ import logging
 import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from datetime import datetime
+from functools import cache, partial
 from string import punctuation
 from typing import Any, Protocol
 from urllib.parse import quote, urljoin
@@ -21,7 +22,7 @@ from medmost.domain.traffic.rate_limits import Breaker
 from medmost.systems import error_mapping
 from medmost.systems.clock import Clock
 from medmost.systems.error_mapping import RemoteError
-from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, may_be_from_gateway
+from medmost.systems.http.gateway import GATEWAY_STATUSES, IN_HEALTH_CHECK, ApiCheck, ErrorForm, Sender
 from medmost.systems.http.limits import TASK_DEADLINE, CallLimits, Operation
 from medmost.systems.http.record_filter import parse_records
 from medmost.systems.http.tokens import TokenManager
@@ -58,6 +59,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     content_type: str = "application/json"
     ok: tuple[int, ...] = (200,)  # the statuses that the caller handles
     record_depth: int | None = None  # see `HttpRequest.record_depth`
+    kind: str = ""  # for a request about one record, the kind whose list shows that the route works
 
     @property
     def reads_one_record(self) -> bool:
@@ -149,12 +151,12 @@ class HttpClient:
         self._tokens: TokenManager | None = None
         self._token_header: str | None = None
         self._uses_token_placeholder = False
-        self._api_check: ApiCheck | None = None
+        self._attribution: tuple[ErrorForm, Callable[[str], ApiCheck]] | None = None
         self._api_missing = False  # since the last success, a gateway has responded instead of the system
 
-    def set_health_check(self, probe: Callable[[], Awaitable[None]]) -> None:
-        """Use `probe` to verify that the API is available whenever a rejection may come from a gateway."""
-        self._api_check = ApiCheck(probe)
+    def set_error_form(self, form: ErrorForm, probe: Callable[[str], Awaitable[None]]) -> None:
+        """Treat only errors in this form as final. `probe` lists a kind, or any kind if the name is empty."""
+        self._attribution = form, cache(lambda kind: ApiCheck(partial(probe, kind)))
 
     def set_headers(self, headers: Mapping[str, str]) -> None:
         """Set the headers that are sent with every request."""
@@ -188,9 +190,8 @@ class HttpClient:
         if call.until > (task_deadline := TASK_DEADLINE.get()):
             call = msgspec.structs.replace(call, until=task_deadline)
         response = await self._send_authenticated(call)
-        if response.status in GATEWAY_STATUSES and await self._is_from_gateway(call, response):
-            self._api_missing, self.reachable = True, False
-            raise error_mapping.missing_api_error(self.side, response.status)
+        if response.status in GATEWAY_STATUSES and self._attribution is not None:
+            response = await self._attributed(call, response, *self._attribution)
         return self.check_response(call, response)
 
     async def _send_authenticated(self, call: Call) -> SystemResponse:
@@ -203,18 +204,29 @@ class HttpClient:
             response = await self._send(call, new_token)
         return response
 
-    async def _is_from_gateway(self, call: Call, response: SystemResponse) -> bool:
-        """Return whether a rejection cannot be attributed to the system, because its API is unavailable."""
-        if self._api_check is None:
-            return False
-        body, status = _decode_json(response.body), response.status
-        if not may_be_from_gateway(status, body, self._parse_error(status, body).code):
-            return False
-        if call.operation == "auth":  # the endpoint must exist, but status 400 rejects the credentials
-            return status != 400
-        if IN_HEALTH_CHECK.get():
-            return status not in call.ok
-        return not await self._api_check.responds(call.until)
+    async def _attributed(
+        self, call: Call, response: SystemResponse, form: ErrorForm, check_of: Callable[[str], ApiCheck]
+    ) -> SystemResponse:
+        """Return the system's own response, or raise `GatewayError` if a gateway may have sent this one."""
+
+        def sender_of(response: SystemResponse) -> Sender:
+            if response.status not in GATEWAY_STATUSES:
+                return Sender.SYSTEM
+            body = _decode_json(response.body)
+            return form.sender(response, body, self._parse_error(response.status, body), call)
+
+        sender = sender_of(response)
+        if sender is Sender.SYSTEM:
+            return response
+        if IN_HEALTH_CHECK.get() or call.operation == "auth":
+            if sender is Sender.EITHER and response.status in call.ok:
+                return response
+            self._api_missing, self.reachable = True, False
+        elif sender is Sender.EITHER and await check_of(call.kind).responds(call.until):
+            response = await self._send_authenticated(call)  # the route may have returned only just now
+            if sender_of(response) is not Sender.GATEWAY:
+                return response
+        raise error_mapping.missing_api_error(self.side, response.status)
 
     def _is_session_expired(self, response: SystemResponse) -> bool:
         return self._response_rules is not None and self._response_rules.session_over(

@@ -21,3 +21,7 @@ def set_temporarily(variable: ContextVar[T], value: T) -> Iterator[None]:
         # Do not use `reset`. An abandoned task is finalized in the context that discards it, and a reset
         # token is not valid there.
         variable.set(previous)
+
+
+KNOWN_FOR_SECONDS: ContextVar[float | None] = ContextVar("known_for_seconds", default=None)
+"""How long the reader of a whole list has stored records of it. Earlier deletions do not concern it."""

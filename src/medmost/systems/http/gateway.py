@@ -1,7 +1,7 @@
-"""Distinguish a system's own rejections from those of a gateway that cannot reach the system.
+"""Decide whether a rejection or an absence was reported by the system itself, and is therefore final.
 
-During a deployment, a reverse proxy or an application server often responds to every request with 404, and a
-maintenance page responds to every write with 405. Such a response says nothing about the requested record.
+During maintenance, a reverse proxy responds with 403, 404 or 405 on some or all routes. Such a response says
+nothing about the requested record, so the request is retried.
 """
 
 from __future__ import annotations
@@ -10,14 +10,22 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
+from dataclasses import dataclass
+from enum import Enum, auto
 from http import HTTPStatus
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from medmost.domain.errors import MedmostError, Refused, Stale
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.limits import request_deadline
 
-GATEWAY_STATUSES = frozenset({400, 404, 405, 410, 421})
+if TYPE_CHECKING:
+    from medmost.systems.error_mapping import RemoteError
+    from medmost.systems.http.client import Call, SystemResponse
+
+GATEWAY_STATUSES = frozenset(range(400, 500)) - {401, 408, 425, 429} - {409, 412, 422, 423, 428}
+"""Client errors, except those that are always retried and those that require knowledge of the record."""
+_PHRASES = {status.value: status.phrase for status in HTTPStatus}
 IN_HEALTH_CHECK: ContextVar[bool] = ContextVar("in_health_check", default=False)
 
 
@@ -26,14 +34,37 @@ def health_check() -> AbstractContextManager[None]:
     return set_temporarily(IN_HEALTH_CHECK, value=True)
 
 
-def may_be_from_gateway(status: int, body: Any, code: str) -> bool:
-    """Return whether a response with one of `GATEWAY_STATUSES` lacks any sign that the system produced it.
+class Sender(Enum):
+    SYSTEM = auto()
+    GATEWAY = auto()
+    EITHER = auto()  # a bare status that the system file declares, which counts only if the route works
 
-    `body` is None if it is not JSON. `code` is the error code that the system's error parser found in it.
-    """
-    if status == HTTPStatus.BAD_REQUEST:  # a JSON body describes invalid fields, even without a code
-        return body is None
-    return code in (f"HTTP {status}", str(status), HTTPStatus(status).phrase)
+
+@dataclass(frozen=True)
+class ErrorForm:
+    """The form of a system's errors, according to the `errors` section of its file."""
+
+    has_codes: bool
+    strict: bool
+
+    def sender(self, response: SystemResponse, body: Any, error: RemoteError, call: Call) -> Sender:
+        """Classify a response with one of `GATEWAY_STATUSES`. `body` is None if it is not JSON."""
+        status, text = response.status, response.body.strip()
+        if error.code not in (f"HTTP {status}", str(status), _PHRASES.get(status)):
+            return Sender.SYSTEM
+        if status == HTTPStatus.BAD_REQUEST and body is not None:  # invalid fields need no code
+            return Sender.SYSTEM
+        is_page = text.startswith(b"<")
+        if call.operation == "auth":  # the endpoint must exist, but it can reject the credentials
+            return Sender.SYSTEM if status in (400, 403) and not is_page else Sender.GATEWAY
+        if status in call.ok:  # web frameworks have a page for an unknown record, but not for an empty list
+            is_declared = not text if self.strict else bool(call.kind) or not is_page
+        elif status == HTTPStatus.FORBIDDEN and error.means is None and not is_page:
+            return Sender.SYSTEM  # denied access is reported and retried
+        else:
+            has_form = not self.has_codes or error.means is not None or error.code != f"HTTP {status}"
+            is_declared = has_form and not (self.strict or is_page)
+        return Sender.EITHER if is_declared else Sender.GATEWAY
 
 
 class ApiCheck:

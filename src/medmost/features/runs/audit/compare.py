@@ -29,6 +29,7 @@ from medmost.features.runs.audit.known_state import (
     refine_finding_type,
 )
 from medmost.features.runs.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
+from medmost.features.runs.audit.reservations import leaked_slot_findings
 from medmost.features.runs.audit.scan import RecordLoader
 from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding, AuditReport, KindCounts
 from medmost.features.runs.audit.scratch_db import ScratchDb
@@ -111,8 +112,10 @@ class Classifier:
         self.report.finished = _now(self._context)
         return self.report
 
-    async def check_documents(self, kind: str) -> None:
-        """Compare the documents of a kind with their registry, if it has one."""
+    async def check_side_effects(self, kind: str) -> None:
+        """Compare the documents of a kind with their registry, and reserved slots with their visits."""
+        for finding in await leaked_slot_findings(self._systems, kind):
+            self.report.find(finding)
         for finding in await document_findings(self._context, self._database, self._systems, kind):
             if finding.what == "document_unknown":  # the clinic's other software may have registered it
                 self.report.kinds[kind].increment(finding.what)
@@ -241,7 +244,7 @@ class _Audit(Classifier):
         while (batch := await asyncio.to_thread(next, batches, None)) is not None:
             await self.classify_batch(kind, counts, batch)
         await self._find_orphans(kind, counts, comparison)
-        await self.check_documents(kind.name)
+        await self.check_side_effects(kind.name)
 
     async def _compare_totals(self, kind: Kind, counts: KindCounts, reader: RecordLoader) -> None:
         """Record each system's reported total, any shortfall in the records read, and the stored count."""

@@ -21,6 +21,7 @@ from medmost.features.runs.audit.known_state import (
     explain_difference,
     find_known_pairs,
 )
+from medmost.features.runs.audit.reservations import free_leaked_slot
 from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding
 from medmost.features.runs.schemas import RepairSummary
 from medmost.store.controls import stages
@@ -37,6 +38,8 @@ MAX_CONCURRENT_READS = 16
 MANUAL_ACTIONS = {MISSING_AT[side]: f"enter_{side}" for side in BOTH}
 MAX_PLANNED_FINDINGS = 500
 """The maximum number of findings that get a repair plan, because each plan reads the records again."""
+SIDE_EFFECTS = frozenset({*PLANS, "slot_leaked"})
+"""The findings that are repaired in the system itself, without a delivery."""
 
 
 class _RollbackPlan(Exception):
@@ -64,13 +67,16 @@ async def repair(
     correlation = context.new_correlation_id()
     double_entry_kinds = await database.read(_double_entry_kinds)
     for finding in findings:
-        if finding.what in PLANS:
-            resubmitted = await resubmit_document(systems, finding)
-            totals.queued += resubmitted
-            totals.left += [] if resubmitted else [finding]
+        if finding.what in SIDE_EFFECTS:
+            if finding.what == "slot_leaked":
+                repaired = await free_leaked_slot(context, database, systems, finding)
+            else:
+                repaired = await resubmit_document(systems, finding)
+            totals.queued += repaired
+            totals.left += [] if repaired else [finding]
     for kind in context.mappings:  # parents first
         kind_findings = [
-            finding for finding in findings if finding.kind == kind and finding.what not in PLANS
+            finding for finding in findings if finding.kind == kind and finding.what not in SIDE_EFFECTS
         ]
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]
@@ -132,7 +138,7 @@ async def plan(
         kind_findings = [
             finding
             for finding in findings[:MAX_PLANNED_FINDINGS]
-            if finding.kind == kind and finding.what not in PLANS
+            if finding.kind == kind and finding.what not in SIDE_EFFECTS
         ]
         for start in range(0, len(kind_findings), PAGE):
             batch = kind_findings[start : start + PAGE]

@@ -82,6 +82,7 @@ _LABELS: Final[dict[str, Message]] = {
     "duplicate": _("Possible duplicates"),
     "invalid": _("Do not match the mapping"),
     "orphan": _("Refer to a missing record"),
+    "slot_leaked": _("Reserved slots without a visit"),
     "document_lost": _("Documents missing from the registry"),
     "document_erased": _("Documents of erased patients"),
     "document_unknown": _("Registered documents that medmost did not send"),

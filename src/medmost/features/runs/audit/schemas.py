@@ -20,6 +20,7 @@ What = Literal[
     "document_lost",
     "document_unknown",
     "document_erased",
+    "slot_leaked",
 ]
 """The type of a finding.
 
@@ -29,6 +30,7 @@ What = Literal[
 - `document_unknown`: РЭМД has a document under the same sender that medmost did not submit. It is listed as
   foreign.
 - `document_erased`: РЭМД has a document of a patient whom medmost has erased. It is only counted.
+- `slot_leaked`: medmost has reserved a slot that no visit uses.
 """
 Scope = Literal["full", "sliced", "nightly"]
 """The records that an audit covers.
@@ -37,7 +39,9 @@ Scope = Literal["full", "sliced", "nightly"]
 - `sliced`: all records, in slices that any worker can execute.
 - `nightly`: recent changes and a rotating share of the other records, in slices.
 """
-NON_RECORD_CATEGORIES: Final = frozenset(("orphan", "document_lost", "document_unknown", "document_erased"))
+NON_RECORD_CATEGORIES: Final = frozenset(
+    ("orphan", "document_lost", "document_unknown", "document_erased", "slot_leaked")
+)
 """The finding types that are excluded from the object total, because their objects have another category."""
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
 MAX_LISTED = 10_000
@@ -99,6 +103,7 @@ class KindCounts(msgspec.Struct, kw_only=True):
     document_lost: int = 0
     document_unknown: int = 0
     document_erased: int = 0
+    slot_leaked: int = 0
     foreign: int = 0
     former: int = 0  # records that another record replaced
     moving: int = 0  # changed between all rechecks, so the result is inconclusive

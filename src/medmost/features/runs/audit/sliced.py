@@ -24,6 +24,7 @@ from medmost.features.runs import store as runs
 from medmost.features.runs.audit import coverage
 from medmost.features.runs.audit.compare import Classifier, audit
 from medmost.features.runs.audit.documents import registry_for
+from medmost.features.runs.audit.reservations import reserving_system
 from medmost.features.runs.audit.schemas import AuditFinding, AuditReport, KindCounts, Scope
 from medmost.features.runs.audit.scratch_db import DIGEST_CACHE_FILE
 from medmost.features.runs.audit.verify_range import RangeVerifier
@@ -160,7 +161,10 @@ async def _plan(app: App, kinds: Sequence[str], scope: Scope) -> list[Slice]:
             size = total - (by_state.get(PairState.NO_CONSENT, 0) if kind.source is side.other else 0)
             for since_ms, until_ms in await _ranges(app, name, side, None if scope == "sliced" else size):
                 planned += [part async for part in _split(app, name, side, since_ms, until_ms)]
-        if registry_for(app.systems, name) is not None and await _is_registry_due(app, name, planned):
+        has_registry = registry_for(app.systems, name) is not None
+        if reserving_system(app.systems, name) or (
+            has_registry and await _is_registry_due(app, name, planned)
+        ):
             planned.append(Slice(task="documents", kind=name))
     return [Slice(task="compare", kind=" ".join(in_full)), *planned] if in_full else planned
 
@@ -214,7 +218,7 @@ async def execute_slice(app: App, part: Slice, progress: Progress = no_progress)
         classifier = Classifier(app.context, app.database, app.systems)
         if part.task == "documents":
             classifier.report.kinds[part.kind] = KindCounts()
-            await classifier.check_documents(part.kind)
+            await classifier.check_side_effects(part.kind)
         else:
             side = Side(part.side)
             verifier = RangeVerifier(app.context, app.database, app.systems[side], classifier, part)
@@ -228,7 +232,7 @@ async def _recheck_earlier_findings(app: App, report: AuditReport) -> None:
     classifier = Classifier(app.context, app.database, app.systems)
     known = {finding.identity for finding in report.findings}
     for finding in await app.database.read(partial(_latest_findings, kinds=report.partial)):
-        if finding.identity not in known and finding.what != "document_lost":
+        if finding.identity not in known and finding.what not in ("document_lost", "slot_leaked"):
             classifier.suspect_again(finding)
     rechecked = await classifier.recheck()
     for finding in rechecked.findings:

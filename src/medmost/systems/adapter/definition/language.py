@@ -285,6 +285,7 @@ class Errors(FileSection, frozen=True):
     reason: FieldPath | tuple[FieldPath, ...] = ()  # the messages at all of these paths are joined
     means: dict[Meaning, tuple[Entry, ...]] = {}
     field: FieldPath | None = None
+    strict: bool = False  # every rejection has a code, and an absence has a code or an empty body
 
     def parse_rejection(self, status: int, body: Any) -> RemoteError:
         """Return the code, reason and field of a rejection. `body` is None if it was not JSON.
@@ -349,6 +350,8 @@ class FhirOptions(FileSection, frozen=True):
     profile: Literal["r4", "rucore", "n3"] = "r4"  # how new patients are written; all three are always read
     base_urls: tuple[NonEmptyString, ...] = ()  # other URLs by which references and links name this server
     reserve_slots: bool = True  # False if the server itself reserves the Slot of a new Appointment
+    transactions: bool = True  # False if the server declares transactions but does not apply them atomically
+    unavailable: tuple[NonEmptyString, ...] = ()  # resource types, or `_history`, that a gateway blocks
     # URLs of modifier extensions that do not hold a record.
     ignored_modifiers: tuple[NonEmptyString, ...] = ()
 

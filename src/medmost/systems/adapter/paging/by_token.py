@@ -21,7 +21,7 @@ from medmost.systems.adapter.paging.lists import ListPage, PageReader, page_of
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.contract import Cursor, Page
-from medmost.systems.error_mapping import invalid_response_error, is_rejection
+from medmost.systems.error_mapping import invalid_response_error, may_be_rejection
 from medmost.translation import gettext as _
 
 FAILURES = 5
@@ -86,7 +86,7 @@ class TokenPaginator:
                         token, used_tokens = None, {None}
                     continue
                 token_rejected = token is not None and (
-                    is_rejection(error) or self._always_fails(kind, token, error)
+                    may_be_rejection(error) or self._always_fails(kind, token, error)
                 )
                 if restarted or not token_rejected:
                     raise

@@ -165,7 +165,7 @@ class PageReader:
 
     async def deleted_since(self, kind: str, since: datetime | None) -> list[Observation]:
         """Return the deletions since a time (all, if None), if the system has a separate list of them."""
-        return [] if self.tombstones is None else await self.tombstones.since(kind, since, self.end())
+        return [] if self.tombstones is None else await self.tombstones.since(kind, since, self.end)
 
     def has_more(self, body: Doc, rows: int) -> bool:
         """Return whether the response indicates more results than it contains."""

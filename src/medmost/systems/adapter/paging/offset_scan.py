@@ -24,7 +24,7 @@ import msgspec
 from medmost.domain.errors import MedmostError
 from medmost.domain.record import Side
 from medmost.systems.adapter.paging.guards import halved
-from medmost.systems.error_mapping import invalid_response_error, is_rejection
+from medmost.systems.error_mapping import invalid_response_error, may_be_rejection
 from medmost.translation import gettext as _
 
 MAX_RESTARTS = 100
@@ -88,7 +88,7 @@ async def walk(
             if smaller := halved(page_size, error):
                 size, pages_read = smaller, 0
                 continue
-            if not position.page or page_rejected or not is_rejection(error):
+            if not position.page or page_rejected or not may_be_rejection(error):
                 raise
             page_rejected, position = True, msgspec.structs.replace(position, page=0, row=None)
             continue

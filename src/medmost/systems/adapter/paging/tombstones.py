@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
@@ -39,14 +40,16 @@ class TombstoneReader:
         self._first = first
         self._by_number = not {"page", "offset"}.isdisjoint(names_in_body(definition.ask))
 
-    async def since(self, kind: str, since: datetime | None, until: float) -> list[Observation]:
+    async def since(
+        self, kind: str, since: datetime | None, deadline: Callable[[], float]
+    ) -> list[Observation]:
         """Return the records deleted since a time, or all deleted records if it is None.
 
         The request always has a lower bound. Without one, HAPI FHIR uses a total that is up to a minute old
         and omits the next page link when it reaches that total.
         """
         values = {"since": self._form.time.write(since or BEGINNING), "size": self._size}
-        return await self._read(kind, self._config.at, values, until)
+        return await self._read(kind, self._config.at, values, deadline)
 
     async def of_record(self, kind: str, ref: str, until: float) -> Observation | None:
         """Return the tombstone of one record, or None if no deletion is listed for it."""
@@ -54,11 +57,16 @@ class TombstoneReader:
         if at.endswith("/_history"):  # FHIR has a history for each record
             at = at.replace("{records}", "{records}/{id}")
         values = {"since": self._form.time.write(BEGINNING), "size": self._size}
-        tombstones = await self._read(kind, at, values, until, ref)
+        tombstones = await self._read(kind, at, values, lambda: until, ref)
         return next((tombstone for tombstone in tombstones if tombstone.ref == ref), None)
 
     async def _read(
-        self, kind: str, at: str, values: dict[str, Any], until: float, ref: str | None = None
+        self,
+        kind: str,
+        at: str,
+        values: dict[str, Any],
+        deadline: Callable[[], float],
+        ref: str | None = None,
     ) -> list[Observation]:
         config, requests = self._config, self._requests
         newest: dict[str, Observation] = {}
@@ -71,7 +79,7 @@ class TombstoneReader:
             values = {**values, "page": page + self._first, "offset": read + self._first}
             response = await requests.search(
                 kind,
-                until,
+                deadline(),
                 at=at,
                 method=config.method,
                 parameters=config.ask,

@@ -1,0 +1,199 @@
+"""Write an Appointment together with its Slots: in one transaction if possible, and otherwise in steps."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from uuid import uuid4
+
+import structlog
+
+from medmost.domain.errors import MedmostError, Refused, Stale
+from medmost.domain.placeholders import HELD
+from medmost.domain.record import Doc
+from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
+from medmost.systems.adapter.paths import path_reader
+from medmost.systems.adapter.templates import filled_all
+from medmost.systems.error_mapping import invalid_response_error, may_be_rejection, stale_error
+from medmost.systems.fhir.client import FhirClient, member
+from medmost.systems.fhir.datatypes import instant
+from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, VACATED, Slots, freed
+from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.urls import segment
+from medmost.translation import gettext as _
+
+log = structlog.get_logger()
+Send = Callable[[], Awaitable[SystemResponse]]
+"""Writes the Appointment alone."""
+
+
+@dataclass(frozen=True)
+class Change:
+    """A write of one resource. `stored` is empty for a create, and `resource` is empty for a delete."""
+
+    stored: Doc
+    resource: Doc
+    key: str
+    origin: str | None = None
+
+    @property
+    def reserves(self) -> bool:
+        is_same_time = instant(self.stored.get("start")) == instant(self.resource.get("start"))
+        has_slot = self.stored.get("status") in OCCUPYING and is_same_time
+        return self.resource.get("status") in UPCOMING and not has_slot
+
+    @property
+    def releases(self) -> bool:
+        if not self.resource:
+            return self.stored.get("status") in UPCOMING
+        is_moved = self.stored.get("slot") != self.resource.get("slot")
+        return self.stored.get("status") in OCCUPYING and (is_moved or self.resource.get("status") in VACATED)
+
+    def assign(self, slot: Doc | None) -> None:
+        self.resource.pop("slot", None)
+        if slot is not None:
+            self.resource["slot"] = [{"reference": f"Slot/{slot['id']}"}]
+            self.resource.setdefault("end", slot.get("end"))  # R4 invariant app-2
+
+
+class Bookings:
+    """The Appointment writes of one server. `until` is a monotonic deadline."""
+
+    def __init__(self, http: HttpClient, client: FhirClient, system: SystemFile) -> None:
+        self._http, self._client, self._system = http, client, system
+        self._options = system.fhir or FhirOptions()
+        self._root = system.records.removesuffix("/{collection}")
+        self.slots = Slots(client, self.update_slot)
+
+    async def write(self, change: Change, send: Send, until: float) -> SystemResponse:
+        """Apply a change to any resource, and return the response for that resource."""
+        is_appointment = (change.stored or change.resource).get("resourceType") == "Appointment"
+        if not (is_appointment and self._options.reserve_slots) or HELD in change.stored:
+            return await send()
+        origin = path_reader(self._system.record.origin or "medmost.origin")(change.stored)
+        owner = str(origin or change.origin or f"Appointment/{change.stored.get('id')}")
+        if await self._has_transactions(until):
+            slots = await self._changed_slots(change, owner, until)
+            if not slots:
+                return await send()
+            try:
+                return await self._transaction(change, slots, until)
+            except MedmostError as error:
+                # Nothing was applied. Separate requests show which resource is rejected, if any.
+                if not may_be_rejection(error):
+                    raise
+        return await self._in_steps(change, owner, send, until)
+
+    async def _has_transactions(self, until: float) -> bool:
+        requests = (self._system.create, self._system.change, self._system.delete)
+        is_standard = not any(r.at or r.body or r.method or r.ask or r.later for r in requests)
+        return (
+            self._options.transactions
+            and is_standard
+            and (await self._client.capabilities(until)).transactions
+        )
+
+    async def _changed_slots(self, change: Change, owner: str, until: float) -> list[Doc]:
+        reserved = None
+        if change.reserves:
+            change.assign(reserved := await self.slots.choose(change.resource, owner, until))
+        held = await self.slots.held_by(_left_behind(change), owner, until)
+        return [*filter(None, [reserved]), *map(freed, held)]
+
+    async def _transaction(self, change: Change, slots: list[Doc], until: float) -> SystemResponse:
+        system, stored, side = self._system, change.stored, self._http.side
+        definition = system.create if not stored else system.change if change.resource else system.delete
+        headers = filled_all(definition.headers, {"origin": change.origin, "key": f"{change.key}-bundle"})
+        if stored:
+            request = _conditional("PUT" if change.resource else "DELETE", stored)
+        else:
+            condition = headers.pop("If-None-Exist", None)
+            request = {"method": "POST", "url": "Appointment"} | (
+                {"ifNoneExist": condition} if condition else {}
+            )
+        entries = [self._entry(_conditional("PUT", slot), slot) for slot in slots]
+        entries.append(self._entry(request, change.resource))
+        call = Call(
+            operation="write",
+            method="POST",
+            route=self._root or "/",
+            path=self._root or "/",
+            until=until,
+            headers=headers,
+            body=encode_json({"resourceType": "Bundle", "type": "transaction", "entry": entries}),
+            content_type=system.accepts,
+        )
+        results = (await self._http.call(call)).object().get("entry")
+        if not isinstance(results, list) or [
+            str(member(result, "response", "status"))[:1] for result in results
+        ] != ["2"] * len(entries):
+            raise invalid_response_error(side, _("the response does not confirm the whole transaction"))
+        outcome, resource = results[-1]["response"], results[-1].get("resource")
+        headers = {name: outcome[name.lower()] for name in ("Location", "ETag") if name.lower() in outcome}
+        return SystemResponse(side, 200, headers, encode_json(resource) if resource else b"")
+
+    def _entry(self, request: Doc, resource: Doc) -> Doc:
+        is_new = request["method"] == "POST"
+        url = uuid4().urn if is_new else f"{self._client.bases[0]}/{request['url']}"
+        return {"request": request} | ({"fullUrl": url, "resource": resource} if resource else {})
+
+    async def _in_steps(self, change: Change, owner: str, send: Send, until: float) -> SystemResponse:
+        if change.reserves:
+            change.assign(await self.slots.reserve(change.resource, owner, until))
+        try:
+            await self.slots.announce_release(_left_behind(change), owner, until)
+            response = await send()
+        except (Refused, Stale):
+            if change.reserves:
+                await self._release(_without_slots_of(change.resource, change.stored), owner, until)
+            raise
+        if response.status not in self._system.change.later:
+            await self._release(_left_behind(change), owner, until)
+        return response
+
+    async def _release(self, appointment: Doc, owner: str, until: float) -> None:
+        try:
+            await self.slots.release(appointment, owner, until)
+        except MedmostError as error:
+            slots = [member(slot, "reference") for slot in appointment["slot"]]
+            log.warning("a FHIR Slot could not be released, will retry", slots=slots, code=error.code)
+
+    async def update_slot(self, slot: Doc, until: float) -> None:
+        """Store a Slot on the condition that it still has the version in its `meta`."""
+        request = _conditional("PUT", slot)
+        call = Call(
+            operation="write",
+            method="PUT",
+            route=f"{self._root}/Slot/{{id}}",
+            path=f"{self._root}/{request['url']}",
+            until=until,
+            headers={"If-Match": request["ifMatch"]},
+            body=encode_json(slot),
+            content_type=self._system.accepts,
+            ok=(200, 204, 409),
+            kind="Slot",
+        )
+        if (await self._http.call(call)).status == 409:
+            raise stale_error(self._http.side)
+
+
+def _left_behind(change: Change) -> Doc:
+    """Return the stored Appointment with only the Slots that the change vacates."""
+    return _without_slots_of(change.stored, change.resource) if change.releases else {}
+
+
+def _without_slots_of(appointment: Doc, other: Doc) -> Doc:
+    """Return an Appointment without the Slots that another version of it occupies."""
+    occupied = other.get("slot") or () if other.get("status") in OCCUPYING else ()
+    kept = [member(slot, "reference") for slot in occupied]
+    return appointment | {
+        "slot": [s for s in appointment.get("slot") or () if member(s, "reference") not in kept]
+    }
+
+
+def _conditional(method: str, resource: Doc) -> Doc:
+    return {
+        "method": method,
+        "url": f"{resource['resourceType']}/{segment(str(resource['id']))}",
+        "ifMatch": f'W/"{member(resource, "meta", "versionId")}"',
+    }

@@ -1,0 +1,236 @@
+"""Polling cycles of a FHIR server: changed records, then changed and deleted parts, then deleted records.
+
+The cursor extends that of `TimestampPaginator` with a position in each of these lists, so an interrupted
+cycle resumes all of them. The lower bound advances only after every list has been read to its end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Hashable, Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from medmost.domain.errors import MedmostError
+from medmost.domain.record import Doc, Observation
+from medmost.systems.adapter.paging.lists import PageReader
+from medmost.systems.adapter.record_headers import KNOWN
+from medmost.systems.adapter.templates import filled_all
+from medmost.systems.contract import Cursor, Page
+from medmost.systems.fhir.client import BATCH_SIZE, PER_REQUEST, FhirClient, Parameters, member
+from medmost.systems.fhir.datatypes import instant
+from medmost.systems.fhir.listing import ListScanner, ScanBatch, version_key
+from medmost.systems.fhir.reader import PART_TYPES, FhirReader
+from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS
+
+BY_TIME = {"_lastUpdated": "ge{since}", "_sort": "_lastUpdated", "_count": "{size}"}
+MAX_CACHED_VERSIONS = 500_000
+
+
+@dataclass
+class _Cycle:
+    """One cycle. `earlier` and `handled` contain hashes of the versions whose records have been yielded.
+
+    The version of a record with parts is unknown until all of them are loaded, so the state database cannot
+    identify the unchanged ones in the overlap. The previous cycle can.
+    """
+
+    kind: str
+    type: str
+    cursor: Cursor
+    earlier: set[int]
+    handled: set[int] = field(default_factory=set)
+
+    def is_handled(self, version: Hashable) -> bool:
+        return hash(version) in self.earlier or hash(version) in self.handled
+
+    def add(self, versions: Iterable[Hashable]) -> None:
+        if len(self.handled) < MAX_CACHED_VERSIONS:
+            self.handled.update(map(hash, versions))
+
+    def advance(self, name: str, position: str) -> Cursor:
+        self.cursor = self.cursor | {name: position}
+        return self.cursor
+
+
+def _version(resource: Doc) -> Hashable:
+    return resource.get("resourceType"), version_key(resource)
+
+
+def _is_empty(page: Page) -> bool:
+    return not (page.observations or page.unchanged or page.scanned)
+
+
+class ChangeFeed:
+    """The lists of one server. `types` maps each kind to its resource type."""
+
+    def __init__(
+        self, client: FhirClient, reader: FhirReader, lists: PageReader, types: Mapping[str, str]
+    ) -> None:
+        self._client, self._reader, self._lists, self._types = client, reader, lists, types
+        self._scanner = ListScanner(client)
+        self._last_cycles: dict[str, tuple[Cursor, set[int]]] = {}
+
+    def query(self, template: dict[str, Any], since: datetime | None) -> Parameters:
+        values = {"since": since and self._lists.form.write(since), "size": self._lists.page_size}
+        return filled_all(template, values)
+
+    def scan(
+        self, type_: str, template: dict[str, Any], since: datetime | None, *, to_the_end: bool = False
+    ) -> AsyncIterator[ScanBatch]:
+        return self._scanner.scan(type_, partial(self.query, template), since, to_the_end=to_the_end)
+
+    async def everything(self, kind: str) -> AsyncIterator[Page]:
+        type_ = self._types[kind]
+        await self._reader.prepare(PER_REQUEST, recheck=type_ == "Patient")
+        async for batch in self.scan(type_, self._lists.definition.ask, None, to_the_end=True):
+            yield await self._page(_Cycle(kind, type_, {}, set()), batch)
+
+    async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
+        began, is_stored = self._client.clock.monotonic(), KNOWN.get() is not None
+        # The cached versions are valid only for the reader that stored them, and not after a rewind.
+        last_cursor, versions = self._last_cycles.get(kind, (None, set()))
+        earlier = versions if is_stored and cursor == last_cursor else set()
+        cycle = _Cycle(kind, self._types[kind], self._start(cursor or {}), earlier)
+        await self._reader.prepare(PER_REQUEST, recheck=cycle.type == "Patient")
+        pending: Page | None = None  # held back, so that a short cycle needs only one commit
+        try:
+            async for page in self._pages(cycle):
+                if pending is not None and _is_empty(page):
+                    pending = replace(pending, cursor=page.cursor)
+                    continue
+                if pending is not None and not _is_empty(pending):
+                    yield pending
+                pending = page
+        except MedmostError:
+            if pending is not None:
+                yield pending
+                if is_stored:
+                    has_room = len(cycle.earlier) < MAX_CACHED_VERSIONS
+                    self._last_cycles[kind] = (
+                        pending.cursor,
+                        cycle.handled.union(cycle.earlier if has_room else ()),
+                    )
+            raise
+        started = instant(cycle.cursor["started"])
+        assert pending is not None
+        assert started is not None
+        self._lists.remote_clock.finished(kind, started, began)
+        finished = {"after": cycle.cursor["started"], "number": cycle.cursor["number"]}
+        yield replace(pending, cursor=finished)
+        if is_stored:
+            self._last_cycles[kind] = finished, cycle.handled
+
+    def _start(self, cursor: Cursor) -> Cursor:
+        """Return the position to read from. `deletes` is the cycle's lower bound, unless it reads all."""
+        number = cursor.get("number")
+        number = number if isinstance(number, int) else 0
+        if (finished := instant(cursor.get("after") or cursor.get("since"))) is not None:
+            since = self._text(finished - self._lists.overlap)
+            return {"from": since, "deletes": since, "number": number + 1}
+        return cursor | {"number": number} if instant(cursor.get("started")) else {"number": 1}
+
+    def _text(self, time: datetime | None) -> str:
+        return self._lists.form.text(time) if time else ""
+
+    async def _pages(self, cycle: _Cycle) -> AsyncIterator[Page]:
+        async for batch in self._changed(cycle):
+            yield Page((), cycle.advance("from", self._text(batch.checkpoint)), batch.total)
+            yield await self._page(cycle, batch)
+        since = instant(cycle.cursor.get("history") or cycle.cursor.get("deletes") or cycle.cursor["started"])
+        assert since is not None
+        reads_parts = "deletes" in cycle.cursor and self._reader.has_parts(cycle.type)
+        if reads_parts and await self._client.provides(PART_TYPES[cycle.type], PER_REQUEST):
+            async for page in self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since):
+                yield page
+            async for page in self._deleted(cycle, PART_TYPES[cycle.type], since):
+                yield page
+        async for page in self._deleted(cycle, cycle.type, since):
+            yield page
+
+    async def _changed(self, cycle: _Cycle) -> AsyncIterator[ScanBatch]:
+        """Yield the changed resources. The first response of a cycle determines its bounds."""
+        since, template = instant(cycle.cursor.get("from")), self._lists.definition.ask
+        batches = self.scan(cycle.type, template, since)
+        first = await anext(batches)
+        if "started" not in cycle.cursor:
+            if since and (lost := self._lists.remote_clock.backward_jump(cycle.kind, first.time)):
+                since -= lost
+                cycle.advance("deletes", self._text(since))
+                cycle.earlier = set()
+                batches = self.scan(cycle.type, template, since)
+                first = await anext(batches)
+            cycle.advance("started", self._text(first.time))
+            if (seconds := KNOWN_FOR_SECONDS.get()) is not None or since is None:
+                known_since = first.time - timedelta(seconds=round(seconds or 0)) - self._lists.overlap
+                cycle.advance("history", self._text(max(known_since, since or known_since)))
+        yield first
+        async for batch in batches:
+            yield batch
+
+    async def _page(self, cycle: _Cycle, batch: ScanBatch) -> Page:
+        """Normalize the resources, except those whose version is already stored."""
+        changed = resources = batch.resources
+        known, has_parts = KNOWN.get(), self._reader.has_parts(cycle.type)
+        if has_parts:
+            changed = [resource for resource in resources if not cycle.is_handled(_version(resource))]
+        elif known is not None:
+            versions = {str(r.get("id")): self._reader.own_version(r) or 0 for r in resources}
+            unchanged = await known(cycle.kind, versions)
+            changed = [resource for resource in resources if resource.get("id") not in unchanged]
+        parts: list[Doc] = []
+        records = await self._reader.records(cycle.kind, changed, PER_REQUEST, parts)
+        if has_parts and known is not None:
+            # A later version of a part can also change other records that share it. The first cannot,
+            # except for records that are held because it was missing, and those are read again anyway.
+            new_parts = [part for part in parts if member(part, "meta", "versionId") == "1"]
+            cycle.add(map(_version, (*resources, *new_parts)))
+        return Page(tuple(records), cycle.cursor, batch.total, len(resources) - len(changed))
+
+    async def _with_changed_parts(self, cycle: _Cycle, since: datetime) -> AsyncIterator[Page]:
+        async for batch in self.scan(PART_TYPES[cycle.type], BY_TIME, since):
+            changed = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+            owners = await self._reader.owners(cycle.type, changed, PER_REQUEST)
+            loaded: list[Doc] = []
+            records = await self._records_within_filter(cycle, owners, loaded)
+            # A lagging replica may have returned an earlier version than the listed one.
+            used = {part.get("id"): part for part in loaded}
+            cycle.add(
+                _version(part)
+                for part in batch.resources
+                if _version(used.get(part.get("id"), part)) == _version(part)
+            )
+            cursor = cycle.advance("parts", self._text(batch.checkpoint))
+            yield Page(tuple(records), cursor, scanned=len(changed))
+
+    async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncIterator[Page]:
+        """Yield the records that were deleted or, if `type_` is the type of their parts, that lost one."""
+        reader, position = self._reader, f"{type_}/_history"
+        path, link = await reader.history_path(type_, PER_REQUEST), cycle.cursor.get(position)
+        if path is None or link == "":  # an empty link marks the end
+            return
+        async for page in reader.history(path, since, PER_REQUEST, link):
+            deleted = reader.deletions(type_, page)
+            if type_ == cycle.type:
+                records = await reader.tombstones(cycle.kind, deleted, PER_REQUEST)
+            else:
+                owners = await reader.owners_of_deleted(cycle.type, deleted, PER_REQUEST)
+                records = await self._records_within_filter(cycle, owners)
+            cursor = cycle.advance(position, page.next or "")
+            yield Page(tuple(records), cursor, scanned=len(page.entries) if page.next else 0)
+
+    async def _records_within_filter(
+        self, cycle: _Cycle, owners: list[Doc], parts: list[Doc] | None = None
+    ) -> list[Observation]:
+        """Apply the file's own search filter, such as `_tag`, to resources that were found through a part."""
+        filters = filled_all(self._lists.definition.ask, {})
+        filters.pop("_sort", None)
+        if filters:
+            ids, owners = [str(owner["id"]) for owner in owners], []
+            for start in range(0, len(ids), BATCH_SIZE):
+                selected = {"_id": ",".join(ids[start : start + BATCH_SIZE])}
+                owners += await self._client.search(cycle.type, filters | selected, PER_REQUEST)
+        return await self._reader.records(cycle.kind, owners, PER_REQUEST, parts)

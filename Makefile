@@ -29,15 +29,8 @@ help: ## list the targets
 
 setup: .venv/.runtime ## create the virtual environment with the runtime dependencies
 	@$(BIN)/python hatch_build.py
-production: ## install medmost without the simulator in a new .venv, for a server
-	rm -rf .venv build/production
-	$(MAKE) .venv/bin/uv
-	$(call install,--require-hashes -r requirements/base.txt)
-	$(BIN)/python tools/production.py build/production
-	rm -rf .venv # it contains the build tools and the simulator's dependencies
-	$(MAKE) .venv/bin/uv
-	$(call install,--require-hashes -r requirements/production.txt)
-	$(call install,--no-deps build/production/*.whl)
+production: ## install medmost without the simulator and point .venv at it, for a server; ARGS=--rollback
+	$(PYTHON) tools/install.py $(ARGS)
 setup-dev: .venv/.dev ## like setup, plus the dependencies for tests and checks
 	@$(BIN)/python hatch_build.py
 
@@ -111,7 +104,7 @@ city: setup-dev ## migrate, audit and load a generated city on PostgreSQL; ARGS=
 performance: setup-dev ## measure and update the tables of the Performance page; ARGS="--only copy unchanged --rounds 3 --minutes 40"
 	$(BIN)/python -m benchmarks.performance $(ARGS)
 
-chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each broker; ARGS="--broker NAME --seconds S --seed N", --alone, --faults
+chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each broker; ARGS="--broker NAME --seconds S --seed N", --alone, --faults, --maintenance
 	PYTHONPATH=tests $(BIN)/python -m chaos $(ARGS)
 
 migration: setup-dev ## migrate 200,000 objects with 20 kills and verify the result externally; ARGS="--people N --kills N --seed N"

@@ -8,8 +8,7 @@
 name: medmost
 
 x-medmost: &medmost
-  image: ${MEDMOST_IMAGE:-medmost}
-  build: {context: .., dockerfile: deploy/Dockerfile, target: production}
+  image: ${MEDMOST_IMAGE:-medmost:0.4.0} # a new release has a new tag, so the old image remains for a rollback
   restart: unless-stopped
   stop_grace_period: 60s # in-flight requests are completed
   cap_drop: [ALL]
@@ -38,6 +37,7 @@ services:
   # One process serves the console and webhooks, polls and runs housekeeping. The others deliver, and take over if it stops.
   medmost:
     <<: *medmost
+    build: {context: .., dockerfile: deploy/Dockerfile, target: production}
     command: [worker, --roles, "poll,receive,relay,schedule,audit,notify,console"]
     ports: ["127.0.0.1:8800:8800"] # for the reverse proxy in nginx/medmost.conf
     healthcheck:
@@ -49,6 +49,7 @@ services:
 
   deliver:
     <<: *medmost
+    pull_policy: never # the service above builds or pulls the image
     command: [worker, --roles, "poll,relay,deliver,schedule"]
     environment: {<<: *environment, MEDMOST_METRICS__PORT: "8801"} # scraped by Prometheus
     deploy: {replicas: 2}
@@ -72,7 +73,7 @@ services:
   # MEDMOST_QUEUE_URL=amqp://medmost@rabbitmq/
   rabbitmq:
     profiles: [rabbitmq]
-    image: rabbitmq:4
+    image: rabbitmq:${RABBITMQ_VERSION:-4.2.0} # cannot be downgraded, and upgrades must not skip a minor version
     restart: unless-stopped
     hostname: rabbitmq # the name of its data directory
     # Compose evaluates ${NAME:?} even if the profile is disabled, so the container checks the password instead.

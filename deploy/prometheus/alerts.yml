@@ -4,7 +4,7 @@ groups:
     rules:
       - alert: MedmostIsSilent
         expr: up{job="medmost"} == 0 or absent(up{job="medmost"})
-        for: 2m
+        for: 5m
         labels: {severity: critical}
         annotations:
           summary: medmost не отвечает / medmost is not responding
@@ -24,17 +24,31 @@ groups:
         annotations:
           summary: "{{ $labels.system }}: изменения ждут отправки больше 15 минут / changes are more than 15 minutes overdue"
       - alert: MedmostOutOfDate
-        expr: max by (kind) (medmost_freshness_seconds) > 1800
+        expr: >-
+          max by (kind) (medmost_freshness_seconds) > 1800
+          unless on () max_over_time(medmost_system_maintenance[10m]) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.kind }}: данные не обновлялись больше 30 минут / the data is more than 30 minutes old"
       - alert: MedmostSystemAway
-        expr: medmost_system_reachable == 0
+        expr: medmost_system_reachable == 0 unless on (system) medmost_system_maintenance == 1
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.system }} не отвечает / is not responding"
+      - alert: MedmostCommitsStalled
+        expr: max by (code) (medmost_commits_stalled) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.code }}: транзакции не фиксируются / commits have stopped"
+      - alert: MedmostBrokerFailing
+        expr: max(medmost_broker_failing) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: брокер недоступен, очередь читается из базы данных / the broker is unavailable, workers poll the database
       - alert: MedmostDeadDeliveries
         expr: medmost_deliveries{state="dead"} > 0
         for: 5m
@@ -42,7 +56,9 @@ groups:
         annotations:
           summary: есть недоставленные записи, нужен оператор / failed deliveries need an operator
       - alert: MedmostBacklogGrows
-        expr: medmost_deliveries{state="due"} > 10000 and deriv(medmost_deliveries{state="due"}[15m]) > 0
+        expr: >-
+          medmost_deliveries{state="due"} > 10000 and deriv(medmost_deliveries{state="due"}[15m]) > 0
+          unless on () medmost_system_maintenance == 1
         for: 15m
         labels: {severity: warning}
         annotations:

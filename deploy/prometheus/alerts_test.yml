@@ -64,6 +64,9 @@ tests:
       - {series: 'medmost_system_reachable{system="emias"}', values: 0x120}
       - {series: 'medmost_deliveries{state="due"}', values: 10000+100x120}
       - {series: 'medmost_deliveries{state="dead"}', values: 1x120}
+      - {series: 'medmost_system_maintenance{system="emias"}', values: 0x120}
+      - {series: 'medmost_commits_stalled{code="MM-STATE-STANDBY"}', values: 1x120}
+      - {series: medmost_broker_failing, values: 1x120}
       - {series: 'medmost_brakes{code="MM-BRAKE-CHURN"}', values: 1x120}
       - {series: 'medmost_state_bytes{table="journal"}', values: 20000000000+1000000x120}
     promql_expr_test:
@@ -77,3 +80,21 @@ tests:
           - {labels: '{alertname="MedmostBacklogGrows"}', value: 1}
           - {labels: '{alertname="MedmostBrake"}', value: 1}
           - {labels: '{alertname="MedmostStateGrows",table="journal"}', value: 1}
+          - {labels: '{alertname="MedmostCommitsStalled"}', value: 1}
+          - {labels: '{alertname="MedmostBrokerFailing"}', value: 1}
+
+  - name: a maintenance window and short outages raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="medmost",instance="medmost:8800"}', values: 1x100 0x3 1x20}
+      - {series: 'medmost_role{role="deliver"}', values: 1x120}
+      - {series: 'medmost_role{role="poll"}', values: 1x120}
+      - {series: 'medmost_role{role="schedule"}', values: 1x120}
+      - {series: 'medmost_role{role="notify"}', values: 1x120}
+      - {series: 'medmost_system_maintenance{system="emias"}', values: 1x60 0x60}
+      - {series: 'medmost_system_reachable{system="emias"}', values: 0x62 1x20 0x5 1x40}
+      - {series: 'medmost_freshness_seconds{kind="result"}', values: 0+60x68 60x60}
+      - {series: 'medmost_deliveries{state="due"}', values: 10000+100x60 0x60}
+      - {series: 'medmost_commits_stalled{code="MM-STATE-STANDBY"}', values: 0x90 1x3 0x30}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 2h, exp_samples: []}

@@ -7,7 +7,7 @@ passes it to the components that need it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from prometheus_client import (
@@ -33,6 +33,7 @@ LABELS: Final[dict[str, frozenset[str]]] = {
     "state": frozenset(PairState) - {PairState.CLOSED},
     "delivery": frozenset(DeliveryState),
     "brake": frozenset(REASONS),
+    "stall": frozenset(("MM-STATE-STANDBY", "MM-STATE-CONTENDED", "MM-STATE-SERVER", "MM-STATE-STALLED")),
     "breaker": frozenset(("closed", "half-open", "open")),
 }
 _SECONDS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30, 60, 300, 900)
@@ -74,6 +75,9 @@ class Metrics:
         )
         self._roles = self._gauge("role", "1 for each role of this process", ["role"])
         self._reachable = self._gauge("system_reachable", "1 if the last request received a response", system)
+        self._maintenance = self._gauge("system_maintenance", "1 during a maintenance window", system)
+        self._stalled = self._gauge("commits_stalled", "1 for the cause if commits have stopped", ["code"])
+        self._broker = self._gauge("broker_failing", "1 if this process cannot publish to the broker", [])
         self._breaker = self._gauge("breaker", "1 for the current circuit breaker state", [*system, "state"])
         self._token = self._gauge("token_seconds", "Seconds until the access token expires", system)
         self._certificate = self._gauge("certificate_days", "Days until the certificate expires", system)
@@ -125,6 +129,13 @@ class Metrics:
         for role in sorted(roles):
             self._roles.labels(role).set(1)
 
+    def set_stalled(self, cause: str | None) -> None:
+        for code in sorted(LABELS["stall"]):
+            self._stalled.labels(code).set(code == cause)
+
+    def watch_broker(self, is_usable: Callable[[], bool]) -> None:
+        self._broker.set_function(lambda: not is_usable())
+
     def set_oldest_due(self, seconds_by_system: Mapping[str, float]) -> None:
         for system, seconds in seconds_by_system.items():
             self._oldest_due.labels(label("system", system)).set(round(seconds))
@@ -136,6 +147,7 @@ class Metrics:
 
     def _set_system(self, system: str, values: Mapping[str, Any]) -> None:
         self._reachable.labels(system).set(bool(values.get("reachable")))
+        self._maintenance.labels(system).set(bool(values.get("maintenance")))
         breaker = label("breaker", values.get("breaker"))
         for state in sorted(LABELS["breaker"]):
             self._breaker.labels(system, state).set(state == breaker)

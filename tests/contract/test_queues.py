@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
+from tools.ports import free_port
 
 from contract.queue_harness import TOPIC, QueueHarness, open_queue
 from medmost.domain.errors import Fatal, Transient
@@ -331,3 +332,15 @@ async def test_several_workers_synchronize_systems(tmp_path: Path, fresh_postgre
         finally:
             codes = [await worker.stop() for worker in started if worker.running]
         assert codes == [0, 0, 0], [worker.tail() for worker in started]
+
+
+async def test_rabbitmq_uses_the_next_listed_node() -> None:
+    url = broker("rabbitmq").replace("127.0.0.1", f"127.0.0.1:{free_port()},127.0.0.1")
+    queue = RabbitMQ(url, prefix=f"t{secrets.token_hex(4)}")
+    await queue.publish("deliver.emias", [7])
+    consumer = await queue.consume("deliver.emias")
+    batch = await consumer.take(30)
+    await consumer.close()
+    await queue.close()
+    assert batch is not None
+    assert list(batch.refs) == [7]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -16,9 +17,10 @@ import pytest
 from medmost.domain.errors import Unusable
 from medmost.domain.record import BOTH, Side
 from medmost.features.checks.standbys import check_standbys
-from medmost.store import settings
+from medmost.store import settings, switchover
 from medmost.store.backends.postgresql import WRITE_LOCK, PostgresqlDatabase
 from medmost.store.backends.postgresql_connection import ServerConnection
+from medmost.store.commit_watch import CommitWatch
 from medmost.store.history import journal
 from medmost.store.records import pairs
 from medmost.store.recovery_files import RecoveryFiles
@@ -89,6 +91,56 @@ async def test_a_promoted_standby_loses_and_duplicates_no_write(servers: Cluster
         assert await here.states("visit") == {"level": 3}
     async with process(servers.url, tmp_path, systems) as here:
         assert await stops(here) == []
+
+
+async def test_a_switchover_keeps_the_cursors_and_continues_sending(servers: Cluster, tmp_path: Path) -> None:
+    systems, query = both_systems(), "SELECT count(*) FROM cursor"
+    async with process(servers.url, tmp_path, systems) as here:
+        await register_patients(here)
+        cursors = servers.sql(PRIMARY, query)
+        servers.switch_over()
+    async with process(servers.url, tmp_path, systems) as here:
+        assert servers.sql(STANDBY, query) == cursors > 0
+        here.emias.put("result", result(BORIS, "after"))
+        await here.synchronize()
+        assert (await stops(here), results(here, G)) == ([], [("after", BORIS)])
+
+
+@pytest.mark.parametrize("verdict", ["complete", "unproven"])
+async def test_every_host_must_confirm_a_promotion(servers: Cluster, tmp_path: Path, verdict: str) -> None:
+    for host in ("first", "second"):
+        (tmp_path / host).mkdir()
+        async with process(servers.url, tmp_path / host, both_systems()) as here:
+            await here.database.write(lambda tx: settings.set_setting(tx, "any", "1"))
+            if host == "second":
+                shutil.copytree(tmp_path / host, tmp_path / "backup")
+                servers.stop_replication()
+                if verdict == "unproven":  # a lost commit without a journal entry
+                    await here.database.write(lambda tx: settings.set_setting(tx, "any", "2"))
+    servers.fail_over()
+    database = await PostgresqlDatabase(servers.url).open()
+
+    async def confirm(host: str) -> str:
+        files = RecoveryFiles(tmp_path / host / "medmost.recovery")
+        return await database.write(lambda tx: switchover.confirm(tx, files, database.server_identity))
+
+    verdicts = [await confirm(host) for host in ("first", "backup", "second")]
+    await database.close()
+    assert verdicts == ["waiting", "waiting", verdict]
+
+
+async def test_a_stopped_synchronous_standby_is_reported_until_it_returns(servers: Cluster) -> None:
+    database, causes = await PostgresqlDatabase(servers.url).open(), asyncio.Queue()
+    servers.configure(PRIMARY, "synchronous_standby_names", "*")
+    servers.stop(STANDBY)
+    probe = asyncio.create_task(CommitWatch(database, stall_seconds=0.1).probe(causes.put_nowait))
+    assert await asyncio.wait_for(causes.get(), 60) == database.stalled == "MM-STATE-STANDBY"
+    with pytest.raises(Unusable, match="MM-STATE-STANDBY"):
+        await PostgresqlDatabase(servers.url).open()
+    servers.start(STANDBY)
+    await probe
+    assert database.stalled is None
+    await database.close()
 
 
 async def test_a_withdrawal_waits_for_the_standby(servers: Cluster, tmp_path: Path) -> None:

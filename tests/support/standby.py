@@ -51,6 +51,16 @@ class Cluster:
         self._run("pg_ctl", "-D", name, "-m", "immediate", "stop")
         self.running.discard(name)
 
+    def stop(self, name: str) -> None:
+        self._run("pg_ctl", "-D", name, "-m", "fast", "stop")
+        self.running.discard(name)
+
+    def switch_over(self) -> None:
+        """Shut the primary down cleanly, which sends its whole log to the standby, and promote that."""
+        _wait(lambda: self.sql(PRIMARY, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"))
+        self.stop(PRIMARY)
+        self._run("pg_ctl", "-D", STANDBY, "-w", "promote")
+
     def sql(self, name: str, query: str) -> Any:
         """Run a statement and return the first value of its result, if any."""
         url = f"postgresql://medmost@127.0.0.1:{self.ports[name]}/postgres"

@@ -30,11 +30,16 @@ class ConfigProblem(msgspec.Struct, frozen=True):
     en: str
 
 
+class SecretUnavailable(Fatal):
+    """A configuration whose only errors are failed secret commands, which may succeed later."""
+
+
 class ConfigErrors:
     """A collector of configuration errors, so that all of them can be reported together."""
 
     def __init__(self) -> None:
         self.found: list[ConfigProblem] = []
+        self.failed_commands = 0
         self.unregistered = False
         """Whether any of the files that `medmost access` creates or prompts for are missing."""
 
@@ -53,7 +58,8 @@ class ConfigErrors:
                 message = _("{errors}; `medmost access` guides you through the missing settings").format(
                     errors=message
                 )
-            raise Fatal(self.found[0].code, message)
+            is_temporary = self.failed_commands == len(self.found)
+            raise (SecretUnavailable if is_temporary else Fatal)(self.found[0].code, message)
 
 
 class Source:

@@ -174,8 +174,10 @@ class ReferenceResolver:
             return str(process.stdout.decode()).strip()
         # do not report the output, which may contain the secret
         except subprocess.CalledProcessError as error:
+            self.errors.failed_commands += 1
             detail = _("exit code {returncode}").format(returncode=error.returncode)
         except (OSError, ValueError, subprocess.SubprocessError) as error:
+            self.errors.failed_commands += isinstance(error, subprocess.TimeoutExpired)
             detail = verbatim(type(error).__name__)
         self._report(key, _("the command failed ({reason})").format(reason=detail))
         return None

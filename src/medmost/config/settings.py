@@ -254,6 +254,7 @@ class NotificationSettings(_Section, frozen=True, kw_only=True):
     """Notification settings.
 
     Attributes:
+        critical_after: The number of seconds after which an outage or denied access becomes critical.
         quiet: The number of seconds for which a system must be unreachable before an outage is reported, and
             reachable again before its recovery is reported.
         night: A window in which only critical notifications are sent. The others are sent when it ends.
@@ -268,6 +269,7 @@ class NotificationSettings(_Section, frozen=True, kw_only=True):
     """
 
     quiet: float = 15
+    critical_after: float = 600
     night: str = ""
     heartbeat: str = ""
     heartbeat_every: float = 60

@@ -122,7 +122,7 @@ class ConfigValidator:
                 valid = (
                     parts.scheme in BROKERS and bool(parts.hostname) and not has_unescaped_password(queue.url)
                 )
-                if valid:  # a Kafka URL may list several brokers
+                if valid:  # the URL may list several brokers
                     hosts = [host for host in parts.netloc.rpartition("@")[2].split(",") if host]
                     valid = all(urlsplit(f"//{host}").port != 0 for host in hosts)
             except ValueError:
@@ -167,8 +167,8 @@ class ConfigValidator:
             )
         if config.secrets.days < 0:
             self._report(("secrets", "days"), _("the number of days must not be negative"))
-        if config.notices.quiet < 0:
-            self._report(("notices", "quiet"), _("the number of seconds must not be negative"))
+        for name in [name for name in ("quiet", "critical_after") if getattr(config.notices, name) < 0]:
+            self._report(("notices", name), _("the number of seconds must not be negative"))
         if config.deliver.in_flight < 1:
             self._report(("deliver", "in_flight"), _("must be a positive integer"))
         if not config.deliver.deadline > 0:

@@ -12,6 +12,7 @@ import ssl
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
+from urllib.parse import urlsplit
 
 import aio_pika
 import structlog
@@ -94,7 +95,10 @@ class RabbitMQ:
 
     def use_address(self, url: str) -> None:
         """Use `url` and its credentials for new connections. Existing connections stay open."""
-        self._url = URL(url).update_query(heartbeat=HEARTBEAT_SECONDS)
+        parts = urlsplit(url)
+        credentials, at, hosts = parts.netloc.rpartition("@")
+        nodes = [parts._replace(netloc=credentials + at + host).geturl() for host in hosts.split(",") if host]
+        self._nodes = [URL(node).update_query(heartbeat=HEARTBEAT_SECONDS) for node in nodes]
 
     async def prepare(self) -> None:
         await self._get_exchange()
@@ -146,8 +150,19 @@ class RabbitMQ:
 
     # ------------------------------------------------------------ connections
     async def _connect(self) -> AbstractConnection:
+        """Connect to the first node that responds. A node that fails is tried last from then on."""
+        *others, last = self._nodes
+        for node in others:
+            try:
+                return await self._connect_to(node)
+            except Transient as error:
+                log.warning("RabbitMQ node unavailable, trying the next", host=node.host, code=error.code)
+                self._nodes.sort(key=node.__eq__)
+        return await self._connect_to(last)
+
+    async def _connect_to(self, node: URL) -> AbstractConnection:
         try:
-            return await aio_pika.connect(self._url, timeout=self._timeout_seconds, ssl_context=self._context)
+            return await aio_pika.connect(node, timeout=self._timeout_seconds, ssl_context=self._context)
         except (AuthenticationError, ProbableAuthenticationError) as error:
             raise access_denied(NAME) from error
         except _CONNECTION_ERRORS as error:

@@ -31,6 +31,7 @@ from medmost.features.status.conditions import end_outage_from_last_run, save_ac
 from medmost.operations.progress import Operate
 from medmost.server.system_repairs import finish_reservations, reread_held_records
 from medmost.sleep import sleep_unless_stopped
+from medmost.store.commit_watch import CommitWatch
 from medmost.store.controls import stages
 from medmost.store.history import activity, counters, throughput
 from medmost.store.records import overdue
@@ -58,6 +59,8 @@ def jobs(
     exception in a feature's job restarts that job, so synchronization continues.
     """
     app.metrics.set_roles(roles)
+    if (relay := app.engine.relay) is not None and "relay" in roles:
+        app.metrics.watch_broker(lambda: relay.status()["code"] is None)
     features: list[partial[Coroutine[Any, Any, None]]] = [
         partial(save_throughput, app, stop, schedules="schedule" in roles),
         partial(SecretReloader(app).run_until, stop, notify="notify" in roles),
@@ -86,6 +89,7 @@ def jobs(
         features += [partial(refresh_metrics, app, stop), partial(send_heartbeat, app, stop)]
     return [
         app.engine.run(stop, roles),
+        CommitWatch(app.database).run(stop, app.metrics.set_stalled),
         app.live_settings.run_until(stop),
         *(failures.restarting(job, stop) for job in features),
     ]
@@ -199,9 +203,10 @@ async def check_policies(app: App, stop: asyncio.Event) -> None:
 
 
 async def send_heartbeat(app: App, stop: asyncio.Event) -> None:
-    """Ping the `notices.heartbeat` URL for as long as the database responds."""
+    """Ping the `notices.heartbeat` URL for as long as commits complete."""
     settings = app.config.notices
     while settings.heartbeat and not stop.is_set():
         await app.database.read(stages.stages)
-        await send_heartbeat_request(settings.heartbeat)
+        if not app.database.stalled:
+            await send_heartbeat_request(settings.heartbeat)
         await sleep_unless_stopped(stop, settings.heartbeat_every)

@@ -10,21 +10,32 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 from typing import Any, Final
 
+import orjson
 import structlog
 
 from medmost.app import App
 from medmost.config import Config, load_config
+from medmost.config.errors import SecretUnavailable
 from medmost.domain.errors import Fatal, MedmostError, Unusable
 from medmost.server.http import serve
 from medmost.sleep import sleep_unless_stopped
 
 log = structlog.get_logger()
 RETRY_SECONDS: Final = 2.0
+SECRET_SECONDS: Final = 5.0
 STABLE_SECONDS: Final = 60.0
-_ALWAYS_RETRIED: Final = ("MM-STATE-CONTENDED", "MM-STATE-NAME", "MM-STATE-COMMIT", "MM-STATE-ROLLBACK")
+_ALWAYS_RETRIED: Final = (
+    "MM-STATE-CONTENDED",
+    "MM-STATE-NAME",
+    "MM-STATE-COMMIT",
+    "MM-STATE-ROLLBACK",
+    "MM-STATE-STANDBY",
+)
 _RETRIED_ONCE_STARTED: Final = ("MM-STATE-SERVER", "MM-STATE-WRITE")
 """At the first start, these usually mean a wrong address, password or privilege, so the process exits."""
 Open = Callable[[Config], contextlib.AbstractAsyncContextManager[App]]
@@ -35,25 +46,35 @@ class _Incident:
     """The current database failure. Its start and its end are logged once each."""
 
     def __init__(self) -> None:
-        self._code = ""
+        self.code = ""
         self._ending: asyncio.TimerHandle | None = None
 
     def failed(self, error: Unusable) -> None:
         if self._ending is not None:
             self._ending.cancel()
-        if error.code != self._code:
+        if error.code != self.code:
             log.error("the state database is unavailable, waiting", code=error.code, reason=error.en)
-        self._code = error.code
+        self.code = error.code
 
     def reopened(self) -> None:
-        if self._code == "MM-STATE-WRITE":  # a database on a full disk opens, and fails at a later write
+        if self.code == "MM-STATE-WRITE":  # a database on a full disk opens, and fails at a later write
             self._ending = asyncio.get_running_loop().call_later(STABLE_SECONDS, self._end)
-        elif self._code:
+        elif self.code:
             self._end()
 
     def _end(self) -> None:
-        log.info("the state database is available again, work resumed", after=self._code)
-        self._code = ""
+        log.info("the state database is available again, work resumed", after=self.code)
+        self.code = ""
+
+
+def load_when_secrets_are_available(load: Callable[[], Config]) -> Config:
+    """Load the configuration, retrying while a secret's command fails, because its store may start later."""
+    while True:
+        try:
+            return load()
+        except SecretUnavailable as error:
+            log.warning("waiting for a secret", code=error.code, reason=error.en, again_in=SECRET_SECONDS)
+            time.sleep(SECRET_SECONDS)
 
 
 async def serve_through_outages(
@@ -97,7 +118,7 @@ async def serve_through_outages(
                 if not _is_retried(error, on_server=config.state.on_server, started=started):
                     raise
                 if has_console and not waiting:
-                    await outage.enter_async_context(_unavailable_console(config))
+                    await outage.enter_async_context(_unavailable_console(config, incident))
                 waiting = True
                 incident.failed(error)
             await sleep_unless_stopped(terminated, RETRY_SECONDS)
@@ -146,10 +167,12 @@ async def _serve_until(terminated: asyncio.Event, app: App, serve_app: Serve) ->
 
 
 @contextlib.asynccontextmanager
-async def _unavailable_console(config: Config) -> AsyncIterator[None]:
+async def _unavailable_console(config: Config, incident: _Incident) -> AsyncIterator[None]:
     """Serve the console's port without a database, so that a liveness probe does not restart the process."""
     stop = asyncio.Event()
-    serving = asyncio.create_task(serve(_unavailable, config.console.host, config.console.port, stop))
+    serving = asyncio.create_task(
+        serve(partial(_unavailable, incident), config.console.host, config.console.port, stop)
+    )
     try:
         yield
     finally:
@@ -159,17 +182,21 @@ async def _unavailable_console(config: Config) -> AsyncIterator[None]:
 
 
 _LIVE: Final = (200, b"application/json", b'{"live":true}')
-_NOT_READY: Final = (
-    503,
-    b"application/problem+json",
-    '{"title":"База данных недоступна, повторите позже. The database is unavailable, try again later.",'
-    '"status":503,"code":"MM-STATE-SERVER","reasons":["MM-STATE-SERVER"]}'.encode(),
-)
 
 
-async def _unavailable(scope: Any, _receive: Any, send: Any) -> None:
+def _not_ready(cause: str) -> tuple[int, bytes, bytes]:
+    problem = {
+        "title": "База данных недоступна, повторите позже. The database is unavailable, try again later.",
+        "status": 503,
+        "code": "MM-STATE-SERVER",
+        "reasons": list(dict.fromkeys(("MM-STATE-SERVER", cause))),
+    }
+    return 503, b"application/problem+json", orjson.dumps(problem)
+
+
+async def _unavailable(incident: _Incident, scope: Any, _receive: Any, send: Any) -> None:
     if scope["type"] == "http":
-        status, media_type, body = _LIVE if scope["path"] == "/health/live" else _NOT_READY
+        status, media_type, body = _LIVE if scope["path"] == "/health/live" else _not_ready(incident.code)
         headers = [(b"content-type", media_type), (b"cache-control", b"no-store"), (b"retry-after", b"5")]
         await send({"type": "http.response.start", "status": status, "headers": headers})
         await send({"type": "http.response.body", "body": body})

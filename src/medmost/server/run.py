@@ -27,7 +27,7 @@ from medmost.console.app import make_console
 from medmost.crypto.master_key import KeyUnavailable
 from medmost.dispatch import operate
 from medmost.dispatch import run as run_operation
-from medmost.domain.errors import Transient
+from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
 from medmost.features.booking.runner import BookingRunner
 from medmost.features.citizen.service import CitizenService
@@ -46,10 +46,13 @@ from medmost.server.jobs import jobs
 from medmost.server.recovering import serve_through_outages
 from medmost.server.worker_metrics import serve_console
 from medmost.sync.engine.roles import ALL
+from medmost.sync.engine.token_store import TokenStore
 from medmost.sync.inbound.webhooks import STATUS
 from medmost.systems.connect import connect_login
+from medmost.systems.gosuslugi.esia_certificates import is_test_name
 from medmost.systems.signing.certificates import read_certificate
 from medmost.systems.soap.envelope import Templates
+from medmost.translation import gettext as _
 from medmost.web.ports import ConsolePorts, SoapHandler
 
 log = structlog.get_logger()
@@ -179,7 +182,7 @@ async def run_until_stop(app: App, works: Iterable[Coroutine[Any, Any, None]], s
     for task in tasks:
         task.add_done_callback(stop_after_error)
     await stop.wait()
-    _, unfinished = await asyncio.wait(tasks, timeout=CANCEL_AFTER_SECONDS)
+    __, unfinished = await asyncio.wait(tasks, timeout=CANCEL_AFTER_SECONDS)
     for task in unfinished:
         task.cancel()
     await asyncio.wait(tasks)
@@ -192,12 +195,25 @@ def citizens_page(app: App) -> CitizenService:
     config, gosuslugi = app.config, app.config.systems.gosuslugi
     return CitizenService(
         app.engine,
-        connect_login(gosuslugi),
+        connect_login(
+            gosuslugi,
+            certificates=_esia_certificates(config),
+            vault=TokenStore(app.database, app.context.cipher),
+        ),
         partial(status, app.engine),
         console=config.console.url,
         portal=gosuslugi.portal_url or gosuslugi.base_url,
         terms=terms_of(config, app.context.mappings),
     )
+
+
+def _esia_certificates(config: Config) -> list[bytes]:
+    sources = config.systems.gosuslugi.esia_certificates
+    for name in (Path(source).name for source in sources if "-----BEGIN" not in source):
+        if config.environment.name == "production" and is_test_name(name):
+            message = _("esia_certificates: remove the test certificate {name} in production")
+            raise Fatal("MM-CFG-VALUE", message.format(name=name))
+    return [_certificate(config.folder, source) for source in sources]
 
 
 def console_ports(
@@ -218,7 +234,8 @@ def console_ports(
         return STATUS[verdict]
 
     async def ready() -> list[str]:
-        return [f"MM-SYS-DOWN {side.value}" for side in Side if not app.engine.reachable[side]]
+        down = [f"MM-SYS-DOWN {side.value}" for side in Side if not app.engine.reachable[side]]
+        return [*filter(None, [app.database.stalled]), *down]
 
     async def attention() -> list[Attention]:
         """Return the items that need attention, reusing the status if it was fetched in the last second."""

@@ -70,6 +70,8 @@ class Database(ABC):
     """Identifies the server and its timeline. Empty for a file."""
     recovery_files: RecoveryFiles | None = None
     """Receives the position of every commit, once the check for a rollback has run."""
+    stalled: str | None = None
+    """The error code of the cause, while commits do not complete (see `store.commit_watch`)."""
 
     def now(self) -> float:
         """Return the Unix time for leases and retry delays, from a clock that all writers share."""
@@ -106,6 +108,10 @@ class Database(ABC):
         """Protect a committed change against a rollback. Call this before confirming the change."""
         if self.recovery_files is not None:
             await asyncio.to_thread(self.recovery_files.append, entry)
+
+    async def stall_cause(self) -> str:
+        """Return the error code that explains why a commit is taking too long."""
+        return "MM-STATE-STALLED"
 
     def use_password(self, password: str | None) -> None:  # noqa: B027  # SQLite has no password
         """Set the password for new connections to the server. Existing connections remain open."""

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -21,6 +22,15 @@ from medmost.store.transaction import Transaction
 
 POSITION_BYTES: Final = 160
 """Positions are padded to this length, so that one write replaces the whole file."""
+T = TypeVar("T")
+
+
+class CommitStamp(NamedTuple):
+    """A writer's last commit of any kind (see `store.switchover`). `at` is a strictly increasing time."""
+
+    site: str
+    writer: str
+    at: float
 
 
 class WithdrawalEntry(msgspec.Struct, frozen=True, tag="withdrawal"):
@@ -67,12 +77,33 @@ class RecoveryFiles:
 
     def positions(self) -> list[CommitPosition]:
         """Return the stored position of every writer. Unreadable files are ignored."""
-        start, found = self._path("position-").name, []
+        return self._read_all("position-", CommitPosition)
+
+    @cached_property
+    def site(self) -> str:
+        """The ID of this directory. A copy or a restored backup has another ID, because its files are old."""
+        path = self._path("site")
+        if not path.exists():
+            self._write(path, b"", durable=False)
+        try:
+            return f"{path.stat().st_ctime_ns:x}"
+        except OSError:
+            return "unwritable"
+
+    def stamps(self) -> list[CommitStamp]:
+        return self._read_all("commit-", CommitStamp)
+
+    def save_stamp(self, stamp: CommitStamp) -> None:
+        line = msgspec.json.encode(stamp).ljust(POSITION_BYTES)
+        self._write(self._path(f"commit-{stamp.writer}"), line, durable=False)
+
+    def _read_all(self, prefix: str, type_: type[T]) -> list[T]:
+        start, found = self._path(prefix).name, []
         with suppress(OSError):
             for path in sorted(self._prefix.parent.iterdir()):
                 if path.name.startswith(start):
                     with suppress(OSError, msgspec.DecodeError):
-                        found.append(msgspec.json.decode(path.read_bytes(), type=CommitPosition))
+                        found.append(msgspec.json.decode(path.read_bytes(), type=type_))
         return found
 
     def save_position(self, position: CommitPosition | None) -> None:

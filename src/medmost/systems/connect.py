@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -211,7 +211,13 @@ def connect_emias(
     return FhirSystem(http, system, settings, tokens)
 
 
-def connect_login(settings: GosuslugiSettings, clock: Clock | None = None) -> EsiaLogin:
+def connect_login(
+    settings: GosuslugiSettings,
+    clock: Clock | None = None,
+    *,
+    certificates: Sequence[bytes] = (),
+    vault: TokenVault | None = None,
+) -> EsiaLogin:
     """Create the ЕСИА client for citizen logins.
 
     It has its own connections and rate limits, so logins and synchronization never block each other.
@@ -225,7 +231,7 @@ def connect_login(settings: GosuslugiSettings, clock: Clock | None = None) -> Es
     http = HttpClient(
         Side.GOSUSLUGI, base, create_transport(settings), limits, clock, parse_esia_error, headers, env
     )
-    return EsiaLogin(http, settings, signer_from_settings(settings))
+    return EsiaLogin(http, settings, signer_from_settings(settings), certificates=certificates, vault=vault)
 
 
 def _create_client(

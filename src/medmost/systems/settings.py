@@ -131,6 +131,7 @@ class GosuslugiSettings(_End, frozen=True, kw_only=True, forbid_unknown_fields=T
     portal_url: str = ""  # the portal that citizens come from and return to, if it differs from base_url
     esia_url: str = ""  # the login server (https://esia.gosuslugi.ru), if it differs from base_url
     esia_issuer: str = "http://esia.gosuslugi.ru/"  # the expected `iss` claim of ЕСИА tokens
+    esia_certificates: tuple[str, ...] = ()  # trusted in addition to those that ЕСИА publishes
     # Whether logins use PKCE. Some ЕСИА installations do not support it.
     pkce: bool = True
     esia_scopes: str = ESIA_SCOPES  # the scopes requested for linking; children require kid_medical_doc

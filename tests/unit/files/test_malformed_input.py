@@ -43,6 +43,7 @@ from medmost.store.schema import upgrade
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import RecordForm
+from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
 from medmost.systems.http.client import SystemResponse
 from medmost.systems.signing.certificates import read_certificate, read_key
@@ -305,7 +306,7 @@ async def test_malformed_tokens_are_handled() -> None:
     async def fetch() -> bytes:
         return archive.getvalue()
 
-    check = TokenValidator(fetch, Clock(), "CLIENT", "http://esia")
+    check = TokenValidator(EsiaCertificates(fetch, Clock()), Clock(), "CLIENT", "http://esia")
     until = {"iss": "http://esia", "exp": int(datetime.now(UTC).timestamp()) + 86_400}
     person = {"urn:esia:sbj:oid": 1000300010, "urn:esia:sbj:typ": "P", "urn:esia:sbj:is_tru": True}
 
@@ -333,7 +334,7 @@ async def test_malformed_certificate_archives_are_parsed_or_rejected() -> None:
         async def fetch(data: bytes = data) -> bytes:
             return data
 
-        check = TokenValidator(fetch, Clock(), "CLIENT", "http://esia")
+        check = TokenValidator(EsiaCertificates(fetch, Clock()), Clock(), "CLIENT", "http://esia")
         token = base64url({"alg": "RS256"}) + b"." + base64url({"iss": "http://esia"}) + b".AAAA"
         assert await parse_or_reject(lambda c=check, t=token: c.subject(t.decode(), ""), data) is None  # type: ignore[misc]
 

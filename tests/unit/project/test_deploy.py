@@ -5,10 +5,12 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 import pytest
 import yaml
+from tools import install
 
 from medmost.metrics import Metrics
 from support.e2e.production import missing
@@ -69,3 +71,32 @@ def test_unit_is_hardened(unit: Path) -> None:
     if shutil.which("systemd-analyze") is None:
         pytest.skip("systemd is not installed")
     run("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
+
+
+def test_compose_builds_one_image_with_the_version_of_the_release() -> None:
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
+    built = [service["image"] for service in SERVICES.values() if "build" in service]
+    assert built == [f"${{MEDMOST_IMAGE:-medmost:{version}}}"]
+
+
+def test_failed_upgrade_changes_nothing_and_a_successful_one_can_be_rolled_back(tmp_path: Path) -> None:
+    program = tmp_path / ".venv/program"
+    program.parent.mkdir()
+    program.write_text("old")
+
+    def build(_root: Path, target: Path) -> None:
+        target.mkdir(parents=True)
+        (target / "program").write_text("new")
+
+    def fail(root: Path, target: Path) -> None:
+        build(root, target)
+        raise ConnectionError
+
+    with pytest.raises(ConnectionError):
+        install.install(tmp_path, fail)
+    assert (program.read_text(), list(tmp_path.glob(".releases/*"))) == ("old", [])
+    for __ in range(install.RETAINED_BUILDS + 2):
+        install.install(tmp_path, build)
+        assert program.read_text() == "new"
+        install.roll_back(tmp_path)
+        assert program.read_text() == "old"

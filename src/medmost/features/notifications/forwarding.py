@@ -40,6 +40,7 @@ def create_notifier(config: Config, database: Database, context: Context) -> Not
         load,
         save,
         quiet=config.notices.quiet,
+        critical_after=config.notices.critical_after,
         lang=config.notices.lang,
         night=config.notices.night,
         load_preferences=lambda: database.read(lambda tx: silences.read(tx, context.cipher)),

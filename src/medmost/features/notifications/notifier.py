@@ -200,6 +200,7 @@ class Notifier:
         send: Send = apprise_send,
         *,
         quiet: float = 15,
+        critical_after: float = 0,
         lang: Lang = "ru",
         titles: Titles = MappingProxyType({}),
         night: str = "",
@@ -219,7 +220,12 @@ class Notifier:
         self._save = save
         self._send = send
         self.destinations = destinations
-        self._rules = NotificationRules(quiet=timedelta(seconds=quiet), lang=lang, titles=dict(titles))
+        self._rules = NotificationRules(
+            quiet=timedelta(seconds=quiet),
+            critical_after=timedelta(seconds=critical_after),
+            lang=lang,
+            titles=dict(titles),
+        )
         self._state: NotifierState | None = None
         self._saved_state: NotifierState | None = None  # the last state passed to `save`
         self._state_lock = asyncio.Lock()
@@ -323,7 +329,12 @@ class Notifier:
 
     def _enqueue(self, state: NotifierState, notifications: list[Notification]) -> NotifierState:
         for notification in notifications:
-            log.warning("notification created", code=notification.code, title=notification.title)
+            log.warning(
+                "notification created",
+                code=notification.code,
+                title=notification.title,
+                critical=notification.critical,
+            )
             state = post(state, notification, self.recipients, self._night, self._preferences.silences)
         return prune_state(state)
 

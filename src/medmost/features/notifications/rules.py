@@ -61,6 +61,8 @@ _DIGEST_EVENTS: Final = {
 }
 """The group and text key of each event that is reported in digests: the first soon, then hourly."""
 _CRITICAL: Final = ("outage", "token", "brake", "disk", "patient")
+_OFTEN_BRIEF: Final = ("outage", "token")
+"""Critical groups that maintenance also causes. They are warnings until `critical_after` has passed."""
 _URGENT_CODES: Final = ("MM-CERTIFICATE-WEEK", "MM-CERTIFICATE-DAY")
 _RECOVERY_TEXTS: Final = {"outage": "clear", "stale": "fresh"}
 """The text key of the recovery notification, for the groups that have one."""
@@ -74,6 +76,7 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     quiet: timedelta
+    critical_after: timedelta = timedelta(0)
     lang: Lang = "ru"
     titles: Titles = {}
 
@@ -145,13 +148,21 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             ] if recovery_text else []
         if not incident.announced and now - incident.event.at >= self.quiet:
             return self._announce(group, incident, now, [])
+        if incident.minor and not incident.acknowledged and not self._is_brief(group, incident.event, now):
+            return self._announce(group, incident, now, [])
         return incident, []
 
     def _announce(
         self, group: str, incident: OngoingIncident, at: datetime, earlier_notifications: list[Notification]
     ) -> tuple[OngoingIncident | None, list[Notification]]:
         notification = self._build_notification(group, group, incident.event, at)
-        return msgspec.structs.replace(incident, announced=True), [*earlier_notifications, notification]
+        announced = msgspec.structs.replace(
+            incident, announced=True, minor=self._is_brief(group, incident.event, at)
+        )
+        return announced, [*earlier_notifications, notification]
+
+    def _is_brief(self, group: str, start: Event, now: datetime) -> bool:
+        return group in _OFTEN_BRIEF and now - start.at < self.critical_after
 
     def _add_to_digest(self, state: NotifierState, event: Event) -> NotifierState:
         key = _incident_key(_DIGEST_EVENTS[event.kind][0], event)
@@ -185,7 +196,8 @@ class NotificationRules(msgspec.Struct, frozen=True, kw_only=True):
             rendered,
             system=event.system,
             kind=event.object_kind or "",
-            critical=group in _CRITICAL or event.code in _URGENT_CODES,
+            critical=(group in _CRITICAL and not self._is_brief(group, event, at))
+            or event.code in _URGENT_CODES,
             incident=_incident_key(group, event),
             over=over,
         )

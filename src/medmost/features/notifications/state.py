@@ -94,6 +94,7 @@ class OngoingIncident(msgspec.Struct, frozen=True, kw_only=True):
 
     event: Event
     announced: bool = False
+    minor: bool = False  # announced only as a warning so far
     acknowledged: bool = False  # an operator is handling it, so it is not escalated
     recovered_at: datetime | None = msgspec.field(default=None, name="calm_since")
 

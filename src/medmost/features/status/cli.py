@@ -55,6 +55,9 @@ def print_status(result: dict[str, Any]) -> None:
         {name: result["deliveries"].get(name, 0) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
     out.print(f"{translate('Delivery queue')}: {waiting or localized(_('all delivered'))}")
+    if code := result.get("commits_stalled"):
+        message = _("The database does not commit, so nothing is read or sent: {code}")
+        print_localized(message.format(code=code), style="bold red")
     _print_blockers(result)
 
 

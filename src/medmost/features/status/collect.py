@@ -147,6 +147,7 @@ async def current_status(engine: Engine) -> Status:
         maintenance={side for side in BOTH if context.in_maintenance(side)},
         stale=stale,
         queue=None if engine.relay is None else engine.relay.status(),
+        commits_stalled=engine.database.stalled,
     )
 
 
@@ -158,11 +159,12 @@ def build_status(
     away: Collection[Side] = (),
     stale: Collection[tuple[Side, str]] = (),
     queue: dict[str, str | None] | None = None,
+    commits_stalled: str | None = None,
 ) -> Status:
     """Combine the result of `stored_status` with the health of the systems.
 
-    The status is `healthy` if both systems are reachable and there are no dead letters, safety stops or held
-    fields.
+    The status is `healthy` if both systems are reachable, commits complete and there are no dead letters,
+    safety stops or held fields.
     """
     for kind, kind_status in state["kinds"].items():
         kind_status.stale = sorted(side.value for side in BOTH if (side, kind) in stale)
@@ -178,9 +180,11 @@ def build_status(
         )
     reachable = all(system.reachable for system in system_statuses.values())
     return Status(
-        healthy=reachable and not (state["deliveries"].dead or state["brakes"] or state["drift"]),
+        healthy=reachable
+        and not (commits_stalled or state["deliveries"].dead or state["brakes"] or state["drift"]),
         systems=system_statuses,
         queue=queue or {"broker": "embedded", "code": None},
+        commits_stalled=commits_stalled,
         **state,
     )
 

@@ -99,6 +99,7 @@ class Status(Struct, kw_only=True):
     decided_conflicts: int
     oldest_delivery_seconds: int
     queue: dict[str, str | None]
+    commits_stalled: str | None = None  # the error code of the cause
 
 
 def is_in_sync(status: Status) -> bool:

@@ -1249,10 +1249,24 @@ database:
     MM-STATE-ROLLBACK:
       en:
         - After a reconnect, the PostgreSQL server is a different one or is missing the latest commits.
-        - A running service recovers by itself and triggers a safety stop. Follow the [database rollback procedure](troubleshooting.md#the-database-was-rolled-back).
+        - A running service resumes if every commit is present. If it triggers a safety stop instead, follow the [database rollback procedure](troubleshooting.md#the-database-was-rolled-back).
       ru:
         - После переподключения сервер PostgreSQL оказался другим или без последних транзакций.
-        - Работающий сервис сам выполнит восстановление и включит защитную остановку. Действуйте по [инструкции](troubleshooting.md#база-данных-потеряла-последние-транзакции).
+        - Если все транзакции на месте, сервис продолжит работу. Если включилась защитная остановка, действуйте по [инструкции](troubleshooting.md#база-данных-потеряла-последние-транзакции).
+    MM-STATE-STANDBY:
+      en:
+        - Commits are waiting for a synchronous standby, so nothing is sent.
+        - Start the standby, or change `synchronous_standby_names`. Work resumes automatically.
+      ru:
+        - Транзакции ждут синхронную реплику, поэтому ничего не отправляется.
+        - Запустите реплику или измените `synchronous_standby_names`. Работа возобновится автоматически.
+    MM-STATE-STALLED:
+      en:
+        - A commit has not completed for 25 seconds.
+        - Check the database's disk and load.
+      ru:
+        - Транзакция не фиксируется уже 25 секунд.
+        - Проверьте диск и нагрузку базы данных.
     MM-STATE-ENCODING:
       en:
         - The PostgreSQL database encoding is not UTF8.

@@ -3,8 +3,10 @@
 
 medmost_brakes: Действующие защитные остановки по кодам
 medmost_breaker: 1 для текущего состояния автоматического выключателя (circuit breaker)
+medmost_broker_failing: 1, если процесс не может публиковать сообщения в брокер
 medmost_calls_per_minute: Число запросов за последнюю минуту
 medmost_certificate_days: Число дней до окончания срока действия сертификата
+medmost_commits_stalled: 1 для причины, по которой не фиксируются транзакции
 medmost_decided_conflicts: Конфликты, разрешённые в пользу владельца поля
 medmost_deliveries: Доставки по состояниям
 medmost_delivery_seconds: Время от обнаружения изменения до подтверждения записи
@@ -15,6 +17,7 @@ medmost_pairs: Пары по состояниям
 medmost_poll_seconds: Длительность опроса одного типа данных
 medmost_role: 1 для каждой роли этого процесса
 medmost_state_bytes: Размер базы данных по таблицам; для SQLite — `all`
+medmost_system_maintenance: 1 во время окна обслуживания
 medmost_system_reachable: 1, если на последний запрос получен ответ
 medmost_token_seconds: Число секунд до окончания срока действия токена
 medmost_webhooks_total: Полученные вебхуки по результатам обработки

@@ -173,6 +173,9 @@ legal.booking_basis:
 notices.quiet:
   en: The number of seconds that a system must be unreachable before an outage is reported, and reachable before recovery is reported
   ru: Сколько секунд система должна быть недоступна до уведомления о сбое и доступна до уведомления о восстановлении
+notices.critical_after:
+  en: The number of seconds after which an outage or denied access is reported again, as critical
+  ru: Через сколько секунд о недоступности или отказе в доступе приходит повторное, критическое уведомление
 notices.lang:
   en: 'The language of notifications: `ru` or `en`'
   ru: 'Язык уведомлений: `ru` или `en`'
@@ -381,6 +384,9 @@ systems.gosuslugi.esia_url:
 systems.gosuslugi.esia_issuer:
   en: The issuer of ESIA tokens. The test environment uses `http://esia-portal1.test.gosuslugi.ru/`
   ru: Издатель токенов ЕСИА. В тестовой среде — `http://esia-portal1.test.gosuslugi.ru/`
+systems.gosuslugi.esia_certificates:
+  en: Files with ESIA token signing certificates, trusted in addition to the last downloaded `esia.zip`
+  ru: Файлы сертификатов подписи токенов ЕСИА в дополнение к последнему загруженному `esia.zip`
 systems.gosuslugi.pkce:
   en: Whether citizens' sign-in uses PKCE. Set it to `false` if ESIA rejects PKCE
   ru: Использовать ли PKCE при входе граждан. Задайте `false`, если ЕСИА его отклоняет

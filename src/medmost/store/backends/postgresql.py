@@ -24,6 +24,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import os
 import threading
 import time
 from collections.abc import Callable
@@ -37,7 +38,7 @@ import psycopg
 import structlog
 from psycopg import errors
 
-from medmost.store import rollback, settings
+from medmost.store import rollback, settings, switchover
 from medmost.store.backends import postgresql_partitions, postgresql_releases, postgresql_replication
 from medmost.store.backends.postgresql_connection import (
     SILENT_SECONDS,
@@ -48,6 +49,7 @@ from medmost.store.backends.postgresql_connection import (
     end_silent,
     name_lost,
     rolled_back,
+    standby_missing,
     unknown_commit,
 )
 from medmost.store.backends.postgresql_sql import PostgresqlTransaction
@@ -55,7 +57,7 @@ from medmost.store.backends.sqlite_errors import pg_dump_required
 from medmost.store.database import Database, Keys, T, Work, close_on_thread
 from medmost.store.key_ring import VERSION_QUERY
 from medmost.store.records import counts
-from medmost.store.recovery_files import Entry
+from medmost.store.recovery_files import CommitStamp, Entry
 from medmost.store.schema import upgrade
 from medmost.store.transaction import Transaction
 
@@ -119,6 +121,7 @@ class PostgresqlDatabase(Database):
         self._name_lost = False
         self._clock = ServerClock()
         self._position: rollback.CommitPosition | None = None  # of this process's last commit
+        self._stamped_at = 0.0
         self._rolled_back = False
         self._old_releases, self._next_release_check = postgresql_releases.OldReleases(allowed=True), 0.0
         self._next_partition_check = 0.0
@@ -162,6 +165,8 @@ class PostgresqlDatabase(Database):
 
     def _migrate(self) -> None:
         try:
+            if postgresql_replication.lacks_standby(self._writing.connection()):
+                raise standby_missing()  # the first commit would wait forever
             upgrade.upgrade_server(self._writing.connection())
             self.server_identity = postgresql_replication.identity(self._writing.connection())
         except psycopg.Error as error:
@@ -293,6 +298,7 @@ class PostgresqlDatabase(Database):
                 )
                 result = _run_with_key_check(keys, statements, work)
                 tracked = statements.wrote and self.recovery_files is not None
+                stamp = self._stamp(statements) if tracked else None
                 fetch_position = rollback.query_position(statements, self.writer) if tracked else None
                 mark, ending = statements.mark(), True
                 self._commit(connection)  # pipelined with the last writes to save a round trip
@@ -306,6 +312,8 @@ class PostgresqlDatabase(Database):
         except BaseException:
             self._writing.roll_back()
             raise
+        if stamp is not None and self.recovery_files is not None:
+            self.recovery_files.save_stamp(stamp)
         if position is not None and self.recovery_files is not None:
             self._position = position
             self.recovery_files.save_position(position)
@@ -314,6 +322,13 @@ class PostgresqlDatabase(Database):
             self._compact_counts(after_seconds=COMPACT_SECONDS)
             self._maintain_partitions()
         return result
+
+    def _stamp(self, tx: Transaction) -> CommitStamp:
+        assert self.recovery_files is not None
+        self._stamped_at = max(self.now(), self._stamped_at + 1e-6)
+        stamp = CommitStamp(self.recovery_files.site, self.writer, self._stamped_at)
+        switchover.store_stamp(tx, stamp)
+        return stamp
 
     def _check_old_releases(self, connection: psycopg.Connection) -> postgresql_releases.OldReleases:
         if self._old_releases.allowed and time.monotonic() >= self._next_release_check:
@@ -380,6 +395,13 @@ class PostgresqlDatabase(Database):
                     return
                 await asyncio.sleep(0.05)
         log.warning("no standby has confirmed a withdrawal or erasure", code="MM-CHECK-STANDBY")
+
+    async def stall_cause(self) -> str:
+        if await self._query(postgresql_replication.lacks_standby):
+            return "MM-STATE-STANDBY"
+        query = "SELECT 1 FROM pg_stat_activity WHERE application_name = ? AND wait_event_type = 'Lock'"
+        is_locked = await self.read(lambda tx: tx.execute(query, (f"medmost {os.getpid()}",)).fetchone())
+        return "MM-STATE-CONTENDED" if is_locked else await super().stall_cause()
 
     async def replication(self) -> postgresql_replication.Replication:
         return await self._query(postgresql_replication.replication)

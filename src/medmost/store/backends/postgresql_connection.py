@@ -280,12 +280,22 @@ def shared_sessions() -> Unusable:
     )
 
 
+def standby_missing() -> Unusable:
+    return Unusable(
+        "MM-STATE-STANDBY",
+        _(
+            "PostgreSQL cannot commit without its synchronous standby: start the standby, or change "
+            "synchronous_standby_names"
+        ),
+    )
+
+
 def rolled_back() -> Unusable:
     return Unusable(
         "MM-STATE-ROLLBACK",
         _(
             "the PostgreSQL server has changed or lost its latest transactions: "
-            "when medmost connects again, it will recover and pause sending"
+            "when medmost connects again, it will pause sending unless every commit is present"
         ),
     )
 

@@ -53,3 +53,13 @@ def all_flushed(connection: psycopg.Connection, lsn: str) -> bool:
     """Return whether every connected standby has the write-ahead log up to `lsn` on its disk."""
     query = f"SELECT 1 {_STANDBYS} AND flush_lsn < %s::pg_lsn LIMIT 1"
     return connection.execute(query, (lsn,)).fetchone() is None
+
+
+def lacks_standby(connection: psycopg.Connection) -> bool:
+    """Return whether commits wait for a synchronous standby that is disconnected or does not respond."""
+    query = (
+        "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' "
+        "AND query_start < clock_timestamp() - interval '10s' LIMIT 1"
+    )
+    state = replication(connection)
+    return state.synchronous and (not state.standbys or connection.execute(query).fetchone() is not None)

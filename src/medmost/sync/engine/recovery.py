@@ -6,10 +6,14 @@ rollback also triggers a safety stop, because no operator has reviewed it yet.
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Callable, Iterable, Sequence
 
+import structlog
+
 from medmost.domain.brakes import BrakeVerdict
-from medmost.store import erasure, key_ring, rollback, settings
+from medmost.store import erasure, key_ring, rollback, settings, switchover
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.records import deliveries, refs
@@ -29,14 +33,33 @@ from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
+log = structlog.get_logger()
+CONFIRMATION_SECONDS = 90.0
+"""How long to wait after a promotion for the other hosts to confirm their last commits."""
+
 
 async def check_for_rollback(context: Context, database: Database, files: RecoveryFiles) -> None:
     """Recover the database if it went back in time, and track its position from now on.
 
     Call this after opening the database and before any other work.
     """
+    if database.server_identity:
+        await _confirm_switchover(database, files)
     await database.write(lambda tx: _check(tx, context, files, database.server_identity))
     database.recovery_files = files
+
+
+async def _confirm_switchover(database: Database, files: RecoveryFiles) -> None:
+    """Accept a promoted standby if it has every commit. Otherwise, `_check` finds a changed server."""
+    deadline, previous = time.monotonic() + CONFIRMATION_SECONDS, "unchanged"
+    while True:
+        verdict = await database.write(lambda tx: switchover.confirm(tx, files, database.server_identity))
+        if verdict not in (previous, "unchanged"):
+            log.info("the PostgreSQL server has changed, verifying the last commits", result=verdict)
+        if verdict != "waiting" or time.monotonic() >= deadline:
+            return
+        previous = verdict
+        await asyncio.sleep(0.5)
 
 
 def _check(tx: Transaction, context: Context, files: RecoveryFiles, server: str) -> None:

@@ -57,6 +57,10 @@ class Relay:
         while not stop.is_set():
             try:
                 published = await self.publish_due(side)
+                if not published and (last := self.errors[side]) and last.code != "MM-QUEUE-FULL":
+                    await self._queue.prepare()  # otherwise, an idle relay would report the error forever
+                    log.info("publishing to the broker resumed", side=side.value)
+                    self.errors[side], attempts = None, 0
             except Unusable:
                 raise
             except MedmostError as error:

@@ -10,6 +10,7 @@ import base64
 import hashlib
 import re
 import uuid
+from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -18,9 +19,11 @@ import msgspec
 from medmost.domain.errors import Refused
 from medmost.domain.record import Side
 from medmost.systems.error_mapping import RemoteError, invalid_response_error
+from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder, parse_holders
 from medmost.systems.gosuslugi.token_check import Subject, TokenValidator
 from medmost.systems.http.client import FORM_CONTENT_TYPE, Call, HttpClient
+from medmost.systems.http.tokens import TokenVault
 from medmost.systems.http.urls import segment
 from medmost.systems.settings import GosuslugiSettings
 from medmost.systems.signing.signer import Signer
@@ -47,11 +50,24 @@ class EsiaAccount(msgspec.Struct, frozen=True, kw_only=True):
 class EsiaLogin:
     """The ЕСИА login flow. `http` must point to ЕСИА and must not add the organization's token."""
 
-    def __init__(self, http: HttpClient, settings: GosuslugiSettings, signer: Signer) -> None:
+    def __init__(
+        self,
+        http: HttpClient,
+        settings: GosuslugiSettings,
+        signer: Signer,
+        *,
+        certificates: Sequence[bytes] = (),
+        vault: TokenVault | None = None,
+    ) -> None:
         self._http, self._settings, self._signer = http, settings, signer
-        self._validator = TokenValidator(
-            self._fetch_certificates, http.clock, settings.client, settings.esia_issuer
+        trusted = EsiaCertificates(
+            self._fetch_certificates,
+            http.clock,
+            production=settings.environment == "production",
+            configured=certificates,
+            vault=vault,
         )
+        self._validator = TokenValidator(trusted, http.clock, settings.client, settings.esia_issuer)
 
     async def address(self, state: str, verifier: str, redirect_uri: str) -> str:
         """Return the authorization URL. ЕСИА redirects to the registered `redirect_uri` with `state`."""

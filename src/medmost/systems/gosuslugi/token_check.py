@@ -1,20 +1,10 @@
-"""Validate the signatures and claims of ЕСИА tokens.
-
-ЕСИА publishes the certificates of its signing keys in one archive. It is fetched over TLS, like the tokens,
-and cached for a day. The keys change every year, so the archive is fetched again once if no certificate
-matches a signature.
-"""
+"""Validate the signatures and claims of ЕСИА tokens."""
 
 from __future__ import annotations
 
 import asyncio
 import base64
 import binascii
-import io
-import lzma
-import zipfile
-import zlib
-from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 import msgspec
@@ -26,16 +16,14 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 from medmost.domain.errors import Refused
 from medmost.systems.clock import Clock
+from medmost.systems.gosuslugi.esia_certificates import EsiaCertificates
 from medmost.systems.signing import gost
 from medmost.systems.signing.certificates import CERTIFICATE_ERRORS
 from medmost.systems.signing.signer import GOST_DIGEST, RAW_BYTES, memory_file
 from medmost.translation import gettext as _
 
-CERTIFICATE_TTL_SECONDS: Final = 86_400.0
 MAX_SKEW_SECONDS: Final = 300.0  # the tolerated clock skew in seconds
 GOST: Final = "GOST3410_2012_256"
-_MAX_FILE_BYTES: Final = 1_000_000
-_PEM: Final = b"-----BEGIN CERTIFICATE-----"
 
 
 class Subject(msgspec.Struct, frozen=True):
@@ -46,15 +34,10 @@ class Subject(msgspec.Struct, frozen=True):
 
 
 class TokenValidator:
-    """A validator for ЕСИА tokens.
+    """A validator for ЕСИА tokens. `client` and `issuer` are the expected `aud` and `iss` claims."""
 
-    `fetch` downloads the certificate archive. `client` and `issuer` are the expected `aud` and `iss` claims.
-    """
-
-    def __init__(self, fetch: Callable[[], Awaitable[bytes]], clock: Clock, client: str, issuer: str) -> None:
-        self._fetch, self._clock, self._client, self._issuer = fetch, clock, client, issuer
-        self._keys: list[bytes] = []  # PEM certificates
-        self._fetched_at = 0.0
+    def __init__(self, certificates: EsiaCertificates, clock: Clock, client: str, issuer: str) -> None:
+        self._certificates, self._clock, self._client, self._issuer = certificates, clock, client, issuer
 
     async def subject(self, id_token: str, access_token: str) -> Subject:
         """Validate both tokens and return their subject. Raise `Refused` (MM-LINK-TOKEN) on failure."""
@@ -99,17 +82,10 @@ class TokenValidator:
         except (binascii.Error, ValueError):
             return False
         for refresh in (False, True):
-            for certificate in await self._certificates(refresh):
+            for certificate in await self._certificates.trusted(refresh=refresh):
                 if await _verify(algorithm, certificate, payload, signature):
                     return True
         return False
-
-    async def _certificates(self, refresh: bool) -> list[bytes]:
-        now = self._clock.monotonic()
-        cache_valid = self._keys and now - self._fetched_at < CERTIFICATE_TTL_SECONDS
-        if not cache_valid or (refresh and now - self._fetched_at > MAX_SKEW_SECONDS):
-            self._keys, self._fetched_at = _extract_certificates(await self._fetch()), now
-        return self._keys
 
 
 def decode_jwt_part(token: str, index: int) -> dict[str, Any] | None:
@@ -123,41 +99,6 @@ def decode_jwt_part(token: str, index: int) -> dict[str, Any] | None:
     except (binascii.Error, ValueError):
         return None
     return decoded if isinstance(decoded, dict) else None
-
-
-_ARCHIVE_ERRORS: Final = (
-    zipfile.BadZipFile,
-    zlib.error,
-    lzma.LZMAError,
-    EOFError,
-    OSError,
-    RuntimeError,
-    ValueError,
-)
-"""The exceptions raised when reading a corrupted or password-protected archive."""
-
-
-def _extract_certificates(archive: bytes) -> list[bytes]:
-    """Return the archive's certificates as PEM, skipping all other files."""
-    certificates: list[bytes] = []
-    try:
-        with zipfile.ZipFile(io.BytesIO(archive)) as files:
-            for entry in files.infolist():
-                if entry.file_size < _MAX_FILE_BYTES:
-                    certificates += _as_pem(files.read(entry))
-    except _ARCHIVE_ERRORS:
-        raise _invalid_token("the ЕСИА certificate archive cannot be read") from None
-    return certificates
-
-
-def _as_pem(data: bytes) -> list[bytes]:
-    try:
-        parsed = (
-            x509.load_pem_x509_certificate(data) if _PEM in data else x509.load_der_x509_certificate(data)
-        )
-    except CERTIFICATE_ERRORS:
-        return []
-    return [parsed.public_bytes(serialization.Encoding.PEM)]
 
 
 async def _verify(algorithm: str, certificate: bytes, payload: bytes, signature: bytes) -> bool:

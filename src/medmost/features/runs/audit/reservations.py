@@ -24,7 +24,9 @@ async def leaked_slot_findings(systems: Mapping[Side, System], kind: str) -> lis
     """Return a finding for each slot that medmost has reserved and that no visit uses."""
     system = reserving_system(systems, kind)
     return [
-        AuditFinding(kind=kind, what="slot_leaked", refs={E.other.value: None, E.value: ref}, plan=f"{E} put")
+        AuditFinding(
+            kind=kind, what="slot_leaked", refs={E.other.value: None, E.value: ref}, plan=f"{E} put status"
+        )
         for ref in (await system.leaked_slots() if system is not None else ())
     ]
 

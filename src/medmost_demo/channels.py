@@ -96,7 +96,7 @@ async def run_once(app: App, consents: list[dict[str, Any]], stop: asyncio.Event
     finally:
         stop.set()
         await server
-    print_audit(msgspec.to_builtins(audit))
+    print_audit(audit)
     return 0 if audit.healthy else 1
 
 

@@ -381,7 +381,7 @@ async def run_once(app: App, people: list[dict[str, Any]], started_at: float) ->
         )
     )
     print_localized(_("Audit:"))
-    print_audit(msgspec.to_builtins(audit))
+    print_audit(audit)
     seconds = time.monotonic() - started_at
     print_localized(_("Done in {seconds:.1f} s").format(seconds=seconds))
     is_stuck = (

@@ -44,9 +44,11 @@ def quick_status(args: Sequence[str]) -> int | None:
     else:
         from medmost.config.system_files import use_configured_titles
         from medmost.features.status.cli import print_status
+        from medmost.features.status.schemas import Status
+        from medmost.terminal.responses import typed
 
         use_configured_titles(config)
-        print_status(status)
+        typed(Status, print_status)(status)
     return code
 
 

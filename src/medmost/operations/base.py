@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Annotated, Any, ClassVar, Generic, TypedDict, TypeVar
+from typing import Annotated, Any, ClassVar, Generic, TypedDict, TypeVar, get_args
 
 import msgspec
 
@@ -63,6 +63,12 @@ class Request(msgspec.Struct, Generic[ResponseT], forbid_unknown_fields=True):
 
     operation: ClassVar[str]
     right: ClassVar[Right]
+
+    @classmethod
+    def response_type(cls) -> type[ResponseT]:
+        """Return the type argument with which the request was declared."""
+        declared: type[ResponseT] = get_args(cls.__orig_bases__[-1])[0]  # type: ignore[attr-defined]  # set by Generic
+        return declared
 
     def exit_code(self, response: ResponseT) -> int:  # noqa: ARG002  # subclasses use the response
         """Return the exit code of the command: 0, or 1 if something needs an operator's attention."""

@@ -15,11 +15,12 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import Fatal, MedmostError
 from medmost.operations.progress import Progress
 from medmost.terminal.config import load_command_config
 from medmost.terminal.output import as_json, err, localized, print_error
 from medmost.terminal.progress import STEP_TITLES, show_progress
+from medmost.terminal.responses import T, typed
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
@@ -56,24 +57,41 @@ def perform(folder: Path | None, request: Request[Any]) -> tuple[int, Any]:
         raise exit_for_error(error) from error
 
 
+def fetch(folder: Path | None, request: Request[T]) -> T:
+    """Execute a read-only operation and return its response."""
+    import msgspec
+
+    try:
+        return msgspec.convert(perform(folder, request)[1], request.response_type(), strict=False)
+    except msgspec.ValidationError as error:
+        message = _("the running service belongs to another release; restart it")
+        raise exit_for_error(Fatal("MM-CLI-OPERATION", message)) from error
+
+
 def run_and_print(
     folder: Path | None,
-    request: Request[Any],
+    request: Request[T],
     json: bool,
-    render: Callable[[Any], None] | None = None,
+    render: Callable[[T], None] | None = None,
     *,
-    at_terminal: Callable[[Any], None] | None = None,
+    at_terminal: Callable[[T], None] | None = None,
 ) -> None:
-    """Execute an operation, print the result with `finish` and exit."""
-    limit = getattr(request, "limit", None)
-    finish(perform(folder, request), json, render, at_terminal=at_terminal, limit=limit)
+    """Execute an operation, print the result with `finish` and exit. Formatters receive a typed response."""
+    response_type = request.response_type()
+    finish(
+        perform(folder, request),
+        json,
+        typed(response_type, render) if render else None,
+        at_terminal=typed(response_type, at_terminal) if at_terminal else None,
+        limit=getattr(request, "limit", None),
+    )
 
 
 def run_and_confirm(folder: Path | None, request: Request[Any], json: bool) -> None:
     """Execute a state-changing operation, print a confirmation and exit."""
     from medmost.terminal.results import print_confirmation
 
-    run_and_print(folder, request, json, at_terminal=print_confirmation)
+    finish(perform(folder, request), json, at_terminal=print_confirmation)
 
 
 def finish(

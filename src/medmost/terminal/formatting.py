@@ -52,8 +52,3 @@ def format_counts(numbers: Mapping[str, Any], labels: Choices) -> str:
     return ", ".join(
         f"{labels[lang()].get(name, name)} {number}" for name, number in numbers.items() if number
     )
-
-
-def kind_label(row: dict[str, Any]) -> str:
-    """Return a kind's title, or its name if the response comes from an older release without titles."""
-    return str(row.get("kind_title", {}).get(lang(), row["kind"]))

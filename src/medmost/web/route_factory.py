@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter, Signature
 from types import MappingProxyType
-from typing import Any, Final, get_args
+from typing import Any, Final
 
 from litestar import delete, get, post, put
 from litestar.handlers import HTTPRouteHandler
@@ -66,7 +66,7 @@ def route(
         }
         return await ports.run(operation(**fields | user_fields, **(structs.asdict(data) if data else {})))
 
-    (result_type,) = get_args(operation.__orig_bases__[-1])  # type: ignore[attr-defined]  # a generic base class
+    result_type = operation.response_type()
     execute.__name__ = operation.__name__  # Litestar derives the operation ID from this name
     execute.__annotations__ = {"request": WebRequest, "ports": Ports, **parameters, "return": result_type}
     defaults = {info.name: info.default for info in structs.fields(operation)}

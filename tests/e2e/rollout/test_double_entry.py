@@ -13,6 +13,7 @@ from types import SimpleNamespace
 from typing import Any
 from zipfile import ZipFile
 
+import msgspec
 import pytest
 
 from medmost.dispatch import operate
@@ -20,6 +21,7 @@ from medmost.domain.errors import Fatal
 from medmost.features.double_entry import review
 from medmost.features.runs.audit import sliced
 from medmost.features.runs.migration.cli import print_audit
+from medmost.features.runs.schemas import AuditResult
 from medmost.store.controls import comparisons
 from medmost.terminal.output import out
 from support.console.server import app_of
@@ -81,7 +83,7 @@ async def test_audit_repair_requests_manual_entry(team: Clerks, tmp_path: Path) 
         assert finding["refs"]["gosuslugi"]
         assert "enter in EMIAS" in str(result["lines"])
         with out.capture() as printed:
-            print_audit(result)
+            print_audit(msgspec.convert(result, AuditResult))
         assert "medmost entries list" in (text := printed.get())
         assert "--repair" not in text
     assert team.env.emias.written() == []
@@ -96,7 +98,7 @@ async def test_audit_reports_that_stage_does_not_send(tmp_path: Path) -> None:
         _, result = await operate(app_of(env, tmp_path), "audit", request, lambda *_: None)
         assert [row["stage"] for row in result["unsent"]] == ["shadow"]
         with out.capture() as printed:
-            print_audit({**result, "repaired": None})
+            print_audit(msgspec.structs.replace(msgspec.convert(result, AuditResult), repaired=msgspec.UNSET))
         assert "medmost stage show" in (text := printed.get())
         assert "--repair" not in text
 

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from medmost.features.pairs.cli import print_pair
+from medmost.features.pairs.schemas import Card
 from support.console.server import console_env
 
 
@@ -41,7 +42,7 @@ async def test_each_status_shows_its_channel(tmp_path: Path, capsys: pytest.Capt
         assert "medmost не отправлял" in channels.values()
         order = str(backend.emias.doc("request", ref)["orderId"])
         _, cards = await env.operate("pairs.show", kind="request", key=order, values=True, titles=True)
-        print_pair(msgspec.to_builtins(cards))
+        print_pair(msgspec.convert(cards, list[Card]))
         assert re.search(
             r"Нужно исправить, [^\n]*: (через API обмена|through the exchange API)", capsys.readouterr().out
         )

@@ -6,13 +6,20 @@ import pytest
 
 from medmost.domain.errors import Fatal
 from medmost.features.brakes import cli as brakes
+from medmost.features.brakes.schemas import Brake
 from medmost.features.checks.cli import print_findings
+from medmost.features.checks.schemas import CheckedSystems, CheckFinding
 from medmost.features.links.cli import print_links
+from medmost.features.links.schemas import Link
 from medmost.features.mappings import diff_cli
+from medmost.features.mappings.schemas import DriftReport
 from medmost.features.notifications import cli as notices
+from medmost.features.notifications.schemas import Taken
 from medmost.features.status import cli as show
 from medmost.features.status.cli import print_status, print_synced
+from medmost.features.status.schemas import KindStatus, Status, SyncResult
 from medmost.terminal.output import print_error
+from support.responses import response
 
 COUNTS = ("pairs", "level", "behind", *show.REVIEW_STATES, *show.EXCLUDED_STATES)
 TEXTS = [
@@ -40,28 +47,14 @@ def test_error_is_printed_verbatim(
 
 @pytest.mark.parametrize("text", TEXTS)
 def test_results_are_printed_verbatim(text: str, capsys: pytest.CaptureFixture[str]) -> None:
-    brake = {
-        "id": 1,
-        "code": next(iter(brakes.REASONS)),
-        "system": "emias",
-        "kind": "",
-        "since": "",
-        "why": text,
-    }
+    brake = response(Brake, code=next(iter(brakes.REASONS)), system="emias", why=text)
+    finding = response(CheckFinding, severity="problem", ru=text, en=text)
     printers = [
-        lambda: print_findings(
-            {"findings": [{"code": "MM-X", "severity": "problem", "ru": text, "en": text}]}
-        ),
-        lambda: print_synced(
-            {
-                "errors": {"policy emias": text},
-                "read": 0,
-                "status": {"systems": {}, "kinds": {}, "deliveries": {}},
-            }
-        ),
-        lambda: print_links([{"id": 1, "state": "active", "oid": text, "policy_number": "1"}]),
-        lambda: notices.print_test_results([{"name": text, "channel": "mailto", "taken": False}]),
-        lambda: diff_cli.show_drift({"findings": [], "codes": [], "patches": {"policy": text}}),
+        lambda: print_findings(response(CheckedSystems, findings=[finding])),
+        lambda: print_synced(response(SyncResult, errors={"policy emias": text})),
+        lambda: print_links([response(Link, state="active", oid=text)]),
+        lambda: notices.print_test_results([response(Taken, name=text)]),
+        lambda: diff_cli.show_drift(response(DriftReport, patches={"policy": text})),
         lambda: brakes.print_brakes([brake]),
     ]
     for printer in printers:
@@ -74,8 +67,8 @@ def test_piped_tables_are_not_truncated(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
-    kind = dict.fromkeys(COUNTS, 1_234_567_890) | {"stage": "full", "no_consent": 0, "foreign": 0}
-    print_status({"systems": {}, "kinds": {"a_kind_with_a_long_name": kind}, "deliveries": {}})
+    kind = dict.fromkeys(COUNTS, 1_234_567_890) | dict.fromkeys(show.EXCLUDED_STATES, 0) | {"stage": "full"}
+    print_status(response(Status, kinds={"a_kind_with_a_long_name": response(KindStatus, **kind)}))
     printed = capsys.readouterr().out
     assert printed.count("1234567890") == len(COUNTS) - len(show.EXCLUDED_STATES)
     assert "a_kind_with_a_long_name" in printed

@@ -5,31 +5,37 @@ from __future__ import annotations
 import sys
 from typing import Any
 
+import msgspec
 import pytest
 import typer
 
 from medmost.features.brakes.cli import print_brakes
+from medmost.features.brakes.schemas import Brake
 from medmost.features.checks.cli import print_findings
+from medmost.features.checks.schemas import CheckedSystems, CheckFinding
 from medmost.features.pairs.cli import print_review_list
+from medmost.features.pairs.schemas import InvalidField, PairSummary
 from medmost.features.stages.cli import print_stage_change
 from medmost.features.status import cli as show
 from medmost.features.status.cli import print_status
+from medmost.features.status.schemas import KindStatus, Status, SystemStatus
 from medmost.terminal import output, results
 from medmost.terminal.execute import finish
+from medmost.terminal.responses import typed
+from support.responses import response
 
 COUNTS = ("pairs", "level", "behind", *show.REVIEW_STATES, *show.EXCLUDED_STATES)
-PAIR = {
-    "pair": 17,
-    "kind": "policy",
-    "kind_title": {"ru": "Полис", "en": "Policy"},
-    "key": "77******9726",
-    "state": "invalid",
-    "hold": None,
-    "refused": None,
-    "problems": [
-        {"side": "emias", "field": "birth_date", "title": {"ru": "Дата рождения", "en": "Date of birth"}}
+PAIR = response(
+    PairSummary,
+    pair=17,
+    kind="policy",
+    kind_title={"ru": "Полис", "en": "Policy"},
+    key="77******9726",
+    state="invalid",
+    problems=[
+        response(InvalidField, field="birth_date", title={"ru": "Дата рождения", "en": "Date of birth"})
     ],
-}
+)
 
 
 def test_waiting_records_are_printed_with_titles(capsys: pytest.CaptureFixture[str]) -> None:
@@ -62,23 +68,16 @@ def test_narrow_terminal_does_not_truncate_numbers(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(output.out, "width", 80)
-    numbers = dict.fromkeys(COUNTS, 1234567) | {"stage": "full", "no_consent": 0, "foreign": 0}
-    print_status({"systems": {}, "kinds": {"organization": numbers}, "deliveries": {}})
+    numbers = dict.fromkeys(COUNTS, 1234567) | dict.fromkeys(show.EXCLUDED_STATES, 0) | {"stage": "full"}
+    print_status(response(Status, kinds={"organization": response(KindStatus, **numbers)}))
     assert capsys.readouterr().out.count("1234567") == len(COUNTS) - len(show.EXCLUDED_STATES)
 
 
 def test_status_lists_pauses_and_safety_stops(capsys: pytest.CaptureFixture[str]) -> None:
-    numbers = dict.fromkeys(COUNTS, 0) | {"stage": "full"}
-    system = {"reachable": True, "token_seconds": None}
-    stop = {"code": "MM-BRAKE-DELETE", "system": "emias", "kind": "policy"}
-    print_status(
-        {
-            "systems": {"gosuslugi": system, "emias": system | {"paused": True}},
-            "kinds": {"policy": numbers, "visit": numbers | {"paused": True}},
-            "deliveries": {},
-            "brakes": [stop],
-        }
-    )
+    systems = {name: response(SystemStatus, paused=name == "emias") for name in ("gosuslugi", "emias")}
+    kinds = {name: response(KindStatus, stage="full", paused=name == "visit") for name in ("policy", "visit")}
+    stop = response(Brake, code="MM-BRAKE-DELETE", system="emias", kind="policy")
+    print_status(response(Status, systems=systems, kinds=kinds, brakes=[stop]))
     printed = capsys.readouterr().out
     assert "в очереди: ЕМИАС, Записи на приём." in printed
     assert "MM-BRAKE-DELETE: Полисы → ЕМИАС." in printed
@@ -97,7 +96,7 @@ def test_possibly_truncated_list_prints_a_warning(
 
 def test_safety_stop_is_printed_in_words_and_moscow_time(capsys: pytest.CaptureFixture[str]) -> None:
     stop = {"id": 1, "code": "MM-BRAKE-DELETES", "system": "emias", "kind": "policy"}
-    print_brakes([stop | {"since": "2026-12-25T18:47:14Z", "why": "deletes:45/20"}])
+    print_brakes([Brake(**stop, since="2026-12-25T18:47:14Z", why="deletes:45/20")])
     printed = capsys.readouterr().out
     assert "25.12.2026 21:47" in printed
     assert "45 при пороге 20" in printed
@@ -108,13 +107,8 @@ def test_findings_are_marked_and_wrapped_between_words(
 ) -> None:
     monkeypatch.setattr(output.out, "width", 40)
     text = " ".join(["сертификат"] * 9)
-    print_findings(
-        {
-            "findings": [
-                {"code": "MM-X", "severity": level, "ru": text, "en": ""} for level in ("ok", "problem")
-            ]
-        }
-    )
+    findings = [response(CheckFinding, code="MM-X", severity=level, ru=text) for level in ("ok", "problem")]
+    print_findings(response(CheckedSystems, findings=findings))
     printed = capsys.readouterr().out
     assert max(map(len, printed.splitlines())) <= 40
     assert printed.split() == f"✓ MM-X {text} ✗ MM-X {text}".split()
@@ -125,3 +119,8 @@ def test_proposed_stage_names_the_next_command(capsys: pytest.CaptureFixture[str
         {"policy": "shadow", "proposed": "full", "by": "anna", "next": "medmost stage approve"}
     )
     assert "(full). Другой пользователь должен выполнить: medmost stage approve" in capsys.readouterr().out
+
+
+def test_response_with_another_schema_is_printed_as_json(capsys: pytest.CaptureFixture[str]) -> None:
+    typed(list[Brake], print_brakes)([{"id": 1}])
+    assert msgspec.json.decode(capsys.readouterr().out) == [{"id": 1}]

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from rich.text import Text
 
 from medmost import __version__
-from medmost.features.acceptance.schemas import AcceptSystems
+from medmost.features.acceptance.schemas import Acceptance, AcceptSystems
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import lang, localized, out
+from medmost.terminal.output import localized, out
+from medmost.terminal.responses import typed
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -45,16 +46,17 @@ def accept(
             "emias": settings.systems.emias.base_url,
         }
         result = result | {"files": [str(report / name) for name in write_protocol(result, facts, report)]}
-    finish((code, result), json, _show)
+    finish((code, result), json, typed(Acceptance, lambda response: _show(response, result.get("files", []))))
 
 
-def _show(result: dict[str, Any]) -> None:
-    for requirement in result["tried"]:
-        mark = ("✗", "red") if requirement["troubles"] else ("✓", "green")
-        out.print(Text.assemble(mark, f" {requirement['id']} {requirement[lang()][0]}"))
-        for message in requirement["troubles"]:
+def _show(result: Acceptance, files: list[str]) -> None:
+    for requirement in result.tried:
+        mark = ("✗", "red") if requirement.troubles else ("✓", "green")
+        title = localized(Message(requirement.ru[0], requirement.en[0]))
+        out.print(Text.assemble(mark, f" {requirement.id} {title}"))
+        for message in requirement.troubles:
             out.print(f"    {localized(Message(*message))}")
     good = localized(_("The tests passed"))
-    out.print(good if result["passed"] else localized(_("The tests failed")))
-    for name in result.get("files", ()):
+    out.print(good if result.passed else localized(_("The tests failed")))
+    for name in files:
         out.print(name)

@@ -9,7 +9,7 @@ import typer
 from rich.text import Text
 
 from medmost.domain.record import Side
-from medmost.features.acceptance.schemas import TrySystem
+from medmost.features.acceptance.schemas import SystemProbeResult, TrySystem
 from medmost.terminal.execute import finish, run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out, print_localized
@@ -79,10 +79,10 @@ def _print_validation(result: dict[str, Any]) -> None:
         out.print(f"– {localized(Message.from_dict(limit))}")
 
 
-def _print_probe(result: dict[str, Any]) -> None:
-    for step in result["steps"]:
-        mark = ("✓", "green") if step["kept"] else ("✗", "red") if step["promised"] else ("–", "yellow")
-        reason = localized(Message(step["why_ru"], step["why"]))
+def _print_probe(result: SystemProbeResult) -> None:
+    for step in result.steps:
+        mark = ("✓", "green") if step.kept else ("✗", "red") if step.promised else ("–", "yellow")
+        reason = localized(Message(step.why_ru, step.why))
         why = f": {reason}" if reason else ""
-        why += "" if step["promised"] or step["kept"] else localized(_(" (not declared in the system file)"))
-        out.print(Text.assemble(mark, f" {localized(Message.from_dict(step))}{why}"))
+        why += "" if step.promised or step.kept else localized(_(" (not declared in the system file)"))
+        out.print(Text.assemble(mark, f" {localized(Message.of(step))}{why}"))

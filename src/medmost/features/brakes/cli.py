@@ -3,13 +3,20 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
 from rich.table import Table
 from rich.text import Text
 
-from medmost.features.brakes.schemas import ListBrakes, ReleaseBrakes, ShowBrake
+from medmost.features.brakes.schemas import (
+    Brake,
+    HeldChange,
+    HeldChanges,
+    ListBrakes,
+    ReleaseBrakes,
+    ShowBrake,
+)
 from medmost.i18n.brakes import REASONS
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
@@ -61,7 +68,7 @@ def release(
     run_and_confirm(config, request, json)
 
 
-def print_brakes(rows: list[dict[str, Any]]) -> None:
+def print_brakes(rows: list[Brake]) -> None:
     """Print each active brake with its reason and the recommended action."""
     if not rows:
         print_localized(_("No active safety stops"))
@@ -76,38 +83,38 @@ def print_brakes(rows: list[dict[str, Any]]) -> None:
         localized(_("since")),
     )
     for brake in rows:
-        kind = display_name(brake["kind"]) if brake["kind"] else localized(_("all"))
-        system = display_name(brake["system"]) or localized(_("both"))
-        stops.add_row(str(brake["id"]), Text(brake["code"], "red"), system, kind, at(brake["since"]))
+        kind = display_name(brake.kind) if brake.kind else localized(_("all"))
+        system = display_name(brake.system) or localized(_("both"))
+        stops.add_row(str(brake.id), Text(brake.code, "red"), system, kind, at(brake.since))
     out.print(stops)
     for brake in rows:
-        reason = REASONS[brake["code"]]
+        reason = REASONS[brake.code]
         cause = localized(reason.cause)
         sentences = (
             f"{cause[:1].upper()}{cause[1:]}",
-            describe_brake(brake["why"], lang()),
+            describe_brake(brake.why, lang()),
             localized(reason.action),
         )
         text = " ".join(f"{part.rstrip('.')}." for part in sentences if part)
-        print_wrapped(f"{brake['id']}: ", text)
+        print_wrapped(f"{brake.id}: ", text)
 
 
-def print_held_changes(brake: dict[str, Any]) -> None:
+def print_held_changes(brake: HeldChanges) -> None:
     """Print the changes that a brake holds, and the command that releases one of them."""
     print_brakes([brake])
-    if not brake["rows"]:
+    if not brake.rows:
         print_localized(_("No changes are held"))
         return
-    counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in brake["count"].items())
-    print_localized(_("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=brake["deletes"]))
-    out.print(held_changes_table(brake["rows"]))
-    if brake["more"] is not None:
-        out.print(localized(_("Next page")) + f": medmost brakes show {brake['id']} --after {brake['more']}")
-    command = f"medmost brakes release {brake['id']} --only {brake['rows'][0]['id']}"
+    counts = ", ".join(f"{display_name(kind)} {count}" for kind, count in brake.count.items())
+    print_localized(_("Held: {counts}; deletions {deletes}").format(counts=counts, deletes=brake.deletes))
+    out.print(held_changes_table(brake.rows))
+    if brake.more is not None:
+        out.print(localized(_("Next page")) + f": medmost brakes show {brake.id} --after {brake.more}")
+    command = f"medmost brakes release {brake.id} --only {brake.rows[0].id}"
     out.print(localized(_("To allow one change")) + f": {command}")
 
 
-def held_changes_table(rows: list[dict[str, Any]]) -> Table:
+def held_changes_table(rows: list[HeldChange]) -> Table:
     """Return a table of the changes that a brake holds."""
     change_table = table(
         "ID",
@@ -117,11 +124,11 @@ def held_changes_table(rows: list[dict[str, Any]]) -> Table:
         translate("Action"),
     )
     for row in rows:
-        operation = localized(OPERATIONS[row["does"]]) if row["does"] else "–"
-        fields = ", ".join(field["title"][lang()] for field in row.get("fields", []))
-        released_label = f" ({translate('allowed', context='held change')})" if row["let_through"] else ""
+        operation = localized(OPERATIONS[row.does]) if row.does else "–"
+        fields = ", ".join(field.title[lang()] for field in row.fields or ())
+        released_label = f" ({translate('allowed', context='held change')})" if row.let_through else ""
         description = (f"{operation}: {fields}" if fields else operation) + released_label
         change_table.add_row(
-            row["id"], display_name(row["kind"]), row["key"] or "–", display_name(row["side"]), description
+            row.id, display_name(row.kind), row.key or "–", display_name(row.side), description
         )
     return change_table

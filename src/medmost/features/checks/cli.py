@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from datetime import datetime
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from medmost import __version__
 from medmost.domain.record import SYSTEM_NAMES, Side
-from medmost.features.checks.schemas import CheckSystems
+from medmost.features.checks.schemas import CheckedSystems, CheckSystems
 from medmost.terminal.config import load_command_config
 from medmost.terminal.execute import finish, perform
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, print_localized, print_wrapped
+from medmost.terminal.responses import typed
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -39,7 +40,7 @@ def check(
     if report is not None:
         write_check_report(result, _installation_details(config), report, lang())
         result = result | {"report": str(report)}
-    finish((code, result), json, print_findings)
+    finish((code, result), json, typed(CheckedSystems, lambda response: print_findings(response, report)))
 
 
 def _installation_details(config: Path | None) -> dict[str, str]:
@@ -58,14 +59,14 @@ def _installation_details(config: Path | None) -> dict[str, str]:
     return details
 
 
-def print_findings(result: dict[str, Any]) -> None:
+def print_findings(result: CheckedSystems, report: Path | None = None) -> None:
     """Print each finding with its recommended action."""
     marks = {"ok": ("✓", "green"), "warning": ("!", "yellow"), "problem": ("✗", "red")}
-    for finding in result["findings"]:
-        mark, color = marks[finding["severity"]]
-        message = f"{finding['code']} {localized(Message.from_dict(finding))}"
-        print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.get("red") else "")
-        if finding.get("todo_ru"):
-            print_wrapped("    ", localized(Message(finding["todo_ru"], finding["todo_en"])))
-    if result.get("report"):
-        print_localized(_("Report: {report}").format(report=result["report"]))
+    for finding in result.findings:
+        mark, color = marks[finding.severity]
+        message = f"{finding.code} {localized(Message.of(finding))}"
+        print_wrapped(f"{mark} ", message, prefix_style=color, style="bold red" if finding.red else "")
+        if finding.todo_ru:
+            print_wrapped("    ", localized(Message(finding.todo_ru, finding.todo_en)))
+    if report:
+        print_localized(_("Report: {report}").format(report=report))

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
+from msgspec import UNSET
 
 from medmost.domain.errors import Fatal
 from medmost.domain.record import SYSTEM_NAMES
+from medmost.features.bulk.schemas import Bulk
 from medmost.features.conflicts.schemas import (
+    Conflict,
+    ConflictLine,
+    ConflictPage,
     ListConflictPage,
     ListConflicts,
     ResolveAlike,
@@ -17,87 +22,89 @@ from medmost.features.conflicts.schemas import (
     ShowConflict,
 )
 from medmost.i18n.choices import CONFLICT_STATE_LABELS, EDIT_LABELS, PRESENCE_LABELS, RESOLUTION_LABELS
-from medmost.terminal.execute import perform, run_and_confirm, run_and_print
+from medmost.terminal.execute import fetch, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
 from medmost.terminal.output import lang, localized, out, print_error, print_localized
 from medmost.translation import gettext as _
 
 
-def print_bulk_result(bulk: dict[str, Any]) -> None:
+def print_bulk_result(bulk: Bulk) -> None:
     """Print the number of conflicts that a bulk decision resolved, or that it needs approval."""
-    if bulk["state"] == "proposed":
+    if bulk.state == "proposed":
         out.print(
             localized(
                 _("{number} conflicts. Another user must approve the decision in the web console").format(
-                    number=bulk["number"]
+                    number=bulk.number
                 )
             )
         )
     else:
-        out.print(localized(_("Conflicts resolved: {done}").format(done=bulk["result"]["done"])))
+        out.print(
+            localized(_("Conflicts resolved: {done}").format(done=bulk.result.done if bulk.result else 0))
+        )
 
 
-def print_conflicts(page: dict[str, Any]) -> None:
+def print_conflicts(page: ConflictPage) -> None:
     """Print a table of conflicts. If values were requested, include both and indicate the likely one."""
-    if not page["rows"]:
+    if not page.rows:
         print_localized(_("No conflicts"))
         return
-    has_values = "codes" in page["rows"][0]
+    has_values = page.rows[0].codes is not UNSET
     sides = tuple(map(display_name, SYSTEM_NAMES)) if has_values else ()
     conflict_table = table("ID", translate("Record"), translate("Field"), *sides)
-    for row in page["rows"]:
-        key = f"{display_name(row['kind'])} · {row['key']}"
+    for row in page.rows:
+        key = f"{display_name(row.kind)} · {row.key}"
         side_values = [_format_side(row, side) for side in SYSTEM_NAMES] if has_values else []
-        conflict_table.add_row(str(row["id"]), key, row["title"][lang()], *side_values)
+        conflict_table.add_row(str(row.id), key, row.title[lang()], *side_values)
     out.print(conflict_table)
-    if page["more"] is not None:
-        shown, total = len(page["rows"]), page["count"]
+    if page.more is not None:
+        shown, total = len(page.rows), page.count
         print_localized(_("Showing {shown} of {total}; see --limit").format(shown=shown, total=total))
     print_localized(
         _("Details: medmost conflicts show ID; to resolve: medmost conflicts resolve ID --take emias")
     )
 
 
-def _format_side(row: dict[str, Any], side: str) -> str:
+def _format_side(row: ConflictLine, side: str) -> str:
     """Format one system's value in a conflict, and indicate if it is probably the correct one."""
     from medmost.i18n.formatting import format_value
 
-    if row["field"] == "*":
-        return PRESENCE_LABELS[lang()].get(row["presence"].get(side), "–")
-    value = format_value(row[side], row["codes"], lang()) or "–"
-    return f"{value} ({translate('probably correct')})" if row["likely"] == side else value
+    if row.field == "*":
+        return PRESENCE_LABELS[lang()].get(row.presence.get(side, ""), "–")
+    value = format_value(getattr(row, side), row.codes or {}, lang()) or "–"
+    return f"{value} ({translate('probably correct')})" if row.likely == side else value
 
 
-def print_conflict(row: dict[str, Any]) -> None:
+def print_conflict(row: Conflict) -> None:
     """Print a conflict: each system's value, when and by whom it was changed, and how to resolve it."""
     from medmost.i18n.formatting import decider
 
-    out.print(f"{display_name(row['kind'])} · {row['key']}: {row['title'][lang()]}", style="bold")
+    out.print(f"{display_name(row.kind)} · {row.key}: {row.title[lang()]}", style="bold")
     for side in SYSTEM_NAMES:
-        value = _format_side(row, side) if "codes" in row or row["field"] == "*" else translate("hidden")
+        value = _format_side(row, side) if row.codes is not UNSET or row.field == "*" else translate("hidden")
         out.print(f"  {display_name(side)}: {value}")
-        if edit := row["edits"].get(side):
-            by = f", {edit['by']}" if edit["by"] else ""
-            out.print(f"    {EDIT_LABELS[lang()][edit['what']]} {at(edit['at'])}{by}")
-    if row["state"] != "open":
-        how = f": {RESOLUTION_LABELS[lang()][row['how']]}" if row["how"] else ""
-        by = f", {decider(row['decided_by'], lang())}, {at(row['decided_at'])}" if row["decided_by"] else ""
-        out.print(f"{CONFLICT_STATE_LABELS[lang()][row['state']]}{how}{by}")
+        if edit := row.edits.get(side):
+            by = f", {edit.by}" if edit.by else ""
+            out.print(f"    {EDIT_LABELS[lang()][edit.what]} {at(edit.at)}{by}")
+    if row.state != "open":
+        how = f": {RESOLUTION_LABELS[lang()][row.how]}" if row.how else ""
+        by = f", {decider(row.decided_by, lang())}, {at(row.decided_at)}" if row.decided_by else ""
+        out.print(f"{CONFLICT_STATE_LABELS[lang()][row.state]}{how}{by}")
         return
-    if row["before_rollback"]:
+    if row.before_rollback:
         print_localized(
             _(
                 "The copy at Gosuslugi was deleted before medmost's database was restored, possibly by "
                 "medmost itself. Keep the EMIAS record unless the citizen confirms the deletion."
             )
         )
-    command = f"medmost conflicts resolve {row['id']} --take emias"
+    command = f"medmost conflicts resolve {row.id} --take emias"
     print_localized(_("To resolve: {command} (or gosuslugi)").format(command=command))
-    if row["alike"] > 1:
+    if row.alike > 1:
         print_localized(
             _("Similar conflicts: {alike}. To resolve them all: {command} --alike").format(
-                alike=row["alike"], command=command
+                alike=row.alike, command=command
             )
         )
 
@@ -129,11 +136,12 @@ def conflicts_list(
     page_request = ListConflictPage(
         state=state, values=values, kind=kind, field=field, clinic=clinic, older=older, limit=limit
     )
-    __, page = perform(config, page_request)
-    while page["more"] is not None and len(page["rows"]) < limit:
-        page_request.after, page_request.limit = page["more"], limit - len(page["rows"])
-        __, next_page = perform(config, page_request)
-        page = next_page | {"rows": page["rows"] + next_page["rows"]}
+    page = fetch(config, page_request)
+    while page.more is not None and len(page.rows) < limit:
+        page_request.after, page_request.limit = page.more, limit - len(page.rows)
+        next_page = fetch(config, page_request)
+        next_page.rows[:0] = page.rows
+        page = next_page
     print_conflicts(page)
 
 

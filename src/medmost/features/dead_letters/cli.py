@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
-from medmost.features.dead_letters.schemas import DropDead, ListDead, RetryDead
+from medmost.features.dead_letters.schemas import DeadLetter, DropDead, ListDead, RetryDead
 from medmost.terminal.execute import run_and_confirm, run_and_print
-from medmost.terminal.formatting import at, display_name, kind_label, table, translate
+from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, Older
-from medmost.terminal.output import localized, out, print_localized
+from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import gettext as _
 
 
-def print_dead_letters(rows: list[dict[str, Any]]) -> None:
+def print_dead_letters(rows: list[DeadLetter]) -> None:
     """Print a table of dead letters."""
     if not rows:
         print_localized(_("No failed deliveries"))
@@ -28,10 +28,10 @@ def print_dead_letters(rows: list[dict[str, Any]]) -> None:
     )
     for row in rows:
         reason = localized(
-            _("{reason}, {attempts} attempts").format(reason=row["reason"], attempts=row["attempts"])
+            _("{reason}, {attempts} attempts").format(reason=row.reason, attempts=row.attempts)
         )
-        key = f"{kind_label(row)} {row.get('key') or ''}".strip()
-        delivery_table.add_row(row["id"], key, display_name(row["side"]), at(row["since"]), reason)
+        key = f"{row.kind_title[lang()]} {row.key or ''}".strip()
+        delivery_table.add_row(row.id, key, display_name(row.side), at(row.since), reason)
     out.print(delivery_table)
     print_localized(_("To retry: medmost dead retry ID; to discard: medmost dead drop ID"))
 

@@ -4,15 +4,23 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from medmost.domain.limits import MAX_SIGNATURE_BYTES
-from medmost.features.documents.schemas import CheckDocuments, ListDocuments, ShowDocument, SignDocument
+from medmost.features.documents.schemas import (
+    CheckDocuments,
+    DocumentCheck,
+    DocumentFile,
+    DocumentList,
+    ListDocuments,
+    ShowDocument,
+    SignDocument,
+)
 from medmost.features.pairs.schemas import FindPairs
 from medmost.files.access import read_limited
-from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
+from medmost.terminal.execute import fetch, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table
 from medmost.terminal.options import Clinic, Config, Json, Kind, Since, Until, days
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -44,8 +52,8 @@ def list_(
         state=state, limit=limit, kind=kind, clinic=clinic, doctor=doctor, **days(since, until)
     )
     if patient:
-        records = perform(config, FindPairs(patient))[1]
-        request.patient = records[0]["pair"] if records else 0
+        records = fetch(config, FindPairs(patient))
+        request.patient = records[0].pair if records else 0
     run_and_print(config, request, json, show)
 
 
@@ -78,14 +86,14 @@ def show_(
     if key is None and not what.isdecimal():
         raise typer.BadParameter(localized(_("specify either an ID, or KIND and KEY")))
     request = ShowDocument(id=int(what)) if key is None else ShowDocument(kind=what, key=key)
-    code, response = perform(config, request)
-    if json:
-        finish((code, response), json)
-    for problem in response["lacks"]:
-        err.print(problem["why"][lang()], style="red")
-    if not response["lacks"]:
-        _write(response["file"].encode(), file)
-    raise typer.Exit(code)
+    run_and_print(config, request, json, lambda response: _write_document(response, file))
+
+
+def _write_document(response: DocumentFile, file: Path | None) -> None:
+    for problem in response.lacks:
+        err.print(problem.why[lang()], style="red")
+    if not response.lacks:
+        _write(response.file.encode(), file)
 
 
 def _write(content: bytes, file: Path | None) -> None:
@@ -109,37 +117,37 @@ def sign(
     run_and_confirm(config, SignDocument(id=id_, signature=read_limited(file, MAX_SIGNATURE_BYTES)), json)
 
 
-def show(response: dict[str, Any]) -> None:
-    for block in response["stopped"]:
-        since = at(block["since"])
+def show(response: DocumentList) -> None:
+    for block in response.stopped:
+        since = at(block.since)
         message = localized(_("РЭМД is rejecting all documents of organization"))
-        out.print(f"{message} {block['organization']}: {block['code']} ({since})", style="red")
-    if withheld := response["withheld"]:
+        out.print(f"{message} {block.organization}: {block.code} ({since})", style="red")
+    if withheld := response.withheld:
         out.print(localized(_("Consent withdrawn, files withheld: {withheld}").format(withheld=withheld)))
-    if not response["rows"]:
+    if not response.rows:
         print_localized(_("No matching documents"))
         return
-    has_numbers = any(row["emdr_id"] for row in response["rows"])
+    has_numbers = any(row.emdr_id for row in response.rows)
     titles = localized(_("Document|Record|Doctor|Created")).split("|")
     output = table("ID", *titles, *(["РЭМД"] if has_numbers else []))
-    for row in response["rows"]:
-        name = f"{row['edition_name'][lang()]} ({row['edition']})"
-        number = [row["emdr_id"]] if has_numbers else []
-        output.add_row(str(row["id"]), name, row["key"], row["doctor"], at(row["made_at"]), *number)
+    for row in response.rows:
+        name = f"{row.edition_name[lang()]} ({row.edition})"
+        number = [row.emdr_id] if has_numbers else []
+        output.add_row(str(row.id), name, row.key, row.doctor, at(row.made_at), *number)
     out.print(output)
 
 
-def show_missing_data(response: dict[str, Any]) -> None:
-    valid, invalid = response["whole"], response["lacking"]
+def show_missing_data(response: DocumentCheck) -> None:
+    valid, invalid = response.whole, response.lacking
     print_localized(
         _("{valid} records can become documents, {invalid} have missing data").format(
             valid=valid, invalid=invalid
         )
     )
     output = table(*localized(_("Records|Data type|Missing data")).split("|"))
-    for row in response["lacks"]:
-        output.add_row(str(row["records"]), display_name(row["kind"]), row["why"][lang()])
-    if response["lacks"]:
+    for row in response.lacks:
+        output.add_row(str(row.records), display_name(row.kind), row.why[lang()])
+    if response.lacks:
         out.print(output)
-    for warning in response["warnings"]:
+    for warning in response.warnings:
         out.print(warning[lang()], style="yellow")

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
+from msgspec import UNSET
 
 from medmost.features.double_entry.schemas import (
+    Corrections,
     CountEntries,
+    Entry,
+    EntryCounts,
+    EntryLine,
+    EntryPage,
     JudgeEntries,
     ListCorrections,
     ListEntries,
@@ -136,33 +142,33 @@ def _verdict_label(name: str) -> str:
     return VERDICT_LABELS[lang()].get(name, display_name(name))
 
 
-def _field_titles(row: dict[str, Any]) -> str:
-    return ", ".join(row["titles"].get(name, {}).get(lang(), name) for name in row["fields"])
+def _field_titles(row: EntryLine) -> str:
+    return ", ".join(row.titles.get(name, {}).get(lang(), name) for name in row.fields)
 
 
-def _print_summary(row: dict[str, Any]) -> None:
-    route = f"{display_name(row['entered_first'])} → {display_name(row['compared_at'])}"
-    name = f"{display_name(row['kind'])} {row['key']}"
-    line = f"{row['id']}  {at(row['since'])}  {name}  {route}  {_verdict_label(row['verdict'])}"
+def _print_summary(row: EntryLine) -> None:
+    route = f"{display_name(row.entered_first)} → {display_name(row.compared_at)}"
+    name = f"{display_name(row.kind)} {row.key}"
+    line = f"{row.id}  {at(row.since)}  {name}  {route}  {_verdict_label(row.verdict)}"
     out.print(f"{line}  {_field_titles(row)}")
 
 
-def _print_entry(entry: dict[str, Any]) -> None:
+def _print_entry(entry: Entry) -> None:
     """Print a comparison, with the differing values if they were requested, and the possible verdicts."""
     from medmost.i18n.formatting import format_value
 
     _print_summary(entry)
-    if "entered" in entry:
+    if entry.entered is not UNSET:
         rows = table(translate("Field"), "medmost", localized(_("staff")))
-        for name in entry["fields"]:
+        for name in entry.fields:
             values = (
-                format_value((entry[source] or {}).get(name), entry["codes"].get(name, {}), lang()) or "–"
-                for source in ("would_write", "entered")
+                format_value((source or {}).get(name), entry.codes.get(name, {}), lang()) or "–"
+                for source in (entry.would_write, entry.entered)
             )
-            rows.add_row(entry["titles"].get(name, {}).get(lang(), name), *values)
+            rows.add_row(entry.titles.get(name, {}).get(lang(), name), *values)
         out.print(rows)
-    for verdict, label in entry["answers"].items():
-        out.print(f"{label[lang()]}: medmost entries judge {verdict} {entry['id']}")
+    for verdict, label in entry.answers.items():
+        out.print(f"{label[lang()]}: medmost entries judge {verdict} {entry.id}")
 
 
 def _print_needed(needed: dict[str, str]) -> None:
@@ -172,45 +178,46 @@ def _print_needed(needed: dict[str, str]) -> None:
         out.print(f"{display_name(kind)}: {twice if entry == 'twice' else once}")
 
 
-def _print_entries(page: dict[str, Any]) -> None:
-    for row in page["rows"]:
+def _print_entries(page: EntryPage) -> None:
+    for row in page.rows:
         _print_summary(row)
-    for kind, counts in page["counts"].items():
+    for kind, counts in page.counts.items():
         out.print(
             f"{display_name(kind)}: "
             + ", ".join(f"{_verdict_label(verdict)} {count}" for verdict, count in counts.items())
         )
-    if not page["counts"]:
+    if not page.counts:
         print_localized(_("Nothing to compare yet"))
 
 
-def _print_corrections(corrections: dict[str, Any]) -> None:
-    for row in corrections["rows"]:
+def _print_corrections(corrections: Corrections) -> None:
+    for row in corrections.rows:
         out.print(
-            f"{row['id']}  {display_name(row['correct_at'])}  "
-            f"{display_name(row['kind'])} {row['key']}  {_field_titles(row)}"
+            f"{row.id}  {display_name(row.correct_at)}  "
+            f"{display_name(row.kind)} {row.key}  {_field_titles(row)}"
         )
-    print_localized(_("To correct: {count}").format(count=len(corrections["rows"])))
+    print_localized(_("To correct: {count}").format(count=len(corrections.rows)))
 
 
-def _print_statistics(rows: list[dict[str, Any]]) -> None:
+def _print_statistics(rows: list[EntryCounts]) -> None:
     """Print the error rates of medmost and of users. Undecided comparisons count as medmost errors."""
     if not rows:
         print_localized(_("Nothing to compare yet"))
         return
     statistics = table()
-    group_columns = list(rows[0])[: list(rows[0]).index("compared")]
+    keys = ("kind", "day", "operation", "organization", "field")
+    group_columns = [name for name in keys if getattr(rows[0], name) is not UNSET]
     for column in group_columns:
         statistics.add_column(COLUMN_LABELS[lang()].get(column, column), overflow="fold")
     for column in (localized(_("compared")), "medmost", localized(pgettext("double entry", "staff"))):
         statistics.add_column(column, justify="right", no_wrap=True)
     for row in rows:
-        medmost_errors, user_errors = row["medmost"] + row["undecided"], row["gosuslugi"] + row["emias"]
+        medmost_errors, user_errors = row.medmost + row.undecided, row.gosuslugi + row.emias
         error_cells = (
-            f"{medmost_errors} ({row['medmost_rate']:.2%})",
-            f"{user_errors} ({row['people_rate']:.2%})",
+            f"{medmost_errors} ({row.medmost_rate:.2%})",
+            f"{user_errors} ({row.people_rate:.2%})",
         )
         statistics.add_row(
-            *(display_name(str(row[name])) for name in group_columns), str(row["compared"]), *error_cells
+            *(display_name(getattr(row, name)) for name in group_columns), str(row.compared), *error_cells
         )
     out.print(statistics)

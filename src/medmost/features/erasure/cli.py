@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
-from medmost.features.erasure.schemas import ErasePerson
+from medmost.features.erasure.schemas import ErasedPerson, ErasePerson
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
@@ -29,9 +29,9 @@ def erase(
     run_and_print(config, request, json, show)
 
 
-def show(erased: dict[str, Any]) -> None:
-    print_localized(_("Data erased. Certificate: {act}").format(act=erased["act"]))
-    day, before = erased["clear_from"], erased["destroy_copies_before"]
+def show(erased: ErasedPerson) -> None:
+    print_localized(_("Data erased. Certificate: {act}").format(act=erased.act))
+    day, before = erased.clear_from, erased.destroy_copies_before
     print_localized(_("From {day}, no backup will contain the data").format(day=day))
     if before:
         print_localized(

@@ -4,15 +4,21 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import orjson
 import typer
 
 from medmost.domain.errors import Fatal
 from medmost.features.exports.schemas import Export
-from medmost.features.journal.schemas import ShowJournalKey, VerifyJournal, WriteJournal
-from medmost.terminal.execute import actor, exit_for_error, finish, perform, run_and_print
+from medmost.features.journal.schemas import (
+    ExportedJournal,
+    ShowJournalKey,
+    Verified,
+    VerifyJournal,
+    WriteJournal,
+)
+from medmost.terminal.execute import actor, exit_for_error, fetch, finish, perform, run_and_print
 from medmost.terminal.formatting import at
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, out, print_localized
@@ -21,6 +27,7 @@ from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
     from medmost.crypto.signing_key import PublicKey
+    from medmost.features.journal.export import VerificationResult
 
 app = typer.Typer()
 
@@ -62,7 +69,9 @@ def verify(
 
     with show_progress("journal.verify"):
         proof = verify_files(files, [_read_key(path) for path in keys or ()], authority, digests or ())
-    finish((1 if proof.broken else 0, msgspec.to_builtins(proof)), json, at_terminal=show_proof)
+    finish(
+        (1 if proof.broken else 0, msgspec.to_builtins(proof)), json, at_terminal=lambda _: show_proof(proof)
+    )
 
 
 def _read_key(path: Path) -> PublicKey:
@@ -113,11 +122,10 @@ def export(
                 Fatal("MM-CLI-EXPORT", _("--to exports the entire journal and cannot be filtered"))
             )
         run_and_print(config, WriteJournal(file=str(to.resolve()), month=month), json, show_file)
-    code, result = perform(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
-    for row in result["rows"]:
-        entry = dict(zip(result["columns"], row, strict=True))
+    result = fetch(config, Export(what="journal", act=act, actor=who, way=way, by=actor()))
+    for row in result.rows:
+        entry = dict(zip(result.columns, row, strict=True))
         sys.stdout.buffer.write(orjson.dumps(entry | orjson.loads(entry.pop("more"))) + b"\n")
-    raise typer.Exit(code)
 
 
 @app.command("key")
@@ -128,33 +136,33 @@ def key(config: Config = None, json: Json = False) -> None:
 
 
 # ---------------------------------------------------------------- output
-def show_file(result: dict[str, Any]) -> None:
-    count, file = result["entries"], result["file"]
+def show_file(result: ExportedJournal) -> None:
+    count, file = result.entries, result.file
     print_localized(_("{count} entries in {file}").format(count=count, file=file))
 
 
-def show_faults(result: dict[str, Any]) -> None:
-    faults = result["broken" if lang() == "en" else "broken_ru"]
+def show_faults(result: Verified | VerificationResult) -> None:
+    faults = result.broken if lang() == "en" else result.broken_ru
     if not faults:
         print_localized(_("The audit log has not been altered"))
     for fault in faults:
         print_localized(_("The audit log has been altered: {fault}").format(fault=fault), style="red")
 
 
-def show_proof(proof: dict[str, Any]) -> None:
+def show_proof(proof: VerificationResult) -> None:
     show_faults(proof)
-    count = proof["entries"]
+    count = proof.entries
     print_localized(_("Entries: {count}").format(count=count))
-    if proof["until"]:
-        until = at(proof["until"])
+    if proof.until:
+        until = at(proof.until)
         print_localized(_("Last checkpoint: {until}").format(until=until))
-    if count := proof["deleted"]:
-        days = proof["keep_days"]
+    if count := proof.deleted:
+        days = proof.keep_days
         print_localized(
             _("Deleted after the retention period ({days} days): {count}").format(days=days, count=count)
         )
-    if count := proof["stamps"]:
-        since = at(proof["stamped_since"])
+    if count := proof.stamps:
+        since = at(proof.stamped_since)
         print_localized(_("Timestamps: {count}, starting {since}").format(count=count, since=since))
-    if count := proof["unchecked_stamps"]:
+    if count := proof.unchecked_stamps:
         print_localized(_("Timestamps not verified: {count}; specify --authority").format(count=count))

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
-from medmost.features.keys.schemas import CreatePatientKeys, RotateKey
+from medmost.features.keys.schemas import CreatePatientKeys, RotatedKey, RotateKey
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import print_localized
@@ -38,28 +38,28 @@ def people(config: Config = None, json: Json = False) -> None:
     run_and_print(config, CreatePatientKeys(), json, print_patient_key_file)
 
 
-def print_patient_key_file(result: dict[str, Any]) -> None:
+def print_patient_key_file(result: dict[str, str | None]) -> None:
     if result["file"]:
         print_localized(_("Patient key file: {file}").format(file=result["file"]))
     else:
         print_localized(_("The file was not created because the directory is not writable"))
 
 
-def print_rotation(rotated: dict[str, Any]) -> None:
-    if not rotated["done"]:
+def print_rotation(rotated: RotatedKey) -> None:
+    if not rotated.done:
         print_localized(_("Another process rotated the key in the meantime"))
         return
-    count = rotated["bodies"]
+    count = rotated.bodies
     print_localized(_("Key rotated; records re-encrypted: {count}").format(count=count))
-    if rotated["set"]:
-        line = f'state.key = "{rotated["set"]}"'
+    if rotated.set:
+        line = f'state.key = "{rotated.set}"'
         print_localized(
             _(
                 "Set {line} in medmost.toml and restart medmost. Until then, the previous key also works"
             ).format(line=line)
         )
-    if rotated["former_key"]:
-        previous_key = rotated["former_key"]
+    if rotated.former_key:
+        previous_key = rotated.former_key
         print_localized(
             _(
                 "Previous key: {previous_key}. It decrypts the existing database backups: "

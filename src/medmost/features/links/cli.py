@@ -20,10 +20,11 @@ from medmost.features.links.schemas import (
     FindLinks,
     FollowLink,
     ImportLinks,
+    Link,
     ListLinks,
     RevokeLink,
 )
-from medmost.terminal.execute import exit_for_error, finish, perform, run_and_confirm, run_and_print
+from medmost.terminal.execute import exit_for_error, fetch, finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import table, translate
 from medmost.terminal.options import Config, Json, Since, Until, days, pair_id
 from medmost.terminal.output import err, lang, localized, out, print_localized
@@ -118,8 +119,8 @@ def list_(
     """List links."""
     query = ListLinks(values=values, state=state, clinic=clinic, **days(since, until))
     if patient:
-        consents = perform(config, FindLinks(patient))[1]
-        query.patient = consents[0]["id"] if consents else 0
+        consents = fetch(config, FindLinks(patient))
+        query.patient = consents[0].id if consents else 0
     run_and_print(config, query, json, print_links)
 
 
@@ -238,7 +239,7 @@ def _consent_of(file: Path) -> dict[str, Any]:
     return {"file": file.name, "sha256": hashlib.sha256(paper).hexdigest()}
 
 
-def print_links(rows: list[dict[str, Any]]) -> None:
+def print_links(rows: list[Link]) -> None:
     """Print a table of links, with the reason for each rejection or suspension."""
     if not rows:
         print_localized(_("No linked policies"))
@@ -250,10 +251,10 @@ def print_links(rows: list[dict[str, Any]]) -> None:
         translate("State"),
     )
     for link in rows:
-        cause = link.get("refusal") or link.get("suspension")
-        state = LINK_STATE_LABELS[lang()].get(link["state"], link["state"])
+        cause = link.refusal or link.suspension
+        state = LINK_STATE_LABELS[lang()].get(link.state, link.state)
         reason = f": {localized(Message.from_dict(cause))} ({cause['code']})" if cause else ""
-        listed.add_row(str(link["id"]), str(link["oid"]), link["policy_number"], state + reason)
+        listed.add_row(str(link.id), str(link.oid), link.policy_number, state + reason)
     out.print(listed)
     print_localized(_("Total: {count}").format(count=len(rows)))
 

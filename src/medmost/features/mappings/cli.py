@@ -11,12 +11,21 @@ import typer
 
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side
-from medmost.features.mappings.schemas import ApplyMappings, DiffMappings, EndDrift, ShowCrosswalk, ShowDrift
+from medmost.features.mappings.schemas import (
+    ApplyMappings,
+    Crosswalk,
+    DiffMappings,
+    DriftReport,
+    EndDrift,
+    ShowCrosswalk,
+    ShowDrift,
+)
 from medmost.files.access import inherit_owner, make_directory
 from medmost.terminal.config import config_folder
 from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.options import AlwaysJson, Config, Json, KindArgument
 from medmost.terminal.output import as_json, lang, localized, out, print_error, print_localized
+from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 from medmost.translation import join
 
@@ -282,7 +291,11 @@ def crosswalk(
         }
         for (value, rule), title in zip(tables[name].codes.items(), tables[name].titles.values(), strict=True)
     ]
-    finish((code, {"file": str(tables[name].file), "rows": rows, **result}), json, show_crosswalk)
+    finish(
+        (code, {"file": str(tables[name].file), "rows": rows, **result}),
+        json,
+        typed(Crosswalk, lambda response: show_crosswalk(response, tables[name])),
+    )
 
 
 @app.command("drift")
@@ -305,7 +318,9 @@ def drift(
     code, result = perform(config, ShowDrift())
     if patch is not None:
         result["written"] = _write_patches(patch, result["patches"])
-    finish((code, result), json, show_drift)
+    finish(
+        (code, result), json, typed(DriftReport, lambda report: show_drift(report, result.get("written", ())))
+    )
 
 
 def _write_patches(folder: Path, patches: dict[str, str]) -> list[str]:

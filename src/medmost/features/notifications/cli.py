@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import typer
 from rich.text import Text
 
-from medmost.features.notifications.schemas import AcknowledgeTroubles, ListTroubles, SendTestNotices
+from medmost.features.notifications.schemas import (
+    AcknowledgeTroubles,
+    Alert,
+    ListTroubles,
+    SendTestNotices,
+    Taken,
+)
 from medmost.i18n.choices import EVENT_LABELS
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
@@ -42,16 +46,16 @@ def ack(config: Config = None, json: Json = False) -> None:
     run_and_confirm(config, AcknowledgeTroubles(), json)
 
 
-def print_test_results(rows: list[dict[str, Any]]) -> None:
+def print_test_results(rows: list[Taken]) -> None:
     """Print whether each address accepted the test notification."""
     if not rows:
         print_localized(_("No recipients: set contacts.people in medmost.toml"))
     for row in rows:
-        outcome = (localized(_("delivered")), "") if row["taken"] else (localized(_("not delivered")), "red")
-        out.print(Text.assemble(f"{row['name']}  {row['channel']}  ", outcome))
+        outcome = (localized(_("delivered")), "") if row.taken else (localized(_("not delivered")), "red")
+        out.print(Text.assemble(f"{row.name}  {row.channel}  ", outcome))
 
 
-def print_incidents(rows: list[dict[str, Any]]) -> None:
+def print_incidents(rows: list[Alert]) -> None:
     """Print the open incidents as a table."""
     if not rows:
         print_localized(_("No open incidents"))
@@ -60,8 +64,8 @@ def print_incidents(rows: list[dict[str, Any]]) -> None:
         localized(_("since")), localized(_("event")), localized(_("where")), translate("State")
     )
     for row in rows:
-        event = EVENT_LABELS[lang()].get(row["event"], row["event"])
-        location = " · ".join(display_name(name) for name in (row["system"], row["kind"]) if name)
-        state = localized(_("acknowledged")) if row["acknowledged"] else localized(_("unacknowledged"))
-        incident_table.add_row(at(row["since"]), f"{event} {row['code']}".strip(), location, state)
+        event = EVENT_LABELS[lang()].get(row.event, row.event)
+        location = " · ".join(display_name(name) for name in (row.system, row.kind) if name)
+        state = localized(_("acknowledged")) if row.acknowledged else localized(_("unacknowledged"))
+        incident_table.add_row(at(row.since), f"{event} {row.code}".strip(), location, state)
     out.print(incident_table)

@@ -50,7 +50,7 @@ def _compose(plugin: Any, title: str, body: str) -> list[Any]:
     return list(
         plugin.prepare_emails(
             subject=title,
-            body=convert_between(NotifyFormat.TEXT, body_format, body),
+            body=convert_between(NotifyFormat.TEXT, body_format, body),  # type: ignore[no-untyped-call]  # Apprise is untyped
             notify_format=body_format,
             from_addr=plugin.from_addr,
             to=plugin.targets,

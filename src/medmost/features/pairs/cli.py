@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import typer
+from msgspec import UNSET
 from rich.table import Table
 
 from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.pairs.choices import SENT_BY_LABELS
-from medmost.features.pairs.schemas import ListPairs, ReleasePair, ShowPairs
+from medmost.features.pairs.schemas import Card, ListPairs, PairSummary, ReleasePair, ShowPairs
 from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
-from medmost.terminal.execute import run_and_confirm, run_and_print
-from medmost.terminal.formatting import at, kind_label, table, translate
+from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
+from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
 MAX_CARDS: Final = 3
 """The maximum number of records that are printed in full. More are printed as a summary table."""
 
 
-def print_review_list(rows: list[dict[str, Any]]) -> None:
+def print_review_list(rows: list[PairSummary]) -> None:
     """Print the records that need review, with their invalid fields."""
     if not rows:
         print_localized(_("No records need review"))
@@ -32,23 +34,23 @@ def print_review_list(rows: list[dict[str, Any]]) -> None:
     print_localized(_("Details: medmost pairs show ID; to check again: medmost pairs release --pair ID"))
 
 
-def pairs_table(rows: list[dict[str, Any]]) -> Table:
+def pairs_table(rows: list[PairSummary]) -> Table:
     """Return a table of records and their states."""
     pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for row in rows:
-        fields = ", ".join(problem["title"][lang()] for problem in row["problems"])
-        state = PAIR_STATE_LABELS[lang()].get(row["state"], row["state"])
-        fields = fields or HOLD_LABELS[lang()].get(row["hold"], "")
+        fields = ", ".join(problem.title[lang()] for problem in row.problems)
+        state = PAIR_STATE_LABELS[lang()].get(row.state, row.state)
+        fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "")
         pair_table.add_row(
-            format_pair_id(row["pair"]),
-            kind_label(row),
-            row.get("key") or "–",
+            format_pair_id(row.pair),
+            row.kind_title[lang()],
+            row.key or "–",
             f"{state}: {fields}" if fields else state,
         )
     return pair_table
 
 
-def print_pair(cards: list[dict[str, Any]]) -> None:
+def print_pair(cards: list[Card]) -> None:
     """Print each record in both systems, with its pending deliveries and conflicts.
 
     Field titles and code labels are taken from the mapping.
@@ -61,62 +63,59 @@ def print_pair(cards: list[dict[str, Any]]) -> None:
         print_localized(_("Details: medmost pairs show ID"))
         return
 
-    def title(card: dict[str, Any], field: str) -> str:
+    def title(card: Card, field: str) -> str:
         return (
             translate("the whole record")
             if field == "*"
-            else str(card["titles"].get(field, {}).get(lang(), field))
+            else str(card.titles.get(field, {}).get(lang(), field))
         )
 
     for card in cards:
-        state = PAIR_STATE_LABELS[lang()].get(card["state"], card["state"])
-        name = f"{card['kind_title'][lang()]} {card['key'] or ''}".strip()
-        out.print(f"{name} ({format_pair_id(card['pair'])}): {state}", style="bold")
-        if card["refused"]:
-            out.print(f"  {card['refused']}", style="red")
+        state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
+        name = f"{card.kind_title[lang()]} {card.key or ''}".strip()
+        out.print(f"{name} ({format_pair_id(card.pair)}): {state}", style="bold")
+        if card.refused:
+            out.print(f"  {card.refused}", style="red")
         for side, names in SYSTEM_NAMES.items():
-            side_state = card["sides"][side]
+            side_state = card.sides[side]
             version = (
-                localized(_("version {version}").format(version=side_state["version"]))
-                if side_state["ref"]
+                localized(_("version {version}").format(version=side_state.version))
+                if side_state.ref
                 else "–"
             )
-            out.print(f"  {localized(names)}: {side_state['ref'] or localized(_('no record'))}, {version}")
-            for problem in (problem for problem in card["unfit"] if problem["side"] == side):
-                reason = invalid_reason(problem["reason"], problem["allowed"], lang())
-                value_text = invalid_value(problem.get("value")) or translate_value_class(
-                    problem["value_class"], lang()
-                )
-                suffix = f" ({value_text})" if problem["reason"] != "missing" else ""
-                out.print(f"    {problem['title'][lang()]}: {reason}{suffix}", style="red")
-            for name, value in (side_state.get("now") or {}).items():
+            out.print(f"  {localized(names)}: {side_state.ref or localized(_('no record'))}, {version}")
+            for problem in (problem for problem in card.unfit if problem.side == side):
+                reason = invalid_reason(problem.reason, problem.allowed, lang())
+                value_text = invalid_value(
+                    None if problem.value is UNSET else problem.value
+                ) or translate_value_class(problem.value_class, lang())
+                suffix = f" ({value_text})" if problem.reason != "missing" else ""
+                out.print(f"    {problem.title[lang()]}: {reason}{suffix}", style="red")
+            for name, value in (side_state.now or {}).items():
                 out.print(
-                    f"    {title(card, name)}: "
-                    f"{format_value(value, card['codes'].get(name, {}), lang()) or '–'}"
+                    f"    {title(card, name)}: {format_value(value, card.codes.get(name, {}), lang()) or '–'}"
                 )
-        for row in card["history"]:
-            when = format_value(row["at"], {}, lang())
-            channel = SENT_BY_LABELS[lang()][row["channel"] or "nobody"]
-            out.print(f"  {row['status']}, {when}: {channel}")
-        for delivery in card["deliveries"]:
-            reason = f": {delivery['why'][lang()]}" if delivery["reason"] else ""
-            next_at = localized(_("next attempt {next}").format(next=at(delivery["next"])))
-            out.print(f"  → {localized(SYSTEM_NAMES[delivery['side']])}{reason}; {next_at}")
-        for field in card["conflicts"]:
+        for row in card.history:
+            when = format_value(row.at, {}, lang())
+            channel = SENT_BY_LABELS[lang()][row.channel or "nobody"]
+            out.print(f"  {row.status}, {when}: {channel}")
+        for delivery in card.deliveries:
+            reason = f": {delivery.why[lang()]}" if delivery.reason else ""
+            next_at = localized(_("next attempt {next}").format(next=at(delivery.next)))
+            out.print(f"  → {localized(SYSTEM_NAMES[delivery.side])}{reason}; {next_at}")
+        for field in card.conflicts:
             name = title(card, field)
             print_localized(_("  conflict: {name}").format(name=name), style="yellow")
-        entry_count = len(card["story"])
+        entry_count = len(card.story)
         print_localized(_("  audit log entries: {entry_count} (--json)").format(entry_count=entry_count))
 
 
-def _summary_table(cards: list[dict[str, Any]]) -> Table:
+def _summary_table(cards: list[Card]) -> Table:
     """Return a table with one row per record."""
     pair_table = table("ID", translate("Data type"), translate("Record"), translate("State"))
     for card in cards:
-        state = PAIR_STATE_LABELS[lang()].get(card["state"], card["state"])
-        pair_table.add_row(
-            format_pair_id(card["pair"]), card["kind_title"][lang()], card["key"] or "–", state
-        )
+        state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
+        pair_table.add_row(format_pair_id(card.pair), card.kind_title[lang()], card.key or "–", state)
     return pair_table
 
 
@@ -140,7 +139,7 @@ def pairs_show(
 ) -> None:
     """Show a record in both systems, the planned action and the history."""
     request = ShowPairs(kind=kind, key=key or "", values=values, titles=not json and sys.stdout.isatty())
-    run_and_print(config, request, json, at_terminal=print_pair)
+    finish(perform(config, request), json, at_terminal=typed(list[Card], print_pair))
 
 
 @pairs_app.command("list")

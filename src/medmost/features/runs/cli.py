@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from medmost.features.runs.choices import RUN_STATE_LABELS, TOTAL_LABELS
-from medmost.features.runs.schemas import ListRuns, ShowRun, SignRun
+from medmost.features.runs.schemas import ListRuns, ReportedRun, Run, ShowRun, SignRun
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, format_counts, table, translate
 from medmost.terminal.options import Config, Json
@@ -54,35 +54,35 @@ def sign(
     run_and_confirm(config, SignRun(what=what, id=id_, by=by), json)
 
 
-def print_runs(rows: list[dict[str, Any]]) -> None:
+def print_runs(rows: list[Run]) -> None:
     """Print a table of audits, plans or migrations, newest first."""
     if not rows:
         print_localized(_("No runs yet"))
         return
     run_table = table("ID", localized(_("started")), translate("State"), translate("Result"))
     for run in rows:
-        state = RUN_STATE_LABELS[lang()].get(run["state"], run["state"])
-        if run["stands_still"]:
+        state = RUN_STATE_LABELS[lang()].get(run.state, run.state)
+        if run.stands_still:
             state += f", {translate('stalled')}"
-        counts = {name: value for name, value in run["summary"].items() if name in TOTAL_LABELS[lang()]}
-        eta = run["progress"]["eta_seconds"] if run["state"] == "running" else None
+        counts = {name: value for name, value in run.summary.items() if name in TOTAL_LABELS[lang()]}
+        eta = run.progress.eta_seconds if run.state == "running" else None
         remaining = "" if eta is None else localized(_("{eta} s left").format(eta=eta))
         run_table.add_row(
-            str(run["id"]),
-            at(run["started_at"] or run["asked_at"]),
+            str(run.id),
+            at(run.started_at or run.asked_at),
             state,
             format_counts(counts, TOTAL_LABELS) or remaining,
         )
     out.print(run_table)
 
 
-def print_run(run: dict[str, Any]) -> None:
+def print_run(run: ReportedRun) -> None:
     """Print a run's result, who started it and who signed it off."""
     print_runs([run])
-    print_localized(_("Started by: {actor}").format(actor=run["actor"]))
-    if run["signed_by"]:
-        signature = f"{run['signed_by']}, {at(run['signed_at'])}"
+    print_localized(_("Started by: {actor}").format(actor=run.actor))
+    if run.signed_by:
+        signature = f"{run.signed_by}, {at(run.signed_at)}"
         print_localized(_("Signed off by: {signature}").format(signature=signature))
-    if run["report"] is not None:
-        command = f"medmost runs show {run['what']} {run['id']} --json"
+    if run.report is not None:
+        command = f"medmost runs show {run.what} {run.id} --json"
         print_localized(_("Full report: {command}").format(command=command))

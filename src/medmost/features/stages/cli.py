@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from rich.text import Text
 
-from medmost.features.stages.schemas import ApproveStage, SetStage, ShowGates, ShowStages
+from medmost.features.stages.schemas import (
+    ApproveStage,
+    Gate,
+    KindState,
+    PlannedCounts,
+    SetStage,
+    ShowGates,
+    ShowStages,
+)
 from medmost.terminal.execute import run_and_print
 from medmost.terminal.formatting import at, display_name, stage, table, translate
 from medmost.terminal.options import Config, Json, KindArgument
@@ -70,80 +78,74 @@ def print_stage_change(result: dict[str, str]) -> None:
         )
 
 
-def print_gates(gates: list[dict[str, Any]]) -> None:
+def print_gates(gates: list[Gate]) -> None:
     """Print the promotion criteria of each kind that is on trial."""
-    on_trial = [gate for gate in gates if gate["trial"]]
+    on_trial = [(gate, gate.trial) for gate in gates if gate.trial]
     if not on_trial:
         print_localized(_("No data type is on trial: medmost stage set TYPE double-entry (or shadow)"))
-    for gate in on_trial:
-        verdict = localized(_("criteria met")) if gate["open"] else localized(_("criteria not met"))
-        since = at(gate["trial"]["since"])
-        color = "green" if gate["open"] else "red"
+    for gate, trial in on_trial:
+        verdict = localized(_("criteria met")) if gate.open else localized(_("criteria not met"))
+        since = at(trial.since)
+        color = "green" if gate.open else "red"
         out.print(
-            Text.assemble(
-                (display_name(gate["kind"]), "bold"), f" {stage(gate['stage'])}: ", (verdict, color)
-            ),
+            Text.assemble((display_name(gate.kind), "bold"), f" {stage(gate.stage)}: ", (verdict, color)),
             end=" ",
         )
         print_localized(
-            _("({compared} comparisons since {since})").format(
-                compared=gate["trial"]["compared"], since=since
-            )
+            _("({compared} comparisons since {since})").format(compared=trial.compared, since=since)
         )
-        for condition in gate["conditions"]:
-            symbol = ("✓", "green") if condition["holds"] else ("✗", "red")
-            remaining = (
-                f" (+{condition['lacking']})" if condition["lacking"] and not condition["holds"] else ""
-            )
-            out.print(Text.assemble("  ", symbol, f" {localized(Message.from_dict(condition))}{remaining}"))
-        if gate["documents"]:
-            _print_documents(gate["documents"])
-        for warning in gate["warnings"]:
+        for condition in gate.conditions:
+            symbol = ("✓", "green") if condition.holds else ("✗", "red")
+            remaining = f" (+{condition.lacking})" if condition.lacking and not condition.holds else ""
+            out.print(Text.assemble("  ", symbol, f" {localized(Message.of(condition))}{remaining}"))
+        if gate.documents:
+            _print_documents(gate.documents)
+        for warning in gate.warnings:
             out.print(f"  ! {warning[lang()]}", style="yellow")
         _print_forecast(gate)
 
 
-def _print_documents(planned: dict[str, Any]) -> None:
+def _print_documents(planned: PlannedCounts) -> None:
     """Print how many planned documents are complete, and which data the others are missing."""
-    complete, incomplete = planned["whole"], planned["lacking"]
+    complete, incomplete = planned.whole, planned.lacking
     print_localized(
         _("  Documents: {complete} ready, {incomplete} have missing data").format(
             complete=complete, incomplete=incomplete
         )
     )
-    for row in planned["lacks"]:
-        out.print(f"    {row['records']}: {row[lang()]}")
+    for row in planned.lacks:
+        out.print(f"    {row.records}: {localized(Message.of(row))}")
 
 
-def _print_forecast(gate: dict[str, Any]) -> None:
+def _print_forecast(gate: Gate) -> None:
     """Print the next command or the estimated time until the gate opens, and warn of changed settings."""
-    kind, next_stage = gate["kind"], gate["next"]
-    if gate["open"] and next_stage:
+    kind, next_stage = gate.kind, gate.next
+    if gate.open and next_stage:
         print_localized(
             _("  Next: medmost stage set {kind} {next_stage}").format(kind=kind, next_stage=next_stage)
         )
-    elif not gate["open"] and gate["forecast_days"] is not None:
-        days = gate["forecast_days"]
+    elif not gate.open and gate.forecast_days is not None:
+        days = gate.forecast_days
         print_localized(
             _("  At the current rate, the criteria will be met in {days:.3g} days").format(days=days)
         )
-    if gate["trial"]["settings_changed"]:
+    if gate.trial and gate.trial.settings_changed:
         print_localized(
             _("  The criteria settings have changed. They take effect when the next trial starts")
         )
 
 
-def print_stages(result: dict[str, Any]) -> None:
+def print_stages(result: dict[str, KindState]) -> None:
     """Print each kind with its stage, any safety stop or pause, and the stage that awaits approval."""
     rows = table(
         translate("Data type"), translate("Stage"), translate("State"), translate("awaiting approval")
     )
     for kind, row in result.items():
-        blocker = row["brake"] or (translate("paused") if row["paused"] else "")
-        proposed = (row["proposal"] or {}).get("stage")
+        blocker = row.brake or (translate("paused") if row.paused else "")
+        proposed = row.proposal.stage if row.proposal else None
         rows.add_row(
             f"{display_name(kind)} ({kind})",
-            f"{stage(row['stage'])} ({row['stage']})",
+            f"{stage(row.stage)} ({row.stage})",
             blocker,
             stage(proposed) if proposed else "",
         )

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 
 from rich.text import Text
 
 from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABELS
+from medmost.features.status.schemas import ShiftReport, Status, SyncResult
 from medmost.i18n.choices import EVENT_LABELS
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -22,18 +23,16 @@ EXCLUDED_STATES: Final = ("no_consent", "foreign", "withheld")
 DELIVERIES: Final = ("due", "in_flight", "waiting", "awaiting_answer", "dead")
 
 
-def print_status(result: dict[str, Any]) -> None:
+def print_status(result: Status) -> None:
     """Print the state of both systems, each kind and the deliveries, and anything that blocks them."""
-    for name, system in result["systems"].items():
-        reachable = system["reachable"]
+    for name, system in result.systems.items():
+        reachable = system.reachable
         reachability = translate("Connected") if reachable else translate("Unreachable")
         out.print(
             Text.assemble(("●", "green" if reachable else "red"), f" {display_name(name)}: {reachability}")
         )
-        if system.get("warning"):
-            print_localized(
-                Message(system["warning"], system.get("warning_en") or system["warning"]), style="bold red"
-            )
+        if system.warning:
+            print_localized(Message(system.warning, system.warning_en or system.warning), style="bold red")
     rows = table(
         translate("Data type"),
         translate("Stage"),
@@ -41,18 +40,18 @@ def print_status(result: dict[str, Any]) -> None:
         translate("Queued"),
         translate("Needs review"),
     )
-    for kind, counts in result["kinds"].items():
-        exchanged = counts["pairs"] - sum(counts[state] for state in EXCLUDED_STATES)
+    for kind, counts in result.kinds.items():
+        exchanged = counts.pairs - sum(getattr(counts, state) for state in EXCLUDED_STATES)
         rows.add_row(
             display_name(kind),
-            stage(counts["stage"]),
-            localized(_("{level} of {exchanged}").format(level=counts["level"], exchanged=exchanged)),
-            str(counts["behind"]),
-            format_counts({name: counts[name] for name in REVIEW_STATES}, PROBLEM_LABELS),
+            stage(counts.stage),
+            localized(_("{level} of {exchanged}").format(level=counts.level, exchanged=exchanged)),
+            str(counts.behind),
+            format_counts({name: getattr(counts, name) for name in REVIEW_STATES}, PROBLEM_LABELS),
         )
     out.print(rows)
     waiting = format_counts(
-        {name: result["deliveries"].get(name, 0) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
+        {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
     out.print(f"{translate('Delivery queue')}: {waiting or localized(_('all delivered'))}")
     if code := result.get("commits_stalled"):
@@ -61,13 +60,13 @@ def print_status(result: dict[str, Any]) -> None:
     _print_blockers(result)
 
 
-def _print_blockers(result: dict[str, Any]) -> None:
+def _print_blockers(result: Status) -> None:
     """Print the pauses, the kinds that are being read again and the active safety stops."""
     paused = [
         display_name(name)
-        for section in (result["systems"], result["kinds"])
+        for section in (result.systems, result.kinds)
         for name, details in section.items()
-        if details.get("paused")
+        if details.paused
     ]
     if paused:
         print_localized(
@@ -76,38 +75,36 @@ def _print_blockers(result: dict[str, Any]) -> None:
             ),
             style="red",
         )
-    if kinds := [
-        display_name(name) for name, details in result["kinds"].items() if details.get("read_again")
-    ]:
+    if kinds := [display_name(name) for name, details in result.kinds.items() if details.read_again]:
         print_localized(
             _("The mapping has changed, so writes wait until the records are read again: {kinds}").format(
                 kinds=", ".join(kinds)
             )
         )
-    for brake in result.get("brakes", ()):
-        scope = " → ".join(display_name(name) for name in (brake["kind"], brake["system"]) if name)
+    for brake in result.brakes:
+        scope = " → ".join(display_name(name) for name in (brake.kind, brake.system) if name)
         scope = scope or localized(_("all data types"))
         print_localized(
             _("Safety stop {code}: {scope}. Details: medmost brakes list").format(
-                code=brake["code"], scope=scope
+                code=brake.code, scope=scope
             ),
             style="red",
         )
 
 
-def print_synced(result: dict[str, Any]) -> None:
+def print_synced(result: SyncResult) -> None:
     """Print the polling errors, the number of records read and the resulting status."""
     stopped: dict[tuple[str, str], list[str]] = {}
-    for source, code in result["errors"].items():
+    for source, code in result.errors.items():
         kind, __, system = source.partition(" ")
         stopped.setdefault((system, code), []).append(display_name(kind))
     for (system, code), kinds in stopped.items():
         out.print(Text.assemble((f"{display_name(system)}: {code}", "red"), f" ({', '.join(kinds)})"))
-    print_localized(_("Records read: {read}").format(read=result["read"]))
-    print_status(result["status"])
+    print_localized(_("Records read: {read}").format(read=result.read))
+    print_status(result.status)
 
 
-def print_shift(report: dict[str, Any]) -> None:
+def print_shift(report: ShiftReport) -> None:
     """Print the shift report, using the same labels as the console."""
     from medmost.i18n.journal_entries import action_name
 
@@ -117,21 +114,19 @@ def print_shift(report: dict[str, Any]) -> None:
         localized(_("since")),
         localized(_("until")),
     )
-    for incident in report["troubles"]:
-        system = display_name(incident["system"]) if incident["system"] else ""
-        scope = " · ".join(filter(None, (system, incident["kind_title"].get(lang(), ""))))
-        times = f" × {incident['count']}" if incident["count"] > 1 else ""
-        until = translate("ongoing") if incident["until"] is None else at(incident["until"])
-        incidents.add_row(
-            EVENT_LABELS[lang()][incident["event"]] + times, scope, at(incident["since"]), until
-        )
-    out.print(incidents if report["troubles"] else translate("No incidents in this period."))
+    for incident in report.troubles:
+        system = display_name(incident.system) if incident.system else ""
+        scope = " · ".join(filter(None, (system, incident.kind_title.get(lang(), ""))))
+        times = f" × {incident.count}" if incident.count > 1 else ""
+        until = translate("ongoing") if incident.until is None else at(incident.until)
+        incidents.add_row(EVENT_LABELS[lang()][incident.event] + times, scope, at(incident.since), until)
+    out.print(incidents if report.troubles else translate("No incidents in this period."))
     actions = table(
         translate("Action"),
         translate("Count"),
         localized(_("who")),
         localized(_("most recent")),
     )
-    for row in report["acts"]:
-        actions.add_row(action_name(row, lang()), str(row["count"]), row["actor"], at(row["last"]))
-    out.print(actions if report["acts"] else translate("No operator actions in this period."))
+    for row in report.acts:
+        actions.add_row(action_name({"act": row.act}, lang()), str(row.count), row.actor, at(row.last))
+    out.print(actions if report.acts else translate("No operator actions in this period."))

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from medmost.auth.roles import Role
 from medmost.features.users.schemas import (
+    Account,
     AddUser,
     DisableUser,
     ListUsers,
@@ -114,7 +115,7 @@ def _read_password() -> str:
     return sys.stdin.readline().removeprefix("\ufeff").rstrip("\r\n")
 
 
-def print_users(rows: list[dict[str, Any]]) -> None:
+def print_users(rows: list[Account]) -> None:
     """Print the accounts and their roles as a table."""
     if not rows:
         print_localized(_("There are no users: medmost user add NAME --role admin"))
@@ -127,7 +128,7 @@ def print_users(rows: list[dict[str, Any]]) -> None:
         "",
     )
     for user in rows:
-        status = localized(_("disabled")) if user["disabled"] else ""
-        role = f"{ROLE_LABELS[lang()].get(user['role'], user['role'])} ({user['role']})"
-        users_table.add_row(user["name"], role, at(user["since"]), user["by"], status)
+        status = localized(_("disabled")) if user.disabled else ""
+        role = f"{ROLE_LABELS[lang()].get(user.role, user.role)} ({user.role})"
+        users_table.add_row(user.name, role, at(user.since), user.by, status)
     out.print(users_table)

@@ -78,7 +78,7 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
 
 
 def _check_outcomes(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:
-    if field.withhold and errors.rule.source is not Side.EMIAS and errors.located.own(f"{where}.withhold"):
+    if field.withhold and errors.rule.source is not Side.EMIAS and errors.source.own(f"{where}.withhold"):
         yield errors.error(f"{where}.withhold", field.name, _("`withhold` requires `source: emias`"))
     if field.codes:
         yield from errors.codes(field, field.withhold, f"{where}.withhold")

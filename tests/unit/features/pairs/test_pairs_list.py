@@ -6,10 +6,12 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from medmost.dispatch import operate
 from medmost.features.pairs.cli import print_pair
+from medmost.features.pairs.schemas import Card
 from support.memory.app import MemoryEnv, memory_env
 from support.memory.records import TickingClock
 
@@ -88,7 +90,7 @@ async def test_terminal_output_uses_field_titles(tmp_path: Path, capsys: pytest.
         options = {"kind": "policy", "values": True, "titles": True}
         for number in (NUMBER, "7756410834123467"):
             _, cards = await operate(make_app(env), "pairs.show", options | {"key": number})
-            print_pair(cards)
+            print_pair(msgspec.convert(cards, list[Card]))
         output = capsys.readouterr().out
         for title in (
             "Полис",

@@ -7,8 +7,10 @@ import pytest
 from medmost.features.runs.audit.report import finding_rows
 from medmost.features.runs.audit.schemas import AuditFinding
 from medmost.features.runs.migration.cli import print_audit as audited
+from medmost.features.runs.schemas import AuditResult
 from medmost.mapping import load_mappings
 from medmost.terminal.output import out
+from support.responses import response
 
 KINDS = {name: mapping.kind for name, mapping in load_mappings().items()}
 FINDING = AuditFinding(
@@ -27,7 +29,7 @@ def test_terminal_output_uses_localized_labels(monkeypatch: pytest.MonkeyPatch, 
     lines = finding_rows([FINDING], KINDS, "en" if lang == "en" else "ru")
     totals = [{"title": "Полис", "objects": 9, "level": 6, "findings": 1}]
     with out.capture() as printed:
-        audited({"totals": totals, "lines": lines, "findings": [{}], "healthy": False})
+        audited(response(AuditResult, totals=totals, lines=lines, findings=[FINDING]))
     text = printed.get()
     assert ("Телефон" in text) == (lang == "ru")
     assert "differing" not in text.replace("Differing", "")

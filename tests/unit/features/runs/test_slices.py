@@ -11,6 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import orjson
 import pytest
 from benchmarks.city.installation import Installation, installed
@@ -292,7 +293,7 @@ async def test_page_file_and_terminal_report_when_slices_were_verified(
     assert "Последняя проверка по частям" in page.decode()
     assert "Последняя проверка по частям" in base64.b64decode(file["content"]).decode()
     with out.capture() as printed:
-        print_audit(result)
+        print_audit(msgspec.convert(result, AuditResult))
     assert "the oldest slice was verified" in printed.get()
 
 

@@ -8,12 +8,19 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from medmost.features.documents.dictionaries.schemas import DictionaryRows, ListDictionaries, LoadDictionaries
+from medmost.features.documents.dictionaries.schemas import (
+    DictionaryLine,
+    DictionaryLoad,
+    DictionaryRows,
+    ListDictionaries,
+    LoadDictionaries,
+)
 from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import table
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out
 from medmost.terminal.progress import show_progress
+from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
 if TYPE_CHECKING:
@@ -47,7 +54,7 @@ def load(
     for batch in _batches(dictionaries):
         exit_code, response = perform(config, LoadDictionaries(dictionaries=batch, older=older))
         code, loaded = max(code, exit_code), loaded + response
-    finish((code, loaded), json, show_loaded)
+    finish((code, loaded), json, typed(list[DictionaryLoad], show_loaded))
 
 
 @app.command("list")
@@ -81,21 +88,18 @@ def _batches(dictionaries: list[Dictionary]) -> Iterator[list[DictionaryRows]]:
     yield batch
 
 
-def show_loaded(response: list[dict[str, Any]]) -> None:
+def show_loaded(response: list[DictionaryLoad]) -> None:
     labels = {
         "loaded": _("loaded"),
         "present": _("already loaded"),
         "older": _("not loaded: older version"),
     }
     for item in response:
-        previous = f" ({item['former']})" if item["former"] else ""
-        out.print(
-            f"{item['oid']}  {item['version']}{previous}  "
-            f"{localized(labels[item['outcome']])}  {item['name']}"
-        )
+        previous = f" ({item.former})" if item.former else ""
+        out.print(f"{item.oid}  {item.version}{previous}  {localized(labels[item.outcome])}  {item.name}")
 
 
-def show(response: list[dict[str, Any]]) -> None:
+def show(response: list[DictionaryLine]) -> None:
     headers = (
         "OID",
         localized(_("Name")),
@@ -104,10 +108,10 @@ def show(response: list[dict[str, Any]]) -> None:
     )
     output = table(*headers, localized(_("Documents")), localized(_("Missing")))
     for line in response:
-        version = line["version"] or "–"
-        if line["sample"]:
+        version = line.version or "–"
+        if line.sample:
             version += localized(_(" (sample)"))
-        missing = ", ".join(line["lacks"]) if line["version"] else localized(_("not loaded"))
-        used = " ".join(line["used_by"])
-        output.add_row(line["oid"], line["name"], version, str(line["size"]), used, missing)
+        missing = ", ".join(line.lacks) if line.version else localized(_("not loaded"))
+        used = " ".join(line.used_by)
+        output.add_row(line.oid, line.name, version, str(line.size), used, missing)
     out.print(output)

@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from medmost.features.runs.audit.schemas import Scope
-from medmost.features.runs.schemas import AuditNow, Migrate, ShowPeriod
+from medmost.features.runs.schemas import (
+    AuditNow,
+    AuditResult,
+    ComparedPeriods,
+    Migrate,
+    MigrationResult,
+    PlannedMigration,
+    ShowPeriod,
+)
 from medmost.features.status.cli import print_synced
-from medmost.terminal.execute import run_and_print
+from medmost.terminal.execute import finish, perform, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json, Kind
 from medmost.terminal.output import lang, localized, out, print_localized
+from medmost.terminal.responses import typed
 from medmost.translation import gettext as _
 
 
@@ -44,7 +53,8 @@ def migrate(
             os.environ[f"MEDMOST_SYSTEMS__{system}__PER_MINUTE"] = str(per_minute)
     target = str(report.resolve()) if report else None
     request = Migrate(kind=kind, dry_run=dry_run, report=target, lang=lang())
-    run_and_print(config, request, json, print_plan if dry_run else print_migration)
+    render = typed(PlannedMigration, print_plan) if dry_run else typed(MigrationResult, print_migration)
+    finish(perform(config, request), json, render)
 
 
 def audit(
@@ -79,40 +89,40 @@ def audit(
     run_and_print(config, request, json, print_audit)
 
 
-def print_migration(result: dict[str, Any]) -> None:
+def print_migration(result: MigrationResult) -> None:
     """Print the status after a migration, the backup path, the audit result and how to sign it off."""
     print_synced(result)
-    if result["backup"]:
-        print_localized(_("Backup before the migration: {backup}").format(backup=result["backup"]))
-    compared = result.get("compared")
-    if compared is None:
+    if result.backup:
+        print_localized(_("Backup before the migration: {backup}").format(backup=result.backup))
+    compared = result.compared
+    if not compared:
         print_localized(_("Audit skipped: no data type is in stage full yet"))
-    elif compared["healthy"]:
+    elif compared.healthy:
         print_localized(_("Audit: no new differences"))
     else:
         print_localized(_("Audit: differences found, see medmost audit"))
-    run = result["run"]
+    run = result.run
     print_localized(_("To sign off the result: medmost runs sign migration {run}").format(run=run))
 
 
-def print_plan(result: dict[str, Any]) -> None:
+def print_plan(result: PlannedMigration) -> None:
     """Print a migration plan, with one row for each kind, outcome and target system."""
     from medmost.features.runs.migration.report import LABELS
 
     rows = table(*(localized(LABELS[name]) for name in ("kind", "what", "side", "count")))
-    for group in result["groups"]:
-        side = localized(LABELS[group["side"]]) if group["side"] else ""
-        rows.add_row(display_name(group["kind"]), localized(LABELS[group["what"]]), side, str(group["count"]))
+    for group in result.groups:
+        side = localized(LABELS[group.side]) if group.side else ""
+        rows.add_row(display_name(group.kind), localized(LABELS[group.what]), side, str(group.count))
     out.print(rows)
-    for source, code in result["errors"].items():
+    for source, code in result.errors.items():
         out.print(f"{', '.join(map(display_name, source.split()))}: {code}", style="red")
-    write_count = result["planned"]
+    write_count = result.planned
     print_localized(_("Records to send: {write_count}. Nothing was written").format(write_count=write_count))
 
 
-def print_period(result: dict[str, Any]) -> None:
+def print_period(result: ComparedPeriods) -> None:
     """Print the audit statistics of the current and the previous period side by side."""
-    current, previous = result["present"], result["former"]
+    current, previous = result.present, result.former
     rows = table("", localized(_("current period")), localized(_("previous")))
     labels = {
         "audits": localized(_("audits")),
@@ -121,13 +131,13 @@ def print_period(result: dict[str, Any]) -> None:
         "repaired": translate("repaired"),
     }
     for name, label in labels.items():
-        rows.add_row(label, str(current[name]), str(previous[name]))
+        rows.add_row(label, str(getattr(current, name)), str(getattr(previous, name)))
     out.print(rows)
-    for name, count in current["by_kind"].items():
+    for name, count in current.by_kind.items():
         out.print(f"  {display_name(name)}: {count}")
 
 
-def print_audit(result: dict[str, Any]) -> None:
+def print_audit(result: AuditResult) -> None:
     """Print the counts for each kind and the newly found differences."""
     known_label = localized(_("known differences"))
     totals = table(
@@ -137,11 +147,11 @@ def print_audit(result: dict[str, Any]) -> None:
         known_label,
         localized(_("new")),
     )
-    for row in result["totals"]:
-        known = row["objects"] - row["level"] - row["findings"]
-        totals.add_row(row["title"], str(row["objects"]), str(row["level"]), str(known), str(row["findings"]))
+    for row in result.totals:
+        total, in_sync, found = (int(row[name]) for name in ("objects", "level", "findings"))
+        totals.add_row(*map(str, (row["title"], total, in_sync, total - in_sync - found, found)))
     out.print(totals)
-    if result["lines"]:
+    if result.lines:
         findings = table(
             translate("Data type"),
             localized(_("difference")),
@@ -149,38 +159,36 @@ def print_audit(result: dict[str, Any]) -> None:
             translate("fields"),
             localized(_("repair")),
         )
-        for kind, what, key, fields, __, __, repair in result["lines"]:
+        for kind, what, key, fields, __, __, repair in result.lines:
             findings.add_row(kind, what, key, fields, repair)
         out.print(findings)
-    if omitted := len(result["findings"]) - len(result["lines"]):
+    if omitted := len(result.findings) - len(result.lines):
         print_localized(_("{omitted} more: medmost audit --report FILE.html").format(omitted=omitted))
-    if released := (result.get("repaired") or {}).get("released"):
+    if released := result.repaired and result.repaired.released:
         print_localized(_("Released from quarantine: {released}").format(released=released))
     print_coverage(result)
     print_repair_advice(result)
-    if result["healthy"]:
+    if result.healthy:
         print_localized(_("No new differences"))
 
 
-def print_coverage(result: dict[str, Any]) -> None:
+def print_coverage(result: AuditResult) -> None:
     """Print when the oldest slice was verified, for each kind that was audited only in part."""
-    for kind in result.get("partial", ()):
-        times = [part["verified_at"] for part in result["slices"] if part["kind"] == kind]
+    for kind in result.partial:
+        times = [part.verified_at for part in result.slices if part.kind == kind]
         if None in times:
             message = _("some slices have not been verified yet")
         else:
-            oldest = at(min(times))
+            oldest = at(min(filter(None, times)))
             message = _("the oldest slice was verified on {oldest}").format(oldest=oldest)
         name = display_name(kind)
         print_localized(_("{name}: audited in part; {reason}").format(name=name, reason=message))
 
 
-def print_repair_advice(result: dict[str, Any]) -> None:
+def print_repair_advice(result: AuditResult) -> None:
     """Explain how the findings get fixed: by manual entry, by medmost at a later stage, or by a repair."""
-    findings, unsent = result["findings"], {row["kind"]: row for row in result.get("unsent", ())}
-    manual = sum(
-        finding.get("plan", "").startswith(("person enter_", "person correct")) for finding in findings
-    )
+    findings, unsent = result.findings, {row.kind: row for row in result.unsent}
+    manual = sum(finding.plan.startswith(("person enter_", "person correct")) for finding in findings)
     if manual:
         print_localized(
             _("Double entry: staff must enter {manual} of them, see medmost entries list").format(
@@ -192,8 +200,8 @@ def print_repair_advice(result: dict[str, Any]) -> None:
             _(
                 "{title}: writes are disabled in stage {stage}. The differences will be fixed in stage "
                 "roll-out, see medmost stage show"
-            ).format(title=row["title"], stage=row["stage"])
+            ).format(title=row.title, stage=row.stage)
         )
-    repairable = len(findings) - manual - sum(finding.get("kind") in unsent for finding in findings)
-    if repairable and not result.get("repaired"):
+    repairable = len(findings) - manual - sum(finding.kind in unsent for finding in findings)
+    if repairable and not result.repaired:
         print_localized(_("To fix them: medmost audit --repair"))

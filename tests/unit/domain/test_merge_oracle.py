@@ -13,6 +13,7 @@ import pytest
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import WHOLE_RECORD, MergeResult, merge
 from medmost.domain.record import Pair, PendingDecision, Problem, Sent, Side, SideState
+from medmost.domain.states import Hold
 from support import merge_cases as cases
 from support import merge_oracle as oracle
 from support.merge_oracle import UNSET, E, G, Spec
@@ -237,7 +238,8 @@ def test_blocked_pairs_are_not_merged() -> None:
     problem = Problem("f", "format", "text")
     for g, e in itertools.product(("never", "here", "gone"), repeat=2):
         for blocker in ("hold", "rejection", "gosuslugi", "emias", "unread gosuslugi", "unread emias"):
-            pair = Pair(id=1, kind="thing", **{blocker: "why"} if blocker in ("hold", "rejection") else {})
+            blocked = {"hold": {"holds": {Hold.DUPLICATE}}, "rejection": {"rejection": "why"}}
+            pair = Pair(id=1, kind="thing", **blocked.get(blocker, {}))
             for side, presence in ((Side.GOSUSLUGI, g), (Side.EMIAS, e)):
                 state = pair.side(side)
                 state.presence, state.current = presence, {"f": side.value} if presence == "here" else None

@@ -59,9 +59,10 @@ def prepare(files: list[Path], seconds: float) -> None:
 def mutmut(*arguments: str, capture: bool = False) -> str:
     command = [str(Path(sys.executable).with_name("mutmut")), *arguments]
     environ = {"MEDMOST_MERGE_SAMPLES": "4000"} | os.environ
-    return subprocess.run(
-        command, cwd=WORK, env=environ, check=True, capture_output=capture, text=True
-    ).stdout
+    result = subprocess.run(command, cwd=WORK, env=environ, check=False, capture_output=capture, text=True)
+    if result.returncode:
+        sys.exit(result.stderr or "mutmut failed; see its output above")
+    return result.stdout
 
 
 def main() -> int:

@@ -9,6 +9,7 @@ import argparse
 import math
 import os
 import re
+import statistics
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -16,7 +17,6 @@ from datetime import date
 from pathlib import Path
 
 from benchmarks.__main__ import run
-from benchmarks.compare_commits import RowComparison, compare_with_commit
 from benchmarks.measure import Row, Size, Usage
 from benchmarks.peers.__main__ import FOLDER, NUMBER, measure_copy, measure_unchanged
 from benchmarks.peers.install import Peers
@@ -26,7 +26,6 @@ from medmost.logging import configure
 
 DOCS = Path(__file__).parent.parent / "docs"
 LANGUAGES = ("ru", "en")
-BASELINE = "41c63307"
 Text = tuple[str, str]
 """A text in Russian and in English."""
 Cell = Text | str | float | None
@@ -79,9 +78,12 @@ def standalone_table(rows: Sequence[Row]) -> Table:
     return [header, *([ROW_TITLES[row.name], row.ceiling, row.value] for row in rows)]
 
 
-def migration_table(rows: Sequence[RowComparison]) -> Table:
-    header: list[Cell] = [OPERATION, f"`{BASELINE}`", ("Текущий код", "Current code"), ("Отношение", "Ratio")]
-    return [header, *([MIGRATION[row.name], row.before, row.now, row.now / row.before] for row in rows)]
+def migration_table(rows: Sequence[Row]) -> Table:
+    """Return the median of each measurement over all runs."""
+    table: Table = [[OPERATION, ("Результат", "Result")]]
+    for name, title in MIGRATION.items():
+        table.append([title, statistics.median(row.value for row in rows if row.name == name)])
+    return table
 
 
 def growth_table(rows: Sequence[Row]) -> Table:
@@ -103,15 +105,8 @@ def growth_table(rows: Sequence[Row]) -> Table:
 
 def workers_table(rows: Sequence[Row]) -> Table:
     values = {row.name: row.value for row in rows}
-    header: list[Cell] = [
-        ("Процессов", "Workers"),
-        ("Талонов в секунду", "Slots per second"),
-        ("Время под глобальной блокировкой, %", "Time under the global lock, %"),
-    ]
-    return [
-        header,
-        *([str(n), values[f"workers.{n}.creates"], values[f"workers.{n}.locked"]] for n in WORKERS),
-    ]
+    header: list[Cell] = [("Процессов", "Workers"), ("Талонов в секунду", "Slots per second")]
+    return [header, *([str(n), values[f"workers.{n}.creates"]] for n in WORKERS)]
 
 
 def peers_table(results: Mapping[str, Usage]) -> Table:
@@ -144,7 +139,7 @@ TABLES: Mapping[str, Callable[[int], Table]] = {
     "unchanged": lambda _: peers_table(measure_unchanged(_peers(), NUMBER)),
     "workers": lambda _: workers_table(_rows("workers")),
     "own": lambda _: standalone_table(_rows("start", "absorb", "deliver", "booking", "document")),
-    "migration": lambda rounds: migration_table(compare_with_commit(BASELINE, ("create", "migrate"), rounds)),
+    "migration": lambda rounds: migration_table(_rows(*("create", "migrate") * rounds)),
     "growth": lambda _: growth_table(_rows("growth")),
 }
 """The function that measures each table, by the name in the table's markers."""

@@ -12,6 +12,7 @@ from urllib.parse import urljoin, urlsplit
 
 import pytest
 from playwright.async_api import Browser, Page, Request, ViewportSize
+from yarl import URL
 
 HEADLESS_SHELL = Path("/usr/lib/chromium/chromium-headless-shell")
 """Chromium without its user interface, which needs about a third of the CPU time."""
@@ -300,3 +301,18 @@ async def save_screenshot(page: Page, name: str) -> None:
     directory = os.environ.get("MEDMOST_PICTURES")
     if directory:
         await page.screenshot(path=Path(directory) / f"{name}.png")
+
+
+async def save_translated_screenshots(page: Page, name: str, *, scroll_to: str | None = None) -> None:
+    """Save a screenshot in each language, using a second tab so that the test's page retains its state."""
+    if not os.environ.get("MEDMOST_PICTURES"):
+        return
+    async with await page.context.new_page() as tab:
+        if page.viewport_size:
+            await tab.set_viewport_size(page.viewport_size)
+        for lang in ("en", "ru"):  # the session retains the last language, and the tests expect Russian
+            await tab.goto(str(URL(page.url).update_query(lang=lang)), timeout=TIMEOUT_MS)
+            assert await tab.locator("html").get_attribute("lang") == lang
+            if scroll_to:
+                await tab.locator(scroll_to).evaluate("element => element.scrollIntoView({block: 'end'})")
+            await save_screenshot(tab, f"{name}.{lang}")

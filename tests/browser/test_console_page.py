@@ -14,7 +14,7 @@ from typing import Any
 import pytest_asyncio
 from playwright.async_api import Page, expect
 
-from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_screenshot
+from browser.chromium import MARKS, MonitoredBrowser, has_no_overflow, save_translated_screenshots
 from medmost.console.app import make_console
 from medmost.domain.record import Side
 from medmost.operations.base import Attention
@@ -169,7 +169,7 @@ async def test_page_updates_automatically(screen: Screen) -> None:
     await expect(page.locator("[data-chart][data-outages='1']")).to_have_count(4)
     await expect(page.locator("[data-chart=errors] .series-emias")).to_have_text("ЕМИАС 32")
     await expect(page.locator("[data-banner]")).to_have_count(0)
-    await save_screenshot(page, "console")
+    await save_translated_screenshots(page, "console")
     screen.backend.systems["emias"] = {
         **screen.backend.systems["emias"],
         "reachable": False,

@@ -27,7 +27,7 @@ SECTIONS: Final = (
     ),
     (
         _("Operate").as_dict(),
-        "operator-guide staff citizen-faq users monitoring backup keys scaling troubleshooting",
+        "operator-guide staff citizen-faq users monitoring backup keys scaling troubleshooting data-loss",
     ),
     (_("Concepts").as_dict(), "how-it-works security performance glossary"),
     (
@@ -61,11 +61,11 @@ _FILE_NAME: Final = re.compile(
     r"(?:(?:images|examples|examples/kinds)/)?[a-z][a-z.-]*\.(?:png|svg|json|yaml)"
 )
 _COMMENT: Final = re.compile(r"^<!--.*-->\n", re.MULTILINE)
-_SECTION: Final = re.compile(r"\(troubleshooting\.md#([^)]+)\)")
+_SECTION: Final = re.compile(r"\((troubleshooting|data-loss)\.md#([^)]+)\)")
 
 
 class Code(NamedTuple):
-    """The explanation of an error code, as HTML. `steps` is a section of the troubleshooting page."""
+    """The explanation of an error code, as HTML. `steps` is the procedure that its remedy links to."""
 
     code: str
     meaning: str
@@ -229,14 +229,14 @@ def codes(lang: Lang) -> dict[str, tuple[str, str]]:
 def explain_code(code: str, lang: Lang) -> Code | None:
     """Return the explanation of an error code, or None if the code is unknown.
 
-    If the remedy links to a section of the troubleshooting page, the result includes that section.
+    If the remedy links to a troubleshooting or data loss procedure, the result includes that section.
     """
     texts = codes(lang).get(code)
     if texts is None:
         return None
     meaning, remedy = (text.replace("\\|", "|") for text in texts)
     link = _SECTION.search(remedy)
-    steps = html(_find_section(source("troubleshooting", lang) or "", link[1])) if link else ""
+    steps = html(_find_section(source(link[1], lang) or "", link[2])) if link else ""
     return Code(code, html(meaning), html(remedy), steps)
 
 

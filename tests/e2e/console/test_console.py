@@ -422,7 +422,7 @@ async def test_renamed_help_pages_redirect(client: aiohttp.ClientSession) -> Non
 
 
 async def test_help_serves_only_its_images(client: aiohttp.ClientSession) -> None:
-    async with client.get("/help/files/images/console.png") as response:
+    async with client.get("/help/files/images/console.en.png") as response:
         assert (response.status, response.content_type) == (200, "image/png")
     for path in (
         "/help/files/en/index.md",

@@ -77,9 +77,9 @@ async def test_release_is_offered_only_for_a_held_field(env: ConsoleEnv) -> None
     env.backend.emias.put("policy", policy(1) | {"status": "PAUSED"})
     await env.backend.engine.poll_once(["policy"])
     (new_code,) = await pages(env, "senior", "/drift")
-    assert ("Показать записи" in new_code, "Снять блокировку" in new_code) == (True, False)
+    assert ("Показать записи" in new_code, "Снять задержку" in new_code) == (True, False)
     await env.backend.database.write(lambda tx: tx.execute("UPDATE drift SET risk = 'breaking'"))
-    assert "Снять блокировку" in (await pages(env, "senior", "/drift"))[0]
+    assert "Снять задержку" in (await pages(env, "senior", "/drift"))[0]
 
 
 async def test_empty_lists_name_the_next_step(env: ConsoleEnv) -> None:

@@ -201,13 +201,15 @@ def test_every_relative_link_resolves() -> None:
 
 
 def test_every_screenshot_is_taken_by_a_browser_test() -> None:
-    """Check that `make pictures` regenerates every screenshot and that a page uses each of them."""
+    """Check that `make pictures` regenerates every screenshot and that each language uses its own."""
     tests = "".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests/browser").glob("test_*.py"))
     screenshots = set(re.findall(r'await save_screenshot\(\w+, "([^"]+)"\)', tests))
-    referenced = {
-        name for page in PAGES for name in re.findall(r"images/([\w-]+)\.png", page.read_text("utf-8"))
-    }
-    assert {path.stem for path in (DOCS / "images").glob("*.png")} == screenshots == referenced
+    translated = re.findall(r'await save_translated_screenshots\(\w+, "([^"]+)"', tests)
+    expected = {lang: screenshots | {f"{name}.{lang}" for name in translated} for lang in LANGUAGES}
+    for lang in LANGUAGES:
+        text = "".join(map(read_text, DOCS.glob(f"{lang}/*.md")))
+        assert set(re.findall(r"images/([\w.-]+)\.png", text)) == expected[lang]
+    assert {path.stem for path in (DOCS / "images").glob("*.png")} == expected["en"] | expected["ru"]
 
 
 @pytest.mark.parametrize(("readme", "lang"), [("README.md", "en"), ("README.ru.md", "ru")])
@@ -215,7 +217,7 @@ def test_readme_links_to_every_page(readme: str, lang: str) -> None:
     text = read_text(ROOT / readme)
     pages = [*DOCS.glob(f"{lang}/*.md"), *DOCS.glob("dev/*.md")]
     missing = [str(page.relative_to(ROOT)) for page in pages if f"({page.relative_to(ROOT)})" not in text]
-    assert missing == [], f"Add these pages to the table in {readme}."
+    assert missing == [], "Run `.venv/bin/python docs/build.py`."
 
 
 @pytest.mark.parametrize("lang", LANGUAGES)

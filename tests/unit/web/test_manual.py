@@ -35,7 +35,7 @@ def test_recovery_sections_referenced_by_codes_exist(lang: Lang) -> None:
     for code, (_, remedy) in codes.items():
         explanation = manual.explain_code(code, lang)
         assert explanation is not None
-        assert bool(explanation.steps) == ("troubleshooting.md#" in remedy), code
+        assert bool(explanation.steps) == ("troubleshooting.md#" in remedy or "data-loss.md#" in remedy), code
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
@@ -57,7 +57,7 @@ def test_unknown_page_is_not_served(name: str) -> None:
 
 
 def test_image_is_served_with_its_media_type() -> None:
-    picture = manual.file("images/console.png")
+    picture = manual.file("images/console.en.png")
     assert picture is not None
     assert picture[0].startswith(b"\x89PNG")
     assert picture[1] == "image/png"

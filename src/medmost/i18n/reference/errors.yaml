@@ -368,7 +368,7 @@ commands:
         - Add `--take gosuslugi`, `--take emias` or `--set FIELD=VALUE`.
       ru:
         - Не указано, как разрешить конфликт.
-        - Добавьте `--take gosuslugi`, `--take emias` или `--set ПОЛЕ=ЗНАЧЕНИЕ`.
+        - Добавьте `--take gosuslugi`, `--take emias` или `--set FIELD=VALUE`.
     MM-CLI-DEAD:
       en:
         - No failed delivery has this ID.
@@ -1249,10 +1249,10 @@ database:
     MM-STATE-ROLLBACK:
       en:
         - After a reconnect, the PostgreSQL server is a different one or is missing the latest commits.
-        - A running service resumes if every commit is present. If it triggers a safety stop instead, follow the [database rollback procedure](troubleshooting.md#the-database-was-rolled-back).
+        - A running service resumes if every commit is present. If it triggers a safety stop instead, follow the [database rollback procedure](data-loss.md#the-database-was-rolled-back).
       ru:
         - После переподключения сервер PostgreSQL оказался другим или без последних транзакций.
-        - Если все транзакции на месте, сервис продолжит работу. Если включилась защитная остановка, действуйте по [инструкции](troubleshooting.md#база-данных-потеряла-последние-транзакции).
+        - Если все транзакции на месте, сервис продолжит работу. Если включилась защитная остановка, действуйте по [инструкции](data-loss.md#база-данных-потеряла-последние-транзакции).
     MM-STATE-STANDBY:
       en:
         - Commits are waiting for a synchronous standby, so nothing is sent.
@@ -1771,10 +1771,10 @@ records:
     MM-BRAKE-ROLLBACK:
       en:
         - medmost's database may have lost its latest commits.
-        - Follow the [database rollback procedure](troubleshooting.md#the-database-was-rolled-back).
+        - Follow the [database rollback procedure](data-loss.md#the-database-was-rolled-back).
       ru:
         - База данных medmost могла потерять последние транзакции.
-        - Выполните [действия при откате базы данных](troubleshooting.md#база-данных-потеряла-последние-транзакции).
+        - Выполните [действия при откате базы данных](data-loss.md#база-данных-потеряла-последние-транзакции).
     MM-DRIFT-RENAMED:
       en:
         - A system renamed a field.
@@ -2004,7 +2004,7 @@ notifications:
         - Run `medmost runs show audit ID`, then `medmost audit --repair`.
       ru:
         - Сверка обнаружила расхождения.
-        - Выполните `medmost runs show audit НОМЕР`, затем `medmost audit --repair`.
+        - Выполните `medmost runs show audit NUMBER`, затем `medmost audit --repair`.
     MM-NTF-STILL:
       en:
         - A migration has stalled.
@@ -2088,7 +2088,7 @@ notifications:
         - Run `medmost runs show audit ID`, then `medmost audit --repair`.
       ru:
         - Сверка обнаружила расхождения.
-        - Выполните `medmost runs show audit НОМЕР`, затем `medmost audit --repair`.
+        - Выполните `medmost runs show audit NUMBER`, затем `medmost audit --repair`.
     MM-RUN-STILL:
       en:
         - A migration has made no progress for 15 minutes.
@@ -2499,7 +2499,7 @@ console:
         - Run `medmost user role NAME doctor --snils SNILS`.
       ru:
         - У врача не указан корректный СНИЛС, либо СНИЛС указан для другой роли.
-        - Выполните `medmost user role ИМЯ doctor --snils СНИЛС`.
+        - Выполните `medmost user role NAME doctor --snils SNILS`.
     MM-USER-NONE:
       en:
         - The user does not exist.

@@ -49,8 +49,8 @@ console.api_approval:
   en: Whether a second user must approve held deletions that an API token releases. If unset, approval is required except in an upgraded database whose API clients never needed it
   ru: Нужно ли подтверждение второго сотрудника, когда задержанные удаления разрешают по токену API. Если параметр не задан, подтверждение нужно всегда, кроме обновлённых баз данных, клиентам API которых оно не требовалось
 console.second_factor:
-  en: The roles that require a [second factor](operator-guide.md), such as `["senior", "admin"]`. Users without one are prompted to set it up
-  ru: Роли, для которых обязателен [второй фактор](operator-guide.md), например `["senior", "admin"]`. Пользователю без него предлагается его настроить
+  en: The roles that require a [second factor](users.md#two-factor-authentication), such as `["senior", "admin"]`. Users without one are prompted to set it up
+  ru: Роли, для которых обязателен [второй фактор](users.md#двухфакторная-аутентификация), например `["senior", "admin"]`. Пользователю без него предлагается его настроить
 console.undo_seconds:
   en: How long a decision in the console can be undone before it is sent, from 0 to 60 seconds
   ru: 'Задержка перед отправкой решения из веб-консоли, в течение которой его можно отменить: от 0 до 60 секунд'
@@ -251,8 +251,8 @@ journal.every:
   en: The interval between checkpoints, in seconds
   ru: Интервал между контрольными точками, в секундах
 brakes.deletes_percent:
-  en: The percentage of a data type's records that can be deleted in one polling cycle without a safety stop
-  ru: Процент записей типа данных, удаление которых за один цикл опроса не вызывает защитной остановки
+  en: The percentage of a data type's records that can be deleted in one polling cycle without a safety stop. Slots and other data types with `expires` are exempt from all `brakes.*` thresholds
+  ru: Процент записей типа данных, удаление которых за один цикл опроса не вызывает защитной остановки. На талоны и другие типы данных с `expires` пороги `brakes.*` не действуют
 brakes.deletes_least:
   en: The number of deletes per cycle that is always allowed
   ru: Число удалений за цикл, которое разрешено всегда

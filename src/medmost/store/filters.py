@@ -36,13 +36,13 @@ class RecordFilter(msgspec.Struct, frozen=True, kw_only=True):
         """
         conditions: list[tuple[str, list[Any]]] = []
         if self.clinic:
-            clinic = f"{pair} IN (SELECT pair FROM record_clinic WHERE organization = ?)"  # noqa: S608  # only a column name is interpolated
+            clinic = f"{pair} IN (SELECT pair FROM record_clinic WHERE organization = ?)"
             conditions.append((clinic, [self.clinic]))
         if self.assigned_to:
-            assigned = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?)"  # noqa: S608  # as above
+            assigned = f"{pair} IN (SELECT pair FROM assignment WHERE person = ? AND until > ?)"
             conditions.append((assigned, [self.assigned_to, self.now]))
         elif self.assigned_to is not None:
-            conditions.append((f"{pair} NOT IN (SELECT pair FROM assignment WHERE until > ?)", [self.now]))  # noqa: S608  # as above
+            conditions.append((f"{pair} NOT IN (SELECT pair FROM assignment WHERE until > ?)", [self.now]))
         if self.older is not None and since:
             conditions.append((f"{since} <= ?", [self.older]))
         text = "".join(f"AND {condition} " for condition, _ in conditions)

@@ -71,7 +71,7 @@ def purge_checkpoints(tx: Transaction, now: float, before: float) -> int:
     dense_since = now - DENSE_DAYS * DAY
     thinned_until = float(settings.setting(tx, THINNED_UNTIL) or 0.0)
     hourly = "SELECT MIN(at) FROM checkpoint WHERE at >= ? AND at < ? GROUP BY CAST(at / 3600 AS BIGINT)"
-    thin = f"DELETE FROM checkpoint WHERE at >= ? AND at < ? AND at NOT IN ({hourly})"  # noqa: S608  # built from constants
+    thin = f"DELETE FROM checkpoint WHERE at >= ? AND at < ? AND at NOT IN ({hourly})"
     tx.execute("DELETE FROM signed_checkpoint WHERE at < ?", (before,))
     expired = tx.execute("DELETE FROM checkpoint WHERE at < ?", (before,)).rowcount
     # The subquery starts an hour earlier, so that it finds the retained checkpoint of a partly thinned hour.
@@ -151,8 +151,8 @@ class RetentionStatus(msgspec.Struct, frozen=True):
 def purge(tx: Transaction, category: RetentionCategory, before: float) -> int:
     """Delete or clear up to `PAGE` expired rows of a category in `SIMPLE`, and return their number."""
     table, column = category.table, category.emptied
-    statement = f"UPDATE {table} SET {column} = NULL" if column else f"DELETE FROM {table}"  # noqa: S608  # built from constants
-    expired = f"SELECT rowid FROM {table} WHERE {category.expired_condition} LIMIT {PAGE}"  # noqa: S608  # built from constants
+    statement = f"UPDATE {table} SET {column} = NULL" if column else f"DELETE FROM {table}"
+    expired = f"SELECT rowid FROM {table} WHERE {category.expired_condition} LIMIT {PAGE}"
     return tx.execute(f"{statement} WHERE rowid IN ({expired})", (before,)).rowcount
 
 
@@ -165,7 +165,7 @@ def review(tx: Transaction, days: Mapping[str, int], now: float) -> list[Retenti
     statuses = []
     for category in CATEGORIES:
         period = days.get(category.setting, category.days)
-        query = f"SELECT COUNT(*) FROM {category.table} WHERE {category.expired_condition}"  # noqa: S608  # built from constants
+        query = f"SELECT COUNT(*) FROM {category.table} WHERE {category.expired_condition}"
         expired = int(tx.execute(query, (now - period * DAY,)).fetchone()[0])
         size = table_sizes[category.table]
         statuses.append(

@@ -20,7 +20,7 @@ def insert_statement(table: str, names: Sequence[str], key: str = "") -> str:
     If `key` lists the columns of a unique key, the statement is an upsert that updates an existing row.
     """
     placeholders = ", ".join("?" * len(names))
-    query = f"INSERT INTO {table} ({', '.join(names)}) VALUES ({placeholders})"  # noqa: S608  # identifiers are not user input
+    query = f"INSERT INTO {table} ({', '.join(names)}) VALUES ({placeholders})"
     if not key:
         return query
     assignments = (f"{name} = excluded.{name}" for name in names if name not in key.split(", "))
@@ -56,7 +56,7 @@ def defer_rows(
     `clauses` is the rest of the statement after the table name, such as WHERE and ORDER BY.
     """
     names = struct.__struct_fields__
-    rows = tx.execute(f"SELECT {', '.join(names)} FROM {table} {clauses}", values)  # noqa: S608  # identifiers are not user input
+    rows = tx.execute(f"SELECT {', '.join(names)} FROM {table} {clauses}", values)
     return lambda: [msgspec.convert(dict(zip(names, row, strict=True)), struct) for row in rows]
 
 

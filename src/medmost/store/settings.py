@@ -34,7 +34,7 @@ def pause_system(tx: Transaction, system: str, paused: bool) -> None:
     if paused:
         set_setting(tx, f"paused.{system}", "1")
     else:
-        tx.execute("DELETE FROM setting WHERE name = ?", (f"paused.{system}",))
+        delete(tx, f"paused.{system}")
 
 
 def check_key(tx: Transaction, cipher: Cipher) -> bool:
@@ -74,3 +74,16 @@ def set_credential(tx: Transaction, cipher: Cipher, name: str, body: bytes | Non
         tx.execute("DELETE FROM credential WHERE name = ?", (name,))
         return
     put(tx, "credential", "name", name=name, body=cipher.encrypt("credential", name, None, body))
+
+
+def with_prefix(tx: Transaction, prefix: str) -> list[str]:
+    """Return the values of the settings whose names start with `prefix`."""
+    return [value for (value,) in tx.execute("SELECT value FROM setting WHERE name LIKE ?", (f"{prefix}%",))]
+
+
+def delete(tx: Transaction, name: str) -> None:
+    tx.execute("DELETE FROM setting WHERE name = ?", (name,))
+
+
+def delete_with_prefix(tx: Transaction, prefix: str) -> None:
+    tx.execute("DELETE FROM setting WHERE name LIKE ?", (f"{prefix}%",))

@@ -33,7 +33,7 @@ def sizes(tx: Transaction) -> dict[str, Size]:
             tx.execute(f"{select} ON sqlite_master.name = stat.name WHERE aggregate = TRUE GROUP BY 1")
         )
         table_sizes = {
-            name: Size(tx.execute(f"SELECT COUNT(*) FROM {name}").fetchone()[0], bytes_by_table.get(name, 0))  # noqa: S608  # table names come from the schema
+            name: Size(tx.execute(f"SELECT COUNT(*) FROM {name}").fetchone()[0], bytes_by_table.get(name, 0))
             for name in tables
         }
     else:

@@ -125,7 +125,7 @@ def test_certificate_verification_is_not_disabled() -> None:
 
 
 def test_every_dynamic_query_has_a_justification() -> None:
-    """Require a comment that names the interpolated parts, such as column names or placeholders."""
+    """Outside the storage modules, require a comment that names the interpolated parts."""
     unjustified = []
     for path in SOURCES:
         for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), 1):

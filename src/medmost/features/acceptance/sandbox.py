@@ -20,7 +20,7 @@ from medmost.store import settings
 from medmost.store.backends.sqlite import SqliteDatabase
 from medmost.store.controls import stages
 from medmost.store.database import Database
-from medmost.store.records import links
+from medmost.store.records import links, pair_queries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.schedule import PollInterval
@@ -123,8 +123,7 @@ class Sandbox:
 
     async def states(self, kind: str) -> dict[str, int]:
         """Return the number of open pairs of a kind in each state."""
-        query = "SELECT state, COUNT(*) FROM pair WHERE kind = ? AND state != 'closed' GROUP BY state"
-        return dict(await self.database.read(lambda tx: tx.execute(query, (kind,)).fetchall()))
+        return await self.database.read(lambda tx: pair_queries.count_open(tx, kind))
 
     async def link(self, *numbers: str) -> None:
         """Record consent for the test patients with these policy numbers."""

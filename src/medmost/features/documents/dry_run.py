@@ -10,7 +10,6 @@ from typing import Final
 
 import msgspec
 
-from medmost.domain.record import Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.documents.cda.render import DataProblem
 from medmost.features.documents.dictionaries import store as dictionaries
@@ -19,6 +18,7 @@ from medmost.features.documents.visibility import document_kinds
 from medmost.features.stages.schemas import DocumentLack, PlannedCounts
 from medmost.store import settings
 from medmost.store.controls import stages as kind_stages
+from medmost.store.records import deliveries
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.engine import Engine
 
@@ -61,7 +61,7 @@ class PlannedDocuments:
             if stages[kind].stage != Stage.SHADOW:
                 self._cache.pop(kind, None)
                 continue
-            planned = await database.read(partial(_pending_versions, kind=kind))
+            planned = await database.read(partial(deliveries.pending_versions, kind=kind, limit=MAX_RECORDS))
             previous = self._cache.get(kind, {})
             results = {
                 id_: previous[id_]
@@ -81,15 +81,6 @@ class PlannedDocuments:
                 await database.write(
                     partial(settings.set_setting, name=f"{SETTING_PREFIX}.{kind}", value=counts)
                 )
-
-
-def _pending_versions(tx: Transaction, kind: str) -> dict[int, int]:
-    """Return the newest pairs with a pending delivery to Gosuslugi, as pair ID -> EMIAS version."""
-    query = (
-        "SELECT pair.id, pair.e_version FROM delivery JOIN pair ON pair.id = delivery.pair "
-        "WHERE delivery.kind = ? AND delivery.side = ? ORDER BY pair.id DESC LIMIT ?"
-    )
-    return dict(tx.execute(query, (kind, Side.GOSUSLUGI.value, MAX_RECORDS)).fetchall())
 
 
 def _summarize(now: float, results: Sequence[tuple[DataProblem, ...] | None]) -> PlannedCounts:

@@ -35,7 +35,7 @@ from medmost.mapping.version import changes
 from medmost.operations.progress import Progress
 from medmost.operations.results import Tried
 from medmost.store.controls import mapping_versions
-from medmost.store.records import pairs
+from medmost.store.records import deliveries, pair_queries, pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import remap
 from medmost.sync.engine.mapping_versions import approve
@@ -123,10 +123,9 @@ def _awaiting_approval(tx: Transaction, app: App) -> list[KindDifference]:
 def _add_planned_writes(tx: Transaction, app: App, found: KindDifference) -> KindDifference:
     """Add the pending writes to `found`. Stored records were remapped with the new version at startup."""
     kind, totals = app.context.kind(found.kind), dict[str, int]()
-    rows = tx.execute("SELECT DISTINCT pair FROM delivery WHERE kind = ?", (found.kind,)).fetchall()
-    count = "SELECT COUNT(*) FROM pair WHERE kind = ? AND state != 'closed'"
-    found.pairs = tx.execute(count, (found.kind,)).fetchone()[0]
-    for row in pairs.by_ids(tx, app.context.cipher, [item[0] for item in rows]).values():
+    ids = {id_ for side in Side for id_ in deliveries.pair_ids(tx, side.value, [found.kind])}
+    found.pairs = sum(pair_queries.count_open(tx, found.kind).values())
+    for row in pairs.by_ids(tx, app.context.cipher, sorted(ids)).values():
         outcomes = [
             f"carry {side.value} {name}" if plan.op == "put" else f"{plan.op} {side.value}"
             for side, plan in merge(row.pair, kind, app.context.clock.now()).writes.items()

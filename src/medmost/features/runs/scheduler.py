@@ -22,6 +22,7 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_next
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Operate, no_progress
+from medmost.store.history import journal
 from medmost.store.transaction import Transaction, lock_exclusive
 
 log = structlog.get_logger()
@@ -112,7 +113,7 @@ def schedule_audit(tx: Transaction, settings: AuditSettings, now: float) -> int 
     if window is None or not window.holds(now):
         return None
     lock_exclusive(tx)  # prevent two processes from each queuing an audit
-    first_entry_at = tx.execute("SELECT MIN(at) FROM journal").fetchone()[0]
+    first_entry_at = journal.first_entry_at(tx)
     if first_entry_at is None or now - first_entry_at < MIN_AUDIT_INTERVAL_SECONDS:
         return None
     last_scheduled = next((run for run in runs.newest(tx, "audit", limit=200) if run.actor == SCHEDULE), None)

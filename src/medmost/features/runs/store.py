@@ -158,20 +158,20 @@ def sign(tx: Transaction, id_: int, by: str, at: float) -> None:
 # ---------------------------------------------------------------- reading
 def by_id(tx: Transaction, id_: int) -> RunRow | None:
     """Return the run with this ID, or None if it does not exist."""
-    row = tx.execute(f"SELECT {_COLUMNS} FROM run WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # constants
+    row = tx.execute(f"SELECT {_COLUMNS} FROM run WHERE id = ?", (id_,)).fetchone()
     return None if row is None else _run_from_row(row)
 
 
 def newest(tx: Transaction, what: RunType, *, before: int | None = None, limit: int = 50) -> list[RunRow]:
     """Return runs of one type, newest first. If `before` is set, return only runs with a lower ID."""
-    query = f"SELECT {_COLUMNS} FROM run WHERE what = ? AND id < ? ORDER BY id DESC LIMIT ?"  # noqa: S608  # constants
+    query = f"SELECT {_COLUMNS} FROM run WHERE what = ? AND id < ? ORDER BY id DESC LIMIT ?"
     return [_run_from_row(row) for row in tx.execute(query, (what, before or 2**62, limit))]
 
 
 def between(tx: Transaction, what: RunType, since: float, until: float) -> list[RunRow]:
     """Return the runs that completed in a period, oldest first."""
     query = (
-        f"SELECT {_COLUMNS} FROM run WHERE what = ? AND state = 'done' "  # noqa: S608  # constants
+        f"SELECT {_COLUMNS} FROM run WHERE what = ? AND state = 'done' "
         "AND finished_at >= ? AND finished_at < ? ORDER BY id"
     )
     return [_run_from_row(row) for row in tx.execute(query, (what, since, until))]

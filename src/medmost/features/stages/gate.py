@@ -36,6 +36,8 @@ from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
+from medmost.store.records import conflicts
+from medmost.store.records.refs import pair_id_for
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.translation import Message, verbatim
@@ -116,8 +118,7 @@ def collect_statistics(tx: Transaction, context: Context, trial: Trial, stage: S
     statistics.fresh_p95, statistics.fresh_p99 = (
         comparisons.lag(tx, kind, trial.round, share) for share in (0.95, 0.99)
     )
-    query = "SELECT COUNT(*) FROM conflict WHERE state = 'open' AND kind = ? AND opened_at < ?"
-    statistics.conflicts = int(tx.execute(query, (kind, now - profile.conflict_days * DAY)).fetchone()[0])
+    statistics.conflicts = conflicts.count_open_before(tx, kind, now - profile.conflict_days * DAY)
     statistics.differences = _count_unexplained(tx, trial)
     return statistics
 
@@ -196,9 +197,7 @@ def record_audit_result(
 
 
 def _find_pair_id(tx: Transaction, kind: str, side: Side, ref: str | None) -> int | None:
-    query = "SELECT pair FROM alias WHERE kind = ? AND side = ? AND ref = ?"
-    row = tx.execute(query, (kind, side.value, ref)).fetchone() if ref else None
-    return row[0] if row else None
+    return pair_id_for(tx, kind, side.value, ref) if ref else None
 
 
 def _count_unexplained(tx: Transaction, trial: Trial) -> int | None:

@@ -20,6 +20,7 @@ from medmost.store.controls import comparisons, trials
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.comparisons import ASKED, ComparedValues, EntryComparison
 from medmost.store.controls.trials import Trial
+from medmost.store.records import deliveries
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry.deadlines import close_due
@@ -101,12 +102,7 @@ def writes_due_for_sampling(
 
 
 def _planned_writes(tx: Transaction, trial: Trial, stage: Stage) -> list[tuple[int, Side]]:
-    since = trial.sampled_at or 0.0
-    query = (
-        "SELECT delivery.pair, delivery.side, pair.bucket FROM delivery JOIN pair ON pair.id = delivery.pair "
-        "WHERE delivery.kind = ? AND (pair.g_seen_at > ? OR pair.e_seen_at > ?)"
-    )
-    rows = tx.execute(query, (trial.kind, since, since)).fetchall()
+    rows = deliveries.of_pairs_read_since(tx, trial.kind, trial.sampled_at or 0.0)
     return [(pair, Side(side)) for pair, side, bucket in rows if not stage.writes(bucket)]
 
 

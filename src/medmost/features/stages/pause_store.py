@@ -39,15 +39,13 @@ def start_pause(tx: Transaction, pause: Pause) -> None:
 def end(tx: Transaction, of: str) -> None:
     """Clear the pause flag of a kind or system and delete the details of the pause."""
     _set_pause_flag(tx, of, paused=False)
-    tx.execute("DELETE FROM setting WHERE name = ?", (_SETTING_PREFIX + of,))
+    settings.delete(tx, _SETTING_PREFIX + of)
 
 
 def active(tx: Transaction) -> dict[str, Pause]:
     """Return the current pauses, keyed by kind or system. A pause set by an older release has no author."""
-    rows = tx.execute("SELECT value FROM setting WHERE name LIKE ?", (f"{_SETTING_PREFIX}%",))
-    details = {
-        pause.of: pause for pause in (msgspec.json.decode(row[0], type=Pause) for row in rows.fetchall())
-    }
+    stored = [msgspec.json.decode(text, type=Pause) for text in settings.with_prefix(tx, _SETTING_PREFIX)]
+    details = {pause.of: pause for pause in stored}
     paused = [kind for kind, (_, _, is_paused) in stages.stages(tx).items() if is_paused]
     return {of: details.get(of, Pause(of=of)) for of in [*sorted(settings.paused_systems(tx)), *paused]}
 

@@ -15,7 +15,7 @@ from medmost.features.status.schemas import Deliveries, Drift, KindStatus, Statu
 from medmost.store import settings
 from medmost.store.controls import brakes, drift
 from medmost.store.controls import stages as kind_stages
-from medmost.store.records import conflicts, cursors, deliveries
+from medmost.store.records import conflicts, cursors, deliveries, pair_queries
 from medmost.store.records import counts as state_counts
 from medmost.store.transaction import Transaction
 from medmost.systems.contract import Health
@@ -73,8 +73,7 @@ def _refs_by_state(
 ) -> dict[str, list[dict[str, str | None]]]:
     refs: dict[str, list[dict[str, str | None]]] = {}
     for state in filter(counts.get, LISTED_STATES):
-        query = "SELECT g_ref, e_ref FROM pair WHERE kind = ? AND state = ? ORDER BY id LIMIT ?"
-        rows = tx.execute(query, (kind, state, MAX_LISTED_RECORDS)).fetchall()
+        rows = pair_queries.refs_in_state(tx, kind, state, MAX_LISTED_RECORDS)
         if rows:
             refs[state.value] = [{"gosuslugi": g_ref, "emias": e_ref} for g_ref, e_ref in rows]
     return refs
@@ -190,5 +189,5 @@ def build_status(
 
 
 def _oldest_delivery_age(tx: Transaction, now: float) -> int:
-    row = tx.execute("SELECT MIN(first_at) FROM delivery").fetchone()
-    return 0 if row[0] is None else max(0, round(now - row[0]))
+    queued_at = deliveries.oldest_at(tx)
+    return 0 if queued_at is None else max(0, round(now - queued_at))

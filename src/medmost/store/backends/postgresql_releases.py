@@ -18,7 +18,7 @@ RECHECK_SECONDS: Final = 1.0
 """A process needs longer than this between connecting and its first write of a record."""
 _ALLOWED = f"SELECT obj_description('alembic_version'::regclass) < '{COMPACT_MIN_REVISION}'"
 _CONNECTED = (
-    f"SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND classid = {REVISION_LOCK_CLASS} "  # noqa: S608  # constants only
+    f"SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND classid = {REVISION_LOCK_CLASS} "
     f"AND objid < {int(COMPACT_MIN_REVISION)} "
     "AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"
 )
@@ -45,7 +45,7 @@ def exclude(tx: Transaction) -> bool:
     if not tx.execute(_ALLOWED).fetchone()[0]:
         return True
     lock = f"pg_try_advisory_xact_lock({REVISION_LOCK_CLASS}, revision)"
-    query = f"SELECT bool_and({lock}) FROM generate_series(1, {int(COMPACT_MIN_REVISION) - 1}) AS revision"  # noqa: S608  # constants only
+    query = f"SELECT bool_and({lock}) FROM generate_series(1, {int(COMPACT_MIN_REVISION) - 1}) AS revision"
     if not tx.execute(query).fetchone()[0]:
         return False
     tx.execute(f"COMMENT ON TABLE alembic_version IS '{COMPACT_MIN_REVISION}'")

@@ -86,7 +86,7 @@ def as_bulk_insert(query: str) -> tuple[str, tuple[str, ...]] | None:
 
     names = [name.strip() for name in match[2].split(",")]
     arrays = ", ".join(["%b"] * len(names))
-    text = f"INSERT INTO {match[1]} ({match[2]}) SELECT * FROM unnest({arrays}){match[3]}"  # noqa: S608  # trusted SQL
+    text = f"INSERT INTO {match[1]} ({match[2]}) SELECT * FROM unnest({arrays}){match[3]}"
     # `key_lock` exists only on PostgreSQL, so it is not among the shared table definitions.
     return text, ("bytea",) if match[1] == "key_lock" else tuple(array_types(match[1], names))
 

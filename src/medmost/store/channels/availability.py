@@ -60,7 +60,7 @@ def by_names(tx: Transaction, kind: str, names: Iterable[str]) -> list[Offer]:
 def days(tx: Transaction, schedules: Sequence[str], since: float, until: float) -> dict[str, list[int]]:
     """Return the days with free slots for each schedule, as days since 1970 in Moscow time."""
     query = (
-        f"SELECT DISTINCT under, (at + {MOSCOW}) / {DAY} FROM offer "  # noqa: S608  # integer constants
+        f"SELECT DISTINCT under, (at + {MOSCOW}) / {DAY} FROM offer "
         "WHERE kind = 'slot' AND at >= ? AND at < ? AND under IN (?…)"
     )
     by_schedule: dict[str, list[int]] = {}

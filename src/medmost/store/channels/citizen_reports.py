@@ -121,7 +121,7 @@ def count_open(tx: Transaction) -> tuple[int, float | None]:
 
 def _read(tx: Transaction, cipher: Cipher, clause: str, *values: object) -> list[Report]:
     columns = "id, pair, kind, topic, state, created_at, decided_at, decided_by, patient_index, body"
-    rows = tx.execute(f"SELECT {columns} FROM citizen_report {clause}", values)  # noqa: S608  # interpolates only constants
+    rows = tx.execute(f"SELECT {columns} FROM citizen_report {clause}", values)
     return [_decrypt_row(row, cipher) for row in rows.fetchall()]
 
 

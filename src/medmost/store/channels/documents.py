@@ -243,7 +243,7 @@ def delete_unsent(tx: Transaction, pairs: Sequence[int]) -> None:
 
 
 def _read(tx: Transaction, cipher: Cipher, clause: str, values: Sequence[Any]) -> list[StoredDocument]:
-    rows = tx.execute(f"SELECT {_COLUMNS} FROM document {clause}", values)  # noqa: S608  # constants
+    rows = tx.execute(f"SELECT {_COLUMNS} FROM document {clause}", values)
     return [_decrypt_row(row, cipher) for row in rows.fetchall()]
 
 

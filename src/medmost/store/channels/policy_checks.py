@@ -87,7 +87,7 @@ def changed(tx: Transaction, limit: int) -> list[int]:
 
 def of_links(tx: Transaction, links: Iterable[int]) -> list[PolicyCheck]:
     """Return the checks of these links."""
-    query = f"SELECT {_COLUMNS} FROM policy_check WHERE link IN (?…)"  # noqa: S608  # constants
+    query = f"SELECT {_COLUMNS} FROM policy_check WHERE link IN (?…)"
     return _to_checks(query_in(tx, query, (), sorted(set(links))))
 
 
@@ -99,7 +99,7 @@ def expedite(tx: Transaction, links: Iterable[int]) -> None:
 def expedite_conflicted(tx: Transaction, fields: Collection[str]) -> None:
     """Move checks forward for policies with an open conflict in `fields` that is newer than the query."""
     conflicted = (
-        "SELECT pair FROM conflict WHERE state = 'open' AND kind = 'policy' "  # noqa: S608  # only placeholders are interpolated
+        "SELECT pair FROM conflict WHERE state = 'open' AND kind = 'policy' "
         f"AND field IN ({','.join('?' * len(fields))})"
     )
     last_conflict = (
@@ -112,7 +112,7 @@ def expedite_conflicted(tx: Transaction, fields: Collection[str]) -> None:
 
 def expedite_patient(tx: Transaction, patient: bytes) -> None:
     """Move the check of a patient's policy forward to one day after its last query."""
-    policy = f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY}"  # noqa: S608  # constants
+    policy = f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY}"
     tx.execute(f"{_RESCHEDULE} AND pair IN ({policy})", (DAY, DAY, patient))
 
 
@@ -126,7 +126,7 @@ def save(tx: Transaction, checks: Iterable[PolicyCheck]) -> None:
 
 def of_pairs(tx: Transaction, pairs: Iterable[int]) -> dict[int, PolicyCheck]:
     """Return the checks that have a result, by the pair ID of the policy."""
-    query = f"SELECT {_COLUMNS} FROM policy_check WHERE answered_at IS NOT NULL AND pair IN (?…)"  # noqa: S608  # constants
+    query = f"SELECT {_COLUMNS} FROM policy_check WHERE answered_at IS NOT NULL AND pair IN (?…)"
     return {
         check.pair: check
         for check in _to_checks(query_in(tx, query, (), sorted(set(pairs))))
@@ -138,7 +138,7 @@ def differing(tx: Transaction, after: int, limit: int, record_filter: RecordFilt
     """Return the IDs of policy pairs with a reported ФЕРЗЛ discrepancy, starting after `after`."""
     where, values = record_filter.where("policy_check.pair")
     query = (
-        "SELECT pair FROM policy_check WHERE told_at IS NOT NULL AND pair > ? "  # noqa: S608  # constants
+        "SELECT pair FROM policy_check WHERE told_at IS NOT NULL AND pair > ? "
         f"AND finding IN ({_DIFFERENCES_SQL}) {where} ORDER BY pair LIMIT ?"
     )
     return [row[0] for row in tx.execute(query, (after, *values, limit))]
@@ -146,7 +146,7 @@ def differing(tx: Transaction, after: int, limit: int, record_filter: RecordFilt
 
 def count_differing(tx: Transaction) -> int:
     """Return the number of policies with a reported ФЕРЗЛ discrepancy."""
-    query = f"SELECT COUNT(*) FROM policy_check WHERE told_at > 0 AND finding IN ({_DIFFERENCES_SQL})"  # noqa: S608  # constants
+    query = f"SELECT COUNT(*) FROM policy_check WHERE told_at > 0 AND finding IN ({_DIFFERENCES_SQL})"
     return int(tx.execute(query).fetchone()[0])
 
 

@@ -85,13 +85,13 @@ def update_body(tx: Transaction, cipher: Cipher, proposal: BulkProposal) -> None
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> BulkProposal | None:
-    row = tx.execute(f"SELECT {_COLUMNS} FROM bulk WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # built from constants
+    row = tx.execute(f"SELECT {_COLUMNS} FROM bulk WHERE id = ?", (id_,)).fetchone()
     return _from_row(cipher, row) if row else None
 
 
 def newest(tx: Transaction, cipher: Cipher, limit: int = 50) -> list[BulkProposal]:
     """Return the most recent proposals, newest first."""
-    query = f"SELECT {_COLUMNS} FROM bulk ORDER BY id DESC LIMIT ?"  # noqa: S608  # built from constants
+    query = f"SELECT {_COLUMNS} FROM bulk ORDER BY id DESC LIMIT ?"
     return [_from_row(cipher, row) for row in tx.execute(query, (limit,)).fetchall()]
 
 
@@ -104,7 +104,7 @@ def waiting(tx: Transaction) -> list[tuple[str, float]]:
 
 def migrate_free_text(tx: Transaction, cipher: Cipher) -> None:
     """Encrypt the free text of proposals that were created before per-patient keys existed."""
-    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # built from constants
+    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():
         proposal = _from_row(cipher, row)
         if proposal.words is None or (proposal.how.keys() & set(FREE_TEXT_KEYS) and not proposal.words.ways):
             _encrypt_free_text(tx, cipher, proposal)
@@ -113,7 +113,7 @@ def migrate_free_text(tx: Transaction, cipher: Cipher) -> None:
 
 def delete_free_text(tx: Transaction, cipher: Cipher, patients: Collection[bytes]) -> None:
     """Delete the free text from every proposal that affects one of the patients."""
-    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():  # noqa: S608  # built from constants
+    for row in tx.execute(f"SELECT {_COLUMNS} FROM bulk ORDER BY id").fetchall():
         proposal = _from_row(cipher, row)
         if not set(patients).isdisjoint(_affected_patients(tx, proposal)):
             proposal.words = multi_patient.encrypt(cipher, (), {})
@@ -132,7 +132,7 @@ def _affected_patients(tx: Transaction, proposal: BulkProposal) -> Iterable[byte
     table = "conflict" if proposal.act == "conflicts.resolve" else "pair"
     # A delivery ID starts with the pair ID.
     ids = sorted({int(str(id_).partition(".")[0]) for id_ in proposal.items})
-    query = f"SELECT DISTINCT patient_index FROM {table} WHERE patient_index IS NOT NULL AND id IN (?…)"  # noqa: S608  # built from constants
+    query = f"SELECT DISTINCT patient_index FROM {table} WHERE patient_index IS NOT NULL AND id IN (?…)"
     return (row[0] for row in query_in(tx, query, (), ids))
 
 

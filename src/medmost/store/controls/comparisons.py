@@ -80,9 +80,9 @@ _FIELD_NAMES: Final = EntryComparison.__struct_fields__
 _COLUMNS: Final = ", ".join(_FIELD_NAMES)
 _PLACEHOLDERS: Final = ", ".join("?" * (len(_FIELD_NAMES) - 1))
 _INSERT: Final = (
-    f"INSERT INTO comparison ({', '.join(_FIELD_NAMES[1:])}) VALUES ({_PLACEHOLDERS}) RETURNING id"  # noqa: S608  # built from constants
+    f"INSERT INTO comparison ({', '.join(_FIELD_NAMES[1:])}) VALUES ({_PLACEHOLDERS}) RETURNING id"
 )
-_UPDATE: Final = f"UPDATE comparison SET {', '.join(f'{name} = ?' for name in _FIELD_NAMES[1:])} WHERE id = ?"  # noqa: S608  # built from constants
+_UPDATE: Final = f"UPDATE comparison SET {', '.join(f'{name} = ?' for name in _FIELD_NAMES[1:])} WHERE id = ?"
 
 
 def _from_row(row: Sequence[Any]) -> EntryComparison:
@@ -148,14 +148,14 @@ def delete_values(tx: Transaction, patients: Iterable[bytes]) -> None:
 
 # ---------------------------------------------------------------- queries
 def by_id(tx: Transaction, id_: int) -> EntryComparison | None:
-    row = tx.execute(f"SELECT {_COLUMNS} FROM comparison WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # built from constants
+    row = tx.execute(f"SELECT {_COLUMNS} FROM comparison WHERE id = ?", (id_,)).fetchone()
     return _from_row(row) if row else None
 
 
 def unresolved_for_pair(tx: Transaction, pair: int) -> list[EntryComparison]:
     """Return a pair's comparisons that a later entry may still complete or resolve, oldest first."""
     query = (
-        f"SELECT {_COLUMNS} FROM comparison WHERE pair = ? AND mended_at IS NULL "  # noqa: S608  # built from constants
+        f"SELECT {_COLUMNS} FROM comparison WHERE pair = ? AND mended_at IS NULL "
         "AND verdict NOT IN ('equal', 'void', 'both-fine') ORDER BY id"
     )
     return [_from_row(row) for row in tx.execute(query, (pair,)).fetchall()]
@@ -163,14 +163,14 @@ def unresolved_for_pair(tx: Transaction, pair: int) -> list[EntryComparison]:
 
 def due(tx: Transaction, at: float, limit: int = 500) -> list[EntryComparison]:
     """Return the waiting comparisons whose deadline for the second entry has passed."""
-    query = f"SELECT {_COLUMNS} FROM comparison WHERE verdict = 'waiting' AND due_at <= ? ORDER BY id LIMIT ?"  # noqa: S608  # built from constants
+    query = f"SELECT {_COLUMNS} FROM comparison WHERE verdict = 'waiting' AND due_at <= ? ORDER BY id LIMIT ?"
     return [_from_row(row) for row in tx.execute(query, (at, limit)).fetchall()]
 
 
 def without_counterpart(tx: Transaction, kind: str, source: Side, limit: int = 200) -> list[EntryComparison]:
     """Return comparisons of records created in `source` without a known counterpart, newest first."""
     query = (
-        f"SELECT {_COLUMNS} FROM comparison WHERE kind = ? AND source = ? "  # noqa: S608  # built from constants
+        f"SELECT {_COLUMNS} FROM comparison WHERE kind = ? AND source = ? "
         "AND operation = 'create' AND answered = 0 "
         "AND verdict IN ('waiting', 'undecided') ORDER BY id DESC LIMIT ?"
     )
@@ -192,7 +192,7 @@ def page(
     An empty `organization` selects all organizations.
     """
     query = (
-        f"SELECT {_COLUMNS} FROM comparison WHERE verdict IN ({_in_list(verdicts)}) "  # noqa: S608  # placeholders only
+        f"SELECT {_COLUMNS} FROM comparison WHERE verdict IN ({_in_list(verdicts)}) "
         f"AND kind IN ({_in_list(kinds)}) "
         f"AND ? IN ('', organization) AND id > ? {'AND mended_at IS NULL ' if unmended else ''}ORDER BY id "
         "LIMIT ?"
@@ -206,7 +206,7 @@ def page(
 def count(tx: Transaction, verdicts: Sequence[str], organization: str = "") -> int:
     """Return the number of comparisons with one of `verdicts`, optionally filtered by `organization`."""
     condition, values = ("AND organization = ?", [organization]) if organization else ("", [])
-    query = f"SELECT COUNT(*) FROM comparison WHERE verdict IN ({_in_list(verdicts)}) {condition}"  # noqa: S608  # placeholders only
+    query = f"SELECT COUNT(*) FROM comparison WHERE verdict IN ({_in_list(verdicts)}) {condition}"
     return int(tx.execute(query, [*verdicts, *values]).fetchone()[0])
 
 
@@ -215,7 +215,7 @@ def count_by_verdict(
 ) -> dict[str, dict[str, int]]:
     """Return the all-time number of comparisons, by kind and then by verdict."""
     query = (
-        f"SELECT kind, verdict, COUNT(*) FROM comparison WHERE kind IN ({_in_list(kinds)}) "  # noqa: S608  # placeholders only
+        f"SELECT kind, verdict, COUNT(*) FROM comparison WHERE kind IN ({_in_list(kinds)}) "
         "AND ? IN ('', organization) GROUP BY kind, verdict"
     )
     counts: dict[str, dict[str, int]] = {}
@@ -233,7 +233,7 @@ def _in_list(values: Sequence[str]) -> str:
 MAX_ROUND: Final = 2**31 - 1
 COUNTS: Final = ("compared", "undecided", "medmost", "gosuslugi", "emias", "both_fine")
 _ADD_COUNTS: Final = (
-    f"INSERT INTO entry_count (kind, round, day, operation, organization, field, {', '.join(COUNTS)}) "  # noqa: S608  # built from constants
+    f"INSERT INTO entry_count (kind, round, day, operation, organization, field, {', '.join(COUNTS)}) "
     "VALUES (?,?,?,?,?,?,?,?,?,?,?,?) ON CONFLICT (kind, round, day, operation, organization, "
     "field) DO UPDATE SET " + ", ".join(f"{name} = entry_count.{name} + excluded.{name}" for name in COUNTS)
 )
@@ -275,7 +275,7 @@ def sum_counters(
     condition = "field != ''" if "field" in by else "field = ''"
     sums = ", ".join(f"CAST(SUM({name}) AS BIGINT)" for name in COUNTS)
     query = (
-        f"SELECT {', '.join(by)}, {sums} FROM entry_count WHERE {condition} AND kind IN ({_in_list(kinds)}) "  # noqa: S608  # column names come from a fixed list
+        f"SELECT {', '.join(by)}, {sums} FROM entry_count WHERE {condition} AND kind IN ({_in_list(kinds)}) "
         f"AND round >= ? AND round <= ? AND day >= ? GROUP BY {', '.join(by)} ORDER BY {', '.join(by)}"
     )
     rounds = (0, MAX_ROUND) if round_ is None else (round_, round_)
@@ -329,7 +329,7 @@ def explained(tx: Transaction, pairs: Sequence[int]) -> set[int]:
     for start in range(0, len(pairs), 500):
         chunk = pairs[start : start + 500]
         query = (
-            f"SELECT DISTINCT pair FROM comparison WHERE pair IN ({','.join('?' * len(chunk))}) "  # noqa: S608  # placeholders only
+            f"SELECT DISTINCT pair FROM comparison WHERE pair IN ({','.join('?' * len(chunk))}) "
             "AND mended_at IS NULL AND verdict IN ('waiting', 'gosuslugi', 'emias', 'both-fine')"
         )
         explained_pairs.update(row[0] for row in tx.execute(query, chunk).fetchall())

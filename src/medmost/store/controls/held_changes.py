@@ -78,7 +78,7 @@ def among(
 ) -> dict[str, str]:
     """Return the kind of each blocked delivery of `pairs`, keyed by its ``pair.side`` ID."""
     query = (
-        "SELECT delivery.pair, delivery.side, delivery.kind FROM delivery "  # noqa: S608  # built from constants
+        "SELECT delivery.pair, delivery.side, delivery.kind FROM delivery "
         "JOIN pair ON pair.id = delivery.pair "
         f"WHERE delivery.state IN ('due', 'waiting') AND delivery.pair IN (?…){_FILTERS[which]}"
     )

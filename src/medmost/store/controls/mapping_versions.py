@@ -69,7 +69,7 @@ def remap_progress(tx: Transaction, kind: str, *, locks: bool = False) -> tuple[
     The pair ID is None if remapping is complete. If `locks` is true, no other process can continue remapping
     until this transaction ends.
     """
-    query = f"SELECT value FROM setting WHERE name = ? {'/*+ FOR UPDATE */' if locks else ''}"  # noqa: S608  # built from constants
+    query = f"SELECT value FROM setting WHERE name = ? {'/*+ FOR UPDATE */' if locks else ''}"
     row = tx.execute(query, (f"mapping_read.{kind}",)).fetchone()
     return ("", None) if row is None else msgspec.json.decode(row[0], type=tuple[str, int | None])
 

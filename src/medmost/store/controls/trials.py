@@ -51,7 +51,7 @@ def count_never_event(tx: Transaction, kind: str) -> None:
 def count_outage(tx: Transaction, side: Side) -> None:
     """Count an outage that has ended toward the trial of every kind."""
     column = "outages_g" if side is Side.GOSUSLUGI else "outages_e"
-    tx.execute(f"UPDATE trial SET {column} = {column} + 1")  # noqa: S608  # one of two constants
+    tx.execute(f"UPDATE trial SET {column} = {column} + 1")
 
 
 def set_sampled(tx: Transaction, kind: str, at: float) -> None:

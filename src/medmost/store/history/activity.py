@@ -20,7 +20,7 @@ _QUEUED_STATES: Final = ", ".join(f"'{state}'" for state in DeliveryState if sta
 
 def queued(tx: Transaction, system: str) -> int:
     """Return the number of deliveries that are waiting to be sent to a system, excluding dead letters."""
-    query = f"SELECT COUNT(*) FROM delivery WHERE state IN ({_QUEUED_STATES}) AND side = ?"  # noqa: S608  # interpolates only constants
+    query = f"SELECT COUNT(*) FROM delivery WHERE state IN ({_QUEUED_STATES}) AND side = ?"
     return int(tx.execute(query, (system,)).fetchone()[0])
 
 

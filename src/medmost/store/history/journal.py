@@ -358,7 +358,7 @@ def _matching(
 
     def select(conditions: Sequence[str], values: Sequence[str]) -> Rows:
         where = " AND ".join(["at >= ?", "at < ?", *conditions])
-        query = f"SELECT at, entry FROM journal WHERE {where} ORDER BY at DESC LIMIT ?"  # noqa: S608  # built from constants
+        query = f"SELECT at, entry FROM journal WHERE {where} ORDER BY at DESC LIMIT ?"
         return tx.execute(query, (since, before, *values, limit))
 
     rows = select(
@@ -388,3 +388,8 @@ def pair_history(tx: Transaction, pair: int, limit: int = 200) -> list[str]:
         "WHERE named.pair = ? ORDER BY at LIMIT ?"
     )
     return [row[0] for row in tx.execute(query, (pair, limit))]
+
+
+def first_entry_at(tx: Transaction) -> float | None:
+    at: float | None = tx.execute("SELECT MIN(at) FROM journal").fetchone()[0]
+    return at

@@ -34,7 +34,7 @@ def mark_published(tx: Transaction, side: str, kinds: Iterable[str], *, now: flo
             break
         unmarked = "side = ? AND kind = ? AND (relayed_until IS NULL OR relayed_until <= ?)"
         query = (
-            f"UPDATE delivery SET relayed_until = ? WHERE {_IS_DUE} AND {unmarked} AND pair IN (SELECT pair "  # noqa: S608  # interpolates only constants
+            f"UPDATE delivery SET relayed_until = ? WHERE {_IS_DUE} AND {unmarked} AND pair IN (SELECT pair "
             f"FROM delivery WHERE state = 'due' AND {unmarked} ORDER BY rank, pair LIMIT ?) RETURNING pair"
         )
         values = (now + RELAY_SECONDS, side, kind, now, side, kind, now, capacity - len(marked))
@@ -80,7 +80,7 @@ def still_due(
     if not kind_names or not pairs:
         return []
     query = (
-        f"SELECT kind, pair FROM delivery WHERE {_IS_DUE} AND side = ? "  # noqa: S608  # values are bound parameters
+        f"SELECT kind, pair FROM delivery WHERE {_IS_DUE} AND side = ? "
         f"AND kind IN ({_placeholders(kind_names)}) AND pair IN ({_placeholders(pairs)}) ORDER BY rank, pair"
     )
     return [(row[0], row[1]) for row in tx.execute(query, (side, *kind_names, *pairs)).fetchall()]

@@ -45,7 +45,7 @@ def listed_pairs(tx: Transaction, kinds: Sequence[str], states: Sequence[str]) -
     """
     kind_placeholders, state_placeholders = (",".join("?" * len(names)) for names in (kinds, states))
     query = (
-        f"SELECT id FROM pair WHERE kind IN ({kind_placeholders}) AND state IN ({state_placeholders}) "  # noqa: S608  # values are bound parameters
+        f"SELECT id FROM pair WHERE kind IN ({kind_placeholders}) AND state IN ({state_placeholders}) "
         f"UNION SELECT pair FROM conflict WHERE state = 'open' AND kind IN ({kind_placeholders}) "
         "UNION SELECT pair FROM delivery WHERE state = 'dead' UNION SELECT pair FROM document "
         "UNION SELECT pair.id FROM link JOIN pair ON pair.patient_index = link.policy_index "

@@ -225,8 +225,8 @@ def page(
     keyset_condition, order = ORDERS[choice.order]
     if after is not None:
         where, values = f"{where}AND {keyset_condition} ", [*values, *[after] * keyset_condition.count("?")]
-    id_query = f"SELECT id FROM conflict WHERE {where}ORDER BY {order} LIMIT ?"  # noqa: S608  # values are bound parameters
-    query = f"SELECT {_COLUMNS} FROM conflict WHERE id IN ({id_query}) ORDER BY {order}"  # noqa: S608  # values are bound parameters
+    id_query = f"SELECT id FROM conflict WHERE {where}ORDER BY {order} LIMIT ?"
+    query = f"SELECT {_COLUMNS} FROM conflict WHERE id IN ({id_query}) ORDER BY {order}"
     return [_decrypt_row(row, cipher) for row in tx.execute(query, (*values, limit))]
 
 
@@ -238,20 +238,20 @@ def count_matching(tx: Transaction, choice: ConflictFilter) -> int:
     if not choice.field and choice.record_filter.matches_all:
         return count(tx, choice.state, choice.kinds)
     where, values = choice.where()
-    return int(tx.execute(f"SELECT COUNT(*) FROM conflict WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
+    return int(tx.execute(f"SELECT COUNT(*) FROM conflict WHERE {where}", values).fetchone()[0])
 
 
 def fields_of(tx: Transaction, state: str, kinds: Sequence[str]) -> list[tuple[str, str]]:
     """Return the distinct (kind, field) combinations of the conflicts with the given state and kinds."""
     placeholders = ",".join("?" * len(kinds))
-    query = f"SELECT DISTINCT kind, field FROM conflict WHERE state = ? AND kind IN ({placeholders})"  # noqa: S608  # values are bound parameters
+    query = f"SELECT DISTINCT kind, field FROM conflict WHERE state = ? AND kind IN ({placeholders})"
     return [(kind, field) for kind, field in tx.execute(query, (state, *kinds))]
 
 
 def matching_ids(tx: Transaction, choice: ConflictFilter, limit: int) -> dict[int, str]:
     """Return a mapping from the ID of each matching conflict to ``kind.field``, oldest first."""
     where, values = choice.where()
-    query = f"SELECT id, kind, field FROM conflict WHERE {where}ORDER BY id LIMIT ?"  # noqa: S608  # values are bound parameters
+    query = f"SELECT id, kind, field FROM conflict WHERE {where}ORDER BY id LIMIT ?"
     return {id_: f"{kind}.{field}" for id_, kind, field in tx.execute(query, (*values, limit))}
 
 
@@ -260,18 +260,18 @@ def count(tx: Transaction, state: str, kinds: Sequence[str]) -> int:
 
 
 def by_id(tx: Transaction, cipher: Cipher, id_: int) -> StoredConflict | None:
-    row = tx.execute(f"SELECT {_COLUMNS} FROM conflict WHERE id = ?", (id_,)).fetchone()  # noqa: S608  # interpolates only constants
+    row = tx.execute(f"SELECT {_COLUMNS} FROM conflict WHERE id = ?", (id_,)).fetchone()
     return _decrypt_row(row, cipher) if row else None
 
 
 def by_ids(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> list[StoredConflict]:
-    rows = query_in(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)  # noqa: S608  # interpolates only constants
+    rows = query_in(tx, f"SELECT {_COLUMNS} FROM conflict WHERE id IN (?…)", (), ids)
     return [_decrypt_row(row, cipher) for row in rows]
 
 
 def get_open(tx: Transaction, cipher: Cipher, pair: int, field: str) -> StoredConflict | None:
     """Return the open conflict on a field of a pair, or None."""
-    query = f"SELECT {_COLUMNS} FROM conflict WHERE pair = ? AND field = ? AND state = 'open'"  # noqa: S608  # interpolates only constants
+    query = f"SELECT {_COLUMNS} FROM conflict WHERE pair = ? AND field = ? AND state = 'open'"
     row = tx.execute(query, (pair, field)).fetchone()
     return _decrypt_row(row, cipher) if row else None
 
@@ -287,3 +287,9 @@ def was_resolved(tx: Transaction, pair: int, field: str) -> bool:
 
 def decided_count(tx: Transaction) -> int:
     return counts.count(tx, "conflict", ["decided"])
+
+
+def count_open_before(tx: Transaction, kind: str, at: float) -> int:
+    """Return the number of unresolved conflicts of a kind that were opened before `at`."""
+    query = "SELECT COUNT(*) FROM conflict WHERE state = 'open' AND kind = ? AND opened_at < ?"
+    return int(tx.execute(query, (kind, at)).fetchone()[0])

@@ -21,7 +21,7 @@ def by_kind(tx: Transaction, what: CountedTable) -> dict[str, dict[str, int]]:
     totals: dict[str, dict[str, int]] = {}
     # With a parameter, a generic plan would have to include the view's count of all deliveries. PostgreSQL
     # rejects that plan in a large database and plans every execution again.
-    query = f"SELECT kind, state, number FROM tally WHERE what = '{what}' AND number > 0"  # noqa: S608  # one of two constants
+    query = f"SELECT kind, state, number FROM tally WHERE what = '{what}' AND number > 0"
     for kind, state, number in tx.execute(query):
         totals.setdefault(kind, {})[state] = int(number)
     return totals

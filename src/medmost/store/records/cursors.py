@@ -139,3 +139,7 @@ def cycle_finish_times(tx: Transaction) -> dict[tuple[str, str], float | None]:
     return {
         (system, kind): at for system, kind, at in tx.execute("SELECT system, kind, finished_at FROM cursor")
     }
+
+
+def any_exist(tx: Transaction) -> bool:
+    return tx.execute("SELECT 1 FROM cursor LIMIT 1").fetchone() is not None

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from medmost.domain.record import Side
 from medmost.domain.states import DeliveryState
 from medmost.store.clock import CLOCK_TOLERANCE_SECONDS
 from medmost.store.filters import NO_FILTER, RecordFilter
@@ -48,7 +49,7 @@ COLUMNS = (
 )
 _ASSIGNMENTS = ", ".join(f"{name} = excluded.{name}" for name in COLUMNS.split(", ")[2:])
 _SAVE = (
-    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?) "  # noqa: S608  # interpolates only constants
+    f"INSERT INTO delivery ({COLUMNS}) VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?) "
     f"ON CONFLICT (pair, side) DO UPDATE SET {_ASSIGNMENTS}, "
     # Only a due row stays marked as published. A claim can postpone a row without saving it as in flight.
     "relayed_until = CASE excluded.state WHEN 'due' THEN delivery.relayed_until END"
@@ -63,7 +64,7 @@ def _from_row(row: tuple[Any, ...]) -> Delivery:
 
 def query_by_pairs(tx: Transaction, pairs: Iterable[int]) -> Deferred[dict[tuple[int, str], Delivery]]:
     """Query the deliveries of the given pairs, keyed by pair ID and side."""
-    rows = query_in(tx, f"SELECT {COLUMNS} FROM delivery WHERE pair IN (?…)", (), sorted(set(pairs)))  # noqa: S608  # interpolates only constants
+    rows = query_in(tx, f"SELECT {COLUMNS} FROM delivery WHERE pair IN (?…)", (), sorted(set(pairs)))
     return lambda: {(row[0], row[1]): _from_row(row) for row in rows}
 
 
@@ -89,7 +90,7 @@ def list_dead(
     An empty `kinds` matches all kinds.
     """
     where, values = _dead_filter(kinds, record_filter)
-    query = f"SELECT {COLUMNS} FROM delivery WHERE {where}AND pair > ? ORDER BY pair, side"  # noqa: S608  # values are bound parameters
+    query = f"SELECT {COLUMNS} FROM delivery WHERE {where}AND pair > ? ORDER BY pair, side"
     values = [*values, after]
     rows = tx.execute(query, values) if limit is None else tx.execute(f"{query} LIMIT ?", [*values, limit])
     return [_from_row(row) for row in rows]
@@ -97,7 +98,7 @@ def list_dead(
 
 def count_dead(tx: Transaction, kinds: Sequence[str] = (), record_filter: RecordFilter = NO_FILTER) -> int:
     where, values = _dead_filter(kinds, record_filter)
-    return int(tx.execute(f"SELECT COUNT(*) FROM delivery WHERE {where}", values).fetchone()[0])  # noqa: S608  # values are bound parameters
+    return int(tx.execute(f"SELECT COUNT(*) FROM delivery WHERE {where}", values).fetchone()[0])
 
 
 def _dead_filter(kinds: Sequence[str], record_filter: RecordFilter) -> tuple[str, list[Any]]:
@@ -153,7 +154,7 @@ def wake(tx: Transaction, now: float, limit: int = 1000) -> Rows:
     does not count as a failed attempt.
     """
     query = (
-        "UPDATE delivery SET state = 'due', "  # noqa: S608  # interpolates only constants
+        "UPDATE delivery SET state = 'due', "
         "attempts = CASE state WHEN 'in_flight' THEN attempts - 1 ELSE attempts END "
         "WHERE rowid IN (WITH chosen AS MATERIALIZED ("
         f"SELECT rowid AS place FROM delivery WHERE {_IS_EXPIRED} LIMIT ? /*+ FOR UPDATE SKIP LOCKED */"
@@ -199,7 +200,7 @@ def latest(tx: Transaction) -> float:
     The result is a Unix timestamp from the clock as it was set at that time.
     """
     last_created = tx.execute("SELECT MAX(first_at) FROM delivery").fetchone()[0]
-    last_wait_query = f"SELECT MAX(lease_until) FROM delivery WHERE {_IS_WAITING}"  # noqa: S608  # interpolates only constants
+    last_wait_query = f"SELECT MAX(lease_until) FROM delivery WHERE {_IS_WAITING}"
     return max(float(last_created or 0.0), float(tx.execute(last_wait_query).fetchone()[0] or 0.0))
 
 
@@ -209,7 +210,7 @@ def query_first_ranks(tx: Transaction, side: str, kinds: Iterable[str]) -> Defer
     subquery = (
         "SELECT rank, kind FROM delivery WHERE side = ? AND state = 'due' AND kind = ? ORDER BY rank LIMIT 1"
     )
-    query = " UNION ALL ".join(f"SELECT * FROM ({subquery}) AS k{i}" for i in range(len(names)))  # noqa: S608  # interpolates only constants
+    query = " UNION ALL ".join(f"SELECT * FROM ({subquery}) AS k{i}" for i in range(len(names)))
     rows = tx.execute(query, [value for kind in names for value in (side, kind)])
     return lambda: sorted((rank, kind) for rank, kind in rows)
 
@@ -245,7 +246,7 @@ def claim_where(tx: Transaction, condition: str, values: Sequence[object], until
     and pairs that are already locked are skipped.
     """
     rows = tx.execute(
-        f"SELECT {_QUALIFIED_COLUMNS} FROM delivery AS owed /*+ JOIN pair ON pair.id = owed.pair */ "  # noqa: S608  # interpolates only constants
+        f"SELECT {_QUALIFIED_COLUMNS} FROM delivery AS owed /*+ JOIN pair ON pair.id = owed.pair */ "
         f"WHERE {condition} /*+ FOR UPDATE SKIP LOCKED */",
         values,
     )
@@ -256,7 +257,7 @@ def claim_where(tx: Transaction, condition: str, values: Sequence[object], until
 
 
 _COUNT_NOT_DUE = " UNION ALL ".join(
-    f"SELECT '{state}', COUNT(*) FROM delivery WHERE state = '{state}'"  # noqa: S608  # interpolates only constants
+    f"SELECT '{state}', COUNT(*) FROM delivery WHERE state = '{state}'"
     for state in DeliveryState
     if state != DeliveryState.DUE
 )
@@ -281,7 +282,7 @@ def pending(tx: Transaction) -> dict[str, int]:
 def next_wake(tx: Transaction) -> float | None:
     """Return the earliest time at which a wait or a lease expires, or None."""
     times = tx.execute(
-        "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "  # noqa: S608  # interpolates only constants
+        "SELECT MIN(lease_until) FROM delivery WHERE state = 'in_flight' "
         f"UNION ALL SELECT MIN(not_before) FROM delivery WHERE {_IS_WAITING}"
     )
     return min((float(at) for (at,) in times if at is not None), default=None)
@@ -308,7 +309,7 @@ def mark_dead(tx: Transaction, pair: int, side: str, reason: str, token: int | N
         ("state = 'due'", ()) if token is None else ("state = 'in_flight' AND token = ?", (token,))
     )
     row = tx.execute(
-        "UPDATE delivery SET state = 'dead', lease_until = NULL, relayed_until = NULL, reason = ? "  # noqa: S608  # interpolates only constants
+        "UPDATE delivery SET state = 'dead', lease_until = NULL, relayed_until = NULL, reason = ? "
         f"WHERE pair = ? AND side = ? AND {condition} RETURNING kind",
         (reason, pair, side, *values),
     ).fetchone()
@@ -331,3 +332,34 @@ def release_waiting(tx: Transaction, side: str, reasons: Sequence[str]) -> list[
     batches = [reasons[start : start + MAX_IN_VALUES] for start in range(0, len(reasons), MAX_IN_VALUES)]
     query = "UPDATE delivery SET state = 'due' WHERE state = 'waiting' AND side = ? AND reason IN ({})"
     return [tx.execute(query.format(",".join("?" * len(batch))), (side, *batch)) for batch in batches]
+
+
+def pending_versions(tx: Transaction, kind: str, limit: int) -> dict[int, int]:
+    """Return the newest pairs with a pending delivery to Gosuslugi, as pair ID -> EMIAS version."""
+    query = (
+        "SELECT pair.id, pair.e_version FROM delivery JOIN pair ON pair.id = delivery.pair "
+        "WHERE delivery.kind = ? AND delivery.side = ? ORDER BY pair.id DESC LIMIT ?"
+    )
+    return dict(tx.execute(query, (kind, Side.GOSUSLUGI.value, limit)).fetchall())
+
+
+def of_pairs_read_since(tx: Transaction, kind: str, since: float) -> list[tuple[int, str, int]]:
+    """Return the pair, side and rollout bucket of each delivery whose pair was read after `since`."""
+    query = (
+        "SELECT delivery.pair, delivery.side, pair.bucket FROM delivery JOIN pair ON pair.id = delivery.pair "
+        "WHERE delivery.kind = ? AND (pair.g_seen_at > ? OR pair.e_seen_at > ?)"
+    )
+    return list(tx.execute(query, (kind, since, since)))
+
+
+def oldest_at(tx: Transaction) -> float | None:
+    """Return the time at which the oldest delivery was queued."""
+    at: float | None = tx.execute("SELECT MIN(first_at) FROM delivery").fetchone()[0]
+    return at
+
+
+def count_by_target(tx: Transaction, states: Sequence[str]) -> list[tuple[str, str, int]]:
+    """Return the number of deliveries in `states` for each kind and side."""
+    placeholders = ",".join("?" * len(states))
+    query = f"SELECT kind, side, COUNT(*) FROM delivery WHERE state IN ({placeholders}) GROUP BY kind, side"
+    return list(tx.execute(query, states))

@@ -57,7 +57,7 @@ def prune(tx: Transaction, kind: str, first_day: int, *, keep_gosuslugi: bool = 
     retained |= {row[0] for row in rows if keep_gosuslugi and row[2] == Presence.HERE}
     retained |= _selected(tx, "SELECT pair FROM pair_day WHERE day >= ? AND pair IN (?…)", ids, first_day)
     for table in _DEPENDENT_TABLES:
-        retained |= _selected(tx, f"SELECT pair FROM {table} WHERE pair IN (?…)", ids)  # noqa: S608  # constants
+        retained |= _selected(tx, f"SELECT pair FROM {table} WHERE pair IN (?…)", ids)
     save_days(tx, kind, dict.fromkeys(retained, first_day + RETRY_DAYS - 1))
     _retain_refs(tx, kind, [row[2:] for row in rows if row[0] not in retained])
     pruned = [(id_,) for id_ in ids if id_ not in retained]

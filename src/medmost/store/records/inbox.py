@@ -10,7 +10,7 @@ from medmost.store.transaction import Transaction, query_in
 def store_webhook_ids(tx: Transaction, side: str, ids: Sequence[str], at: float) -> set[str]:
     """Store webhook IDs and return those that are new."""
     placeholders = ",".join("(?,?,?)" for _ in ids)
-    query = f"INSERT INTO inbox (side, id, at) VALUES {placeholders} ON CONFLICT DO NOTHING RETURNING id"  # noqa: S608  # values are bound parameters
+    query = f"INSERT INTO inbox (side, id, at) VALUES {placeholders} ON CONFLICT DO NOTHING RETURNING id"
     return {row[0] for row in tx.execute(query, [value for id_ in ids for value in (side, id_, at)])}
 
 

@@ -57,7 +57,7 @@ _COLUMNS = (
     "policy_pair, suspension, age_limited"
 )
 _STATUS_QUERY = (
-    f"SELECT {_COLUMNS.replace('body', 'CASE WHEN age_limited = 1 THEN body END')} "  # noqa: S608  # interpolates only constants
+    f"SELECT {_COLUMNS.replace('body', 'CASE WHEN age_limited = 1 THEN body END')} "
     "FROM link WHERE state = 'active' AND policy_index IN "
 )
 
@@ -238,7 +238,7 @@ def query_statuses(
     tx: Transaction, cipher: Cipher, pairs: Iterable[int]
 ) -> Deferred[dict[bytes, LinkStatus]]:
     """Query `statuses` for the patients of the given pairs."""
-    query = f"{_STATUS_QUERY}(SELECT patient_index FROM pair WHERE id IN (?…))"  # noqa: S608  # interpolates only constants
+    query = f"{_STATUS_QUERY}(SELECT patient_index FROM pair WHERE id IN (?…))"
     rows = query_in(tx, query, (), sorted(set(pairs)))
     return lambda: _statuses(rows, cipher)
 
@@ -262,7 +262,7 @@ def _unsuspended(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
 def query_linked_patients(tx: Transaction, pairs: Iterable[int]) -> Deferred[set[bytes]]:
     """Query which patients of the given pairs have an active link."""
     patients_query = "SELECT patient_index FROM pair WHERE id IN (?…)"
-    query = f"SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN ({patients_query})"  # noqa: S608  # interpolates only constants
+    query = f"SELECT policy_index FROM link WHERE state = 'active' AND policy_index IN ({patients_query})"
     rows = query_in(tx, query, (), sorted(set(pairs)))
     return lambda: {row[0] for row in rows}
 
@@ -333,7 +333,7 @@ def _read(
     tx: Transaction, cipher: Cipher, clause: str, *values: object, among: Iterable[bytes] | None = None
 ) -> list[StoredLink]:
     """Load links. `clause` is appended to the SELECT, and `among` supplies the values for its ``(?…)``."""
-    query = f"SELECT {_COLUMNS} FROM link {clause}"  # noqa: S608  # interpolates only constants
+    query = f"SELECT {_COLUMNS} FROM link {clause}"
     rows = tx.execute(query, values) if among is None else query_in(tx, query, (), sorted(set(among)))
     return [_decrypt_row(row, cipher) for row in rows]
 
@@ -406,7 +406,7 @@ def mark_read(tx: Transaction) -> bool:
     Creating or saving a link sets the mark, so `pairs.ids_unread` never has to check the other links.
     """
     query = (
-        f"SELECT id FROM ({UNREAD_LINKS}) AS link WHERE NOT EXISTS (SELECT 1 FROM pair WHERE {AWAITS_READ})"  # noqa: S608  # interpolates only constants
+        f"SELECT id FROM ({UNREAD_LINKS}) AS link WHERE NOT EXISTS (SELECT 1 FROM pair WHERE {AWAITS_READ})"
     )
     ids = [row[0] for row in tx.execute(query)]
     query_in(tx, "UPDATE link SET unread = 0 WHERE id IN (?…)", (), sorted(ids))

@@ -13,7 +13,7 @@ from medmost.store.transaction import Transaction
 SHORT_QUEUE: Final = 1000
 """A queue up to this length is read in full. A longer one is searched in the order of `first_at`."""
 _DUE = "state = 'due' AND side = ? AND kind = ?"
-_SHORT = f"SELECT COUNT(*), MIN(first_at) FROM (SELECT first_at FROM delivery WHERE {_DUE} LIMIT ?) AS head"  # noqa: S608  # interpolates only constants
+_SHORT = f"SELECT COUNT(*), MIN(first_at) FROM (SELECT first_at FROM delivery WHERE {_DUE} LIMIT ?) AS head"
 # The concatenation prevents the use of the claim index, which would require sorting the whole queue.
 _LONG = (
     "SELECT first_at FROM delivery WHERE state || ' ' || side || ' ' || kind = ? ORDER BY first_at LIMIT 1"

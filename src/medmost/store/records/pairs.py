@@ -127,7 +127,7 @@ _BODIES = ("g_body", "e_body")
 """The body columns, which make up most of a row. Usually only one changes, and NULL retains the other."""
 _SET = [f"{name} = excluded.{name}" for name in _SAVED_COLUMNS[1:] if name not in _BODIES]
 _SET += [f"{name} = COALESCE(excluded.{name}, pair.{name})" for name in _BODIES]
-_INSERT = f"INSERT INTO pair ({', '.join(_SAVED_COLUMNS)}) VALUES ({', '.join('?' * len(_SAVED_COLUMNS))})"  # noqa: S608  # interpolates only constants
+_INSERT = f"INSERT INTO pair ({', '.join(_SAVED_COLUMNS)}) VALUES ({', '.join('?' * len(_SAVED_COLUMNS))})"
 _SAVE = f"{_INSERT} ON CONFLICT (id) DO UPDATE SET {', '.join(_SET)}"
 _BY_IDS_LOCKED = "id IN (?…) /*+ ORDER BY id FOR UPDATE */"
 
@@ -215,7 +215,7 @@ def query_by_ids(
     """
     sorted_ids = sorted(set(ids))
     cached_ids = [id_ for id_ in sorted_ids if id_ in cached]
-    versions = query_in(tx, f"SELECT id, row_version FROM pair WHERE {_BY_IDS_LOCKED}", (), cached_ids)  # noqa: S608  # interpolates only constants
+    versions = query_in(tx, f"SELECT id, row_version FROM pair WHERE {_BY_IDS_LOCKED}", (), cached_ids)
     uncached = _query_full_rows(tx, cipher, [id_ for id_ in sorted_ids if id_ not in cached])
 
     def read() -> dict[int, PairRow]:
@@ -228,7 +228,7 @@ def query_by_ids(
 
 def _query_full_rows(tx: Transaction, cipher: Cipher, ids: Sequence[int]) -> Deferred[dict[int, PairRow]]:
     """Query full rows in batches, so that a database server reads the next batch while one is decrypted."""
-    query = f"SELECT {_COLUMNS} FROM pair WHERE {_BY_IDS_LOCKED}"  # noqa: S608  # interpolates only constants
+    query = f"SELECT {_COLUMNS} FROM pair WHERE {_BY_IDS_LOCKED}"
     first, *later = [
         ids[start : start + READ_BATCH_SIZE] for start in range(0, len(ids), READ_BATCH_SIZE)
     ] or [()]
@@ -266,7 +266,7 @@ def ids_by_keys(tx: Transaction, kind: str, keys: Iterable[bytes]) -> dict[bytes
 
 def ids_of_patient(tx: Transaction, patient: bytes, kinds: Sequence[str]) -> list[int]:
     placeholders = ",".join("?" * len(kinds))
-    query = f"SELECT id FROM pair WHERE patient_index = ? AND kind IN ({placeholders}) ORDER BY id"  # noqa: S608  # values are bound parameters
+    query = f"SELECT id FROM pair WHERE patient_index = ? AND kind IN ({placeholders}) ORDER BY id"
     return [row[0] for row in tx.execute(query, (patient, *kinds))]
 
 
@@ -287,12 +287,12 @@ def ids_in_states(
     """
     where, values = record_filter.where("id")
     subquery = (
-        f"SELECT id FROM pair WHERE kind = ? AND state = ? AND id > ? {where} {also} ORDER BY id LIMIT ?"  # noqa: S608  # interpolates only constants
+        f"SELECT id FROM pair WHERE kind = ? AND state = ? AND id > ? {where} {also} ORDER BY id LIMIT ?"
     )
     parameters = [(kind, state, after, *values, limit) for kind in kinds for state in states]
     if not parameters:
         return []
-    query = " UNION ALL ".join(f"SELECT * FROM ({subquery}) AS part{i}" for i in range(len(parameters)))  # noqa: S608  # interpolates only constants
+    query = " UNION ALL ".join(f"SELECT * FROM ({subquery}) AS part{i}" for i in range(len(parameters)))
     return sorted(row[0] for row in tx.execute(query, list(chain.from_iterable(parameters))))[:limit]
 
 
@@ -331,7 +331,7 @@ def ids_unread(tx: Transaction, limit: int = 500) -> list[int]:
     Pairs without consent are found through the links that are marked as unread (`links.mark_read`).
     """
     query = (
-        "SELECT id FROM (SELECT id FROM pair WHERE state = 'behind' AND behind = '' ORDER BY id LIMIT ?) "  # noqa: S608  # interpolates only constants
+        "SELECT id FROM (SELECT id FROM pair WHERE state = 'behind' AND behind = '' ORDER BY id LIMIT ?) "
         f"AS due UNION SELECT pair.id FROM ({UNREAD_LINKS}) AS link CROSS JOIN pair WHERE {AWAITS_READ} "
         "ORDER BY 1 LIMIT ?"
     )
@@ -475,7 +475,7 @@ def _update_statement(changed: tuple[str, ...]) -> str:
         for name, placeholder in placeholders.items()
         if name not in ("id", "kind", *_INDEXED) or name in changed
     ]
-    return f"UPDATE pair SET {', '.join(assignments)} WHERE id = {placeholders['id']}"  # noqa: S608  # interpolates only constants
+    return f"UPDATE pair SET {', '.join(assignments)} WHERE id = {placeholders['id']}"
 
 
 def _encrypt_row(

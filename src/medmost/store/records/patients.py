@@ -58,7 +58,7 @@ def group(tx: Transaction, patient: bytes) -> frozenset[bytes]:
 def _policies_with_number(tx: Transaction, patient: bytes) -> set[int]:
     """Return the policies that have or had this number, with one representative for each patient."""
     query = (
-        "SELECT COALESCE(person_policy.other, held.id) FROM ("  # noqa: S608  # interpolates only constants
+        "SELECT COALESCE(person_policy.other, held.id) FROM ("
         f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state != 'closed' "
         "UNION SELECT pair FROM former_patient WHERE patient_index = ?) AS held "
         "LEFT JOIN person_policy ON person_policy.pair = held.id AND person_policy.state = 'same'"
@@ -124,7 +124,7 @@ def separate(tx: Transaction, pair: int) -> None:
 def current_holders(tx: Transaction, numbers: Iterable[bytes]) -> dict[bytes, list[int]]:
     """Return the open policies that are indexed by each of these numbers."""
     query = (
-        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "  # noqa: S608  # interpolates only constants
+        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "
         "AND state || '' != 'closed'"
     )
     holders: dict[bytes, list[int]] = {}
@@ -140,7 +140,7 @@ def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[by
         tx, "SELECT patient_index, pair FROM former_patient WHERE patient_index IN (?…)", (), wanted
     )
     query = (
-        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "  # noqa: S608  # interpolates only constants
+        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "
         "AND state || '' = 'closed'"
     )
     return sorted({(row[0], row[1]) for row in (*renumbered, *query_in(tx, query, (), wanted))})
@@ -180,7 +180,7 @@ def has_successor(tx: Transaction, pair: int) -> bool:
 
 def is_quarantined(tx: Transaction, number: bytes) -> bool:
     """Return whether a policy with this number is quarantined."""
-    query = f"SELECT 1 FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'quarantined'"  # noqa: S608  # interpolates only constants
+    query = f"SELECT 1 FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'quarantined'"
     return tx.execute(query, (number,)).fetchone() is not None
 
 

@@ -42,7 +42,7 @@ def pair_ids(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> dict
     """
     is_closed = f"pair.state = 'closed' AND pair.{side[0]}_ref = alias.ref"
     query = (
-        "SELECT alias.ref, pair.id FROM alias JOIN pair ON pair.id = alias.pair "  # noqa: S608  # one of two column prefixes
+        "SELECT alias.ref, pair.id FROM alias JOIN pair ON pair.id = alias.pair "
         f"WHERE alias.kind = ? AND alias.side = ? AND NOT ({is_closed}) AND alias.ref IN (?…)"
     )
     return dict(query_in(tx, query, (kind, side), refs))
@@ -72,7 +72,7 @@ def ref_states(tx: Transaction, kind: str, side: str, refs: Sequence[str]) -> di
         f"pair.{at}_ref = alias.ref AND (pair.state IN ('closed', 'quarantined') OR pair.{at}_version < 0)"
     )
     query = (
-        "SELECT alias.ref, alias.pair, alias.gone_version, CASE WHEN pair.state = 'level' "  # noqa: S608  # one of two column prefixes
+        "SELECT alias.ref, alias.pair, alias.gone_version, CASE WHEN pair.state = 'level' "
         f"AND pair.{at}_ref = alias.ref AND pair.{at}_presence = 'here' THEN pair.{at}_version END, "
         f"CASE WHEN pair.id IS NOT NULL AND NOT ({missed}) THEN 1 ELSE 0 END "
         "FROM alias LEFT JOIN pair ON pair.id = alias.pair "
@@ -98,7 +98,7 @@ def unchanged_refs(
     if is_shared(tx):
         states = "'level', 'no_consent'" if unlinked else "'level'"
         query = (
-            f"SELECT alias.ref, pair.{at}_version, pair.{at}_modified "  # noqa: S608  # one of two column prefixes
+            f"SELECT alias.ref, pair.{at}_version, pair.{at}_modified "
             "FROM alias JOIN pair ON pair.id = alias.pair "
             f"WHERE pair.state IN ({states}) AND pair.{at}_ref = alias.ref AND pair.{at}_presence = 'here' "
             "AND alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
@@ -111,7 +111,7 @@ def unchanged_refs(
     # The state list repeats the predicate of SQLite's partial index, which allows an index-only scan. The few
     # unmatched refs are returned in a single row, because the driver yields to other threads before each row.
     query = (
-        "SELECT json_group_array(shown.key) FROM json_each(?) AS shown WHERE NOT EXISTS (SELECT 1 FROM pair "  # noqa: S608  # one of two column prefixes
+        "SELECT json_group_array(shown.key) FROM json_each(?) AS shown WHERE NOT EXISTS (SELECT 1 FROM pair "
         f"WHERE kind = ? AND state IN ('level', 'no_consent') {state_filter}"
         f"AND {at}_ref = shown.key AND {at}_presence = 'here' "
         f"AND shown.value IN ({at}_version || '', {at}_version || ' ' || {at}_modified))"
@@ -127,7 +127,7 @@ def unchanged_refs(
 def backfill_modified(tx: Transaction, pair: int, side: str, modified_ms: int | None) -> None:
     """Store the modification time in a row that was saved by a release without this column."""
     column = f"{side[0]}_modified"
-    query = f"UPDATE pair SET {column} = ? WHERE id = ? AND {column} IS NULL"  # noqa: S608  # one of two columns
+    query = f"UPDATE pair SET {column} = ? WHERE id = ? AND {column} IS NULL"
     tx.execute(query, (modified_ms, pair))
 
 

@@ -68,9 +68,9 @@ def _release_batch(tx: Transaction, wait: EndedWait) -> EndedWait | None:
     condition = f"state = 'waiting' AND side = ? AND reason IN ({placeholders}) AND pair > ?"
     values = (wait.side, *wait.reasons, wait.after)
     last = tx.execute(
-        f"SELECT pair FROM delivery WHERE {condition} ORDER BY pair LIMIT 1 OFFSET ?",  # noqa: S608  # values are bound parameters
+        f"SELECT pair FROM delivery WHERE {condition} ORDER BY pair LIMIT 1 OFFSET ?",
         (*values, BATCH_SIZE - 1),
     ).fetchone()
     bound_clause, bound_values = ("", ()) if last is None else (" AND pair <= ?", (last[0],))
-    tx.execute(f"UPDATE delivery SET state = 'due' WHERE {condition}{bound_clause}", (*values, *bound_values))  # noqa: S608  # values are bound parameters
+    tx.execute(f"UPDATE delivery SET state = 'due' WHERE {condition}{bound_clause}", (*values, *bound_values))
     return None if last is None else EndedWait(wait.side, wait.reasons, last[0])

@@ -189,16 +189,12 @@ class Engine:
 
     def _count_sendable(self, tx: Transaction, states: Sequence[str] = ("due", "in_flight")) -> int:
         kinds = kind_stages.stages(tx).open_kinds(self.context.mappings)
-        placeholders = ",".join("?" * len(states))
-        query = (
-            f"SELECT kind, side, COUNT(*) FROM delivery WHERE state IN ({placeholders}) GROUP BY kind, side"  # noqa: S608  # only placeholders are interpolated
-        )
         paused_sides = {
             side.value for side in BOTH if self.context.in_maintenance(side)
         } | settings.paused_systems(tx)
         return sum(
             count
-            for kind, side, count in tx.execute(query, states)
+            for kind, side, count in deliveries.count_by_target(tx, states)
             if kind in kinds and side not in paused_sides
         )
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 from medmost.domain import brakes as brake_rules
 from medmost.domain.brakes import BrakeVerdict
 from medmost.domain.record import Side
-from medmost.domain.states import PairState
 from medmost.store import rollback, settings
 from medmost.store.controls import brakes
 from medmost.store.history import events, journal
 from medmost.store.records import counts, cursors, pairs
 from medmost.store.records.cursors import CycleCounters
+from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -130,19 +130,7 @@ def accept_rules(tx: Transaction) -> None:
 
 def _accept_canaries(tx: Transaction, system: str) -> None:
     """Delete the stored canary digests of a system, so that the next read becomes the reference."""
-    tx.execute("DELETE FROM setting WHERE name LIKE ?", (f"canary.{system}.%",))
-
-
-def count_at_side(tx: Transaction, side: Side, kind: str) -> int:
-    """Return the number of records of a kind that are known to exist on a side."""
-    column = "g_presence" if side is Side.GOSUSLUGI else "e_presence"
-    query = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"  # noqa: S608  # constants only
-    other_states = [
-        f"'{state}'" for state in pairs.OPEN if state not in (PairState.IN_SYNC, PairState.NO_CONSENT)
-    ]
-    # Use two queries. The first covers nearly all pairs and needs only an index.
-    conditions = ("IN ('level', 'no_consent')", f"IN ({', '.join(other_states)})")
-    return sum(int(tx.execute(f"{query} {condition}", (kind,)).fetchone()[0]) for condition in conditions)
+    settings.delete_with_prefix(tx, f"canary.{system}.")
 
 
 def check_emptied(tx: Transaction, context: Context, side: Side, kind: str, listed: int, known: int) -> None:

@@ -19,6 +19,7 @@ from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.store import settings
 from medmost.store.database import Database
+from medmost.store.records import cursors, pair_queries
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.brakes import (
     CURRENT_RULES_SETTING,
@@ -141,7 +142,7 @@ def verify_rules(tx: Transaction, context: Context, present: Mapping[str, str]) 
     text = settings.setting(tx, REVIEWED_RULES_SETTING)
     reviewed: dict[str, str] = orjson.loads(text) if text else {}
     settings.set_setting(tx, CURRENT_RULES_SETTING, orjson.dumps(dict(present)).decode())
-    if tx.execute("SELECT 1 FROM pair LIMIT 1").fetchone() is None and not _has_polled(tx):
+    if not pair_queries.any_exist(tx) and not cursors.any_exist(tx):
         reviewed = {}  # nothing has been read with the previous settings, so this is still the first start
     verdict = brakes.changed_rules(reviewed, present)
     if verdict.stops:
@@ -149,7 +150,3 @@ def verify_rules(tx: Transaction, context: Context, present: Mapping[str, str]) 
     if not reviewed:
         accept_rules(tx)
     return False
-
-
-def _has_polled(tx: Transaction) -> bool:
-    return tx.execute("SELECT 1 FROM cursor LIMIT 1").fetchone() is not None

@@ -12,11 +12,13 @@ from collections.abc import Sequence
 import msgspec
 
 from medmost.domain.record import Fields, Reading, Side
+from medmost.domain.states import PairState
 from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.drift.lost_values import lost_member
 from medmost.mapping.language import FieldRule, RowField
 from medmost.store.controls import drift
 from medmost.store.controls.drift import DriftRow
+from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
@@ -80,8 +82,7 @@ def mapping_signature(context: Context, kind: str, side: Side, field: str) -> st
 def _remap_invalid_records(work: UnitOfWork, side_kind: SideKind) -> None:
     """Remap the records that were invalid because of the field before it was held."""
     side, kind = side_kind
-    query = "SELECT id FROM pair WHERE kind = ? AND state = 'invalid' ORDER BY id LIMIT 1000"
-    ids = [row[0] for row in work.tx.execute(query, (kind,))]
+    ids = pairs.ids_in_states(work.tx, [kind], [PairState.INVALID], limit=1000)
     work.load(ids)
     for id_ in ids:
         state = work.rows[id_].pair.side(side)

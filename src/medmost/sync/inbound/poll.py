@@ -19,8 +19,9 @@ from medmost.store.history import journal
 from medmost.store.leader import Leadership, SoleProcess
 from medmost.store.records import cursors, wakeups
 from medmost.store.records import refs as record_refs
+from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
-from medmost.sync.guards.brakes import check_emptied, count_at_side
+from medmost.sync.guards.brakes import check_emptied
 from medmost.sync.guards.patient import quarantine_ref
 from medmost.sync.inbound.failed_records import IsolatedIngest
 from medmost.sync.inbound.ingest import (

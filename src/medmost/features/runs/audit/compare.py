@@ -36,7 +36,7 @@ from medmost.features.runs.audit.scratch_db import ScratchDb
 from medmost.features.runs.audit.sql_compare import ComparedObject, SqlComparison
 from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
-from medmost.sync.guards.brakes import count_at_side
+from medmost.store.records.pair_queries import count_at_side
 from medmost.sync.pairs.context import Context
 from medmost.systems.contract import System
 

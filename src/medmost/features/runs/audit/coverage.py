@@ -75,27 +75,3 @@ def rotation_start(tx: Transaction, kind: str, side: Side) -> int:
 
 def set_rotation_start(tx: Transaction, kind: str, side: Side, time_ms: int) -> None:
     settings.set_setting(tx, f"audit.rotation.{side.value}.{kind}", str(time_ms))
-
-
-def end_after(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: int, size: int) -> int:
-    """Return the end of the range from `since_ms` that contains `size` stored records, at most `until_ms`.
-
-    Records with the same modification time cannot be separated, so the range includes all of them.
-    """
-    column = f"{side.value[0]}_modified"
-    query = (
-        f"SELECT {column} FROM pair WHERE kind = ? AND {column} >= ? AND {column} < ? "  # noqa: S608  # one of two columns
-        f"ORDER BY {column} LIMIT 1 OFFSET ?"
-    )
-    row = tx.execute(query, (kind, since_ms, until_ms, size - 1)).fetchone()
-    return until_ms if row is None else int(row[0]) + 1
-
-
-def stored_refs(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: int) -> set[str]:
-    """Return the IDs of the existing records whose stored modification time is in a range."""
-    at = side.value[0]
-    query = (
-        f"SELECT {at}_ref FROM pair WHERE kind = ? AND {at}_modified >= ? AND {at}_modified < ? "  # noqa: S608  # one of two prefixes
-        f"AND {at}_presence = 'here' AND state != 'closed' AND state != 'no_consent'"
-    )
-    return {ref for (ref,) in tx.execute(query, (kind, since_ms, until_ms))}

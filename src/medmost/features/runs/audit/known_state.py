@@ -16,7 +16,7 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.states import PairState
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
-from medmost.store.records import conflicts, deliveries, pairs
+from medmost.store.records import conflicts, deliveries, pair_queries, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction, query_in
 
@@ -66,22 +66,16 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     wait_reasons: dict[int, set[str]] = {}
     for (pair, _), delivery in deliveries.of_pairs(tx, ids).items():
         wait_reasons.setdefault(pair, set()).add(delivery.reason)
-    for start in range(0, len(ids), 500):
-        batch = ids[start : start + 500]
-        query = (
-            "SELECT id, state, g_ref, e_ref, g_version, e_version FROM pair "  # noqa: S608  # placeholders only
-            f"WHERE id IN ({','.join('?' * len(batch))})"
+    for id_, state, g_ref, e_ref, g_version, e_version in pair_queries.versions(tx, ids):
+        known_pairs[id_] = KnownPair(
+            pair=id_,
+            state=state,
+            refs={Side.GOSUSLUGI: g_ref, Side.EMIAS: e_ref},
+            versions={Side.GOSUSLUGI: g_version, Side.EMIAS: e_version},
+            conflicts=frozenset(open_conflicts.get(id_, {})),
+            delivering=id_ in wait_reasons,
+            reasons=frozenset(wait_reasons.get(id_, ())),
         )
-        for id_, state, g_ref, e_ref, g_version, e_version in tx.execute(query, batch):
-            known_pairs[id_] = KnownPair(
-                pair=id_,
-                state=state,
-                refs={Side.GOSUSLUGI: g_ref, Side.EMIAS: e_ref},
-                versions={Side.GOSUSLUGI: g_version, Side.EMIAS: e_version},
-                conflicts=frozenset(open_conflicts.get(id_, {})),
-                delivering=id_ in wait_reasons,
-                reasons=frozenset(wait_reasons.get(id_, ())),
-            )
     return known_pairs
 
 

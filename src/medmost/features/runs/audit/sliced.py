@@ -34,7 +34,7 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_all
 from medmost.features.runs.slices.store import Slice
 from medmost.operations.progress import Progress, no_progress
-from medmost.store.records import counts, pairs
+from medmost.store.records import counts, pair_queries, pairs
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 
@@ -188,7 +188,7 @@ async def _ranges(app: App, kind: str, side: Side, list_size: int | None) -> lis
         recent = coverage.recent_since(tx, kind, side, now_ms)
         start = coverage.rotation_start(tx, kind, side)
         start = start if start < recent else 0
-        return [(start, coverage.end_after(tx, kind, side, start, recent, share)), (recent, now_ms)]
+        return [(start, pair_queries.end_after(tx, kind, side, start, recent, share)), (recent, now_ms)]
 
     return await app.database.read(query)
 
@@ -197,7 +197,7 @@ async def _split(app: App, kind: str, side: Side, since_ms: int, until_ms: int) 
     while since_ms < until_ms:
         end_ms = await app.database.read(
             partial(
-                coverage.end_after,
+                pair_queries.end_after,
                 kind=kind,
                 side=side,
                 since_ms=since_ms,

@@ -14,7 +14,6 @@ from functools import partial
 from medmost.domain.errors import Transient
 from medmost.domain.record import BOTH, Observation, Reading, Side
 from medmost.domain.states import PairState, Presence
-from medmost.features.runs.audit import coverage
 from medmost.features.runs.audit.compare import Classifier
 from medmost.features.runs.audit.digest import Digester, is_valid_alone
 from medmost.features.runs.audit.known_state import one_sided_category
@@ -24,7 +23,7 @@ from medmost.features.runs.audit.sql_compare import BATCH, ComparedObject
 from medmost.features.runs.slices import lists
 from medmost.features.runs.slices.store import Slice
 from medmost.store.database import Database
-from medmost.store.records import links, pairs, refs
+from medmost.store.records import links, pair_queries, pairs, refs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
@@ -52,7 +51,7 @@ class RangeVerifier:
         part = self._part
         assert part.until_ms is not None
         query = partial(
-            coverage.stored_refs,
+            pair_queries.stored_refs,
             kind=part.kind,
             side=self._side,
             since_ms=part.since_ms,

@@ -19,8 +19,8 @@ from medmost.features.runs.slices import store as slices
 from medmost.features.runs.slices.execution import execute_all
 from medmost.features.runs.slices.store import Slice
 from medmost.store.records import cursors
+from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction, lock_exclusive
-from medmost.sync.guards.brakes import count_at_side
 from medmost.sync.inbound.poll import PollLeaseLost, PollResult, ProgressCallback
 from medmost.sync.inbound.ranges import RangePoller
 from medmost.systems.contract import Page

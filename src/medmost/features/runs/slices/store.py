@@ -75,23 +75,23 @@ def add(tx: Transaction, run: int, slices: Iterable[Slice]) -> None:
 def adopt(tx: Transaction, run: int, selection: Selection) -> int:
     """Move the slices of an interrupted run to `run`, retry those that failed, and return their number."""
     query = (
-        "UPDATE run_slice SET run = ?, state = CASE WHEN state = 'failed' THEN 'due' ELSE state END "  # noqa: S608  # constants
+        "UPDATE run_slice SET run = ?, state = CASE WHEN state = 'failed' THEN 'due' ELSE state END "
         f"WHERE {selection.where}"
     )
     return tx.execute(query, (run, *selection.values)).rowcount
 
 
 def delete(tx: Transaction, selection: Selection) -> None:
-    tx.execute(f"DELETE FROM run_slice WHERE {selection.where}", selection.values)  # noqa: S608  # constants
+    tx.execute(f"DELETE FROM run_slice WHERE {selection.where}", selection.values)
 
 
 def select(tx: Transaction, selection: Selection, after: int = 0, limit: int = 2**31) -> list[Slice]:
-    query = f"SELECT {_COLUMNS} FROM run_slice WHERE {selection.where} AND id > ? ORDER BY id LIMIT ?"  # noqa: S608  # constants
+    query = f"SELECT {_COLUMNS} FROM run_slice WHERE {selection.where} AND id > ? ORDER BY id LIMIT ?"
     return [_from_row(row) for row in tx.execute(query, (*selection.values, after, limit))]
 
 
 def count_by_state(tx: Transaction, selection: Selection) -> dict[str, int]:
-    query = f"SELECT state, COUNT(*) FROM run_slice WHERE {selection.where} GROUP BY state"  # noqa: S608  # constants
+    query = f"SELECT state, COUNT(*) FROM run_slice WHERE {selection.where} GROUP BY state"
     return dict(tx.execute(query, selection.values).fetchall())
 
 
@@ -103,7 +103,7 @@ def first_failed(tx: Transaction, selection: Selection) -> Slice | None:
 def claim(tx: Transaction, selection: Selection, now: float) -> Slice | None:
     """Lease the oldest slice that is due or whose worker has stopped. Return None if there is none."""
     query = (
-        f"SELECT {_COLUMNS} FROM run_slice WHERE {_CLAIMABLE} AND {selection.where} "  # noqa: S608  # constants
+        f"SELECT {_COLUMNS} FROM run_slice WHERE {_CLAIMABLE} AND {selection.where} "
         "ORDER BY id LIMIT 1 /*+ FOR UPDATE SKIP LOCKED */"
     )
     row = tx.execute(query, (now, now + MAX_LEASE_SECONDS, *selection.values)).fetchone()

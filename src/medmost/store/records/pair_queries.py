@@ -1,0 +1,69 @@
+"""Queries for audits and reports that read only the unencrypted columns of pairs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from medmost.domain.record import Side
+from medmost.domain.states import PairState
+from medmost.store.records import pairs
+from medmost.store.transaction import Transaction, query_in
+
+
+def any_exist(tx: Transaction) -> bool:
+    return tx.execute("SELECT 1 FROM pair LIMIT 1").fetchone() is not None
+
+
+def count_open(tx: Transaction, kind: str) -> dict[str, int]:
+    """Return the number of open pairs of a kind in each state."""
+    query = "SELECT state, COUNT(*) FROM pair WHERE kind = ? AND state != 'closed' GROUP BY state"
+    return dict(tx.execute(query, (kind,)).fetchall())
+
+
+def refs_in_state(tx: Transaction, kind: str, state: str, limit: int) -> list[tuple[str | None, str | None]]:
+    """Return the Gosuslugi and EMIAS record IDs of the oldest pairs in a state."""
+    query = "SELECT g_ref, e_ref FROM pair WHERE kind = ? AND state = ? ORDER BY id LIMIT ?"
+    return list(tx.execute(query, (kind, state, limit)))
+
+
+def versions(tx: Transaction, ids: Sequence[int]) -> list[tuple[Any, ...]]:
+    """Return each pair's ID and state, both record IDs and both versions, Gosuslugi first."""
+    query = "SELECT id, state, g_ref, e_ref, g_version, e_version FROM pair WHERE id IN (?…)"
+    return list(query_in(tx, query, (), ids))
+
+
+def end_after(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: int, size: int) -> int:
+    """Return the end of the range from `since_ms` that contains `size` stored records, at most `until_ms`.
+
+    Records with the same modification time cannot be separated, so the range includes all of them.
+    """
+    column = f"{side.value[0]}_modified"
+    query = (
+        f"SELECT {column} FROM pair WHERE kind = ? AND {column} >= ? AND {column} < ? "  # one of two columns
+        f"ORDER BY {column} LIMIT 1 OFFSET ?"
+    )
+    row = tx.execute(query, (kind, since_ms, until_ms, size - 1)).fetchone()
+    return until_ms if row is None else int(row[0]) + 1
+
+
+def stored_refs(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: int) -> set[str]:
+    """Return the IDs of the existing records whose stored modification time is in a range."""
+    at = side.value[0]
+    query = (
+        f"SELECT {at}_ref FROM pair WHERE kind = ? AND {at}_modified >= ? AND {at}_modified < ? "  # one of two prefixes
+        f"AND {at}_presence = 'here' AND state != 'closed' AND state != 'no_consent'"
+    )
+    return {ref for (ref,) in tx.execute(query, (kind, since_ms, until_ms))}
+
+
+def count_at_side(tx: Transaction, side: Side, kind: str) -> int:
+    """Return the number of records of a kind that are known to exist on a side."""
+    column = "g_presence" if side is Side.GOSUSLUGI else "e_presence"
+    query = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"  # constants only
+    other_states = [
+        f"'{state}'" for state in pairs.OPEN if state not in (PairState.IN_SYNC, PairState.NO_CONSENT)
+    ]
+    # Use two queries. The first covers nearly all pairs and needs only an index.
+    conditions = ("IN ('level', 'no_consent')", f"IN ({', '.join(other_states)})")
+    return sum(int(tx.execute(f"{query} {condition}", (kind,)).fetchone()[0]) for condition in conditions)

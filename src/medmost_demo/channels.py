@@ -63,7 +63,7 @@ async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> De
 
 async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> list[str]:
     """Create the doctor's account, and return suggestions for trying the channels."""
-    booking = localized(_("КУ ФЭР: book a visit in «Моё здоровье»."))
+    booking = localized(_("FER: book a visit in the citizen's account."))
     if signer is None:
         return [booking]
     console = app.config.console.url
@@ -72,8 +72,8 @@ async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> 
     citizen = f"{signer.citizen['login']} / {signer.citizen['password']}"
     signing = localized(
         _(
-            "РЭМД: open {console}/signing as doctor / {password}, download the archive, run\n{command}\nand "
-            "upload the signatures. The result appears in «Моё здоровье» for {citizen}"
+            "REMD: open {console}/signing as doctor / {password}, download the archive, run\n{command}\nand "
+            "upload the signatures. The result appears on the health page of {citizen}"
         ).format(console=console, password=password, command=command, citizen=citizen)
     )
     return [booking, signing]
@@ -154,10 +154,10 @@ async def _print_counts(app: App) -> None:
     booked = sum(row.number for row in (await run(app, ShowBookings())).counts if row.outcome == "done")
     checked, statuses = await _received(app, "ferzl", "asked"), await _received(app, "smev3", "messages")
     print_localized(
-        _("РЭМД: documents registered: {registered}, rejected: {rejected}").format(
+        _("REMD: documents registered: {registered}, rejected: {rejected}").format(
             registered=registered, rejected=rejected
         )
     )
-    print_localized(_("КУ ФЭР: visits booked: {booked}").format(booked=booked))
-    print_localized(_("ФЕРЗЛ: policies checked: {checked}").format(checked=checked))
-    print_localized(_("СМЭВ 3: statuses sent: {statuses}").format(statuses=statuses))
+    print_localized(_("FER: visits booked: {booked}").format(booked=booked))
+    print_localized(_("FERZL: policies checked: {checked}").format(checked=checked))
+    print_localized(_("SMEV 3: statuses sent: {statuses}").format(statuses=statuses))

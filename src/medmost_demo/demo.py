@@ -62,7 +62,7 @@ def main(args: Sequence[str] | None = None) -> None:
     """Run the demo. Exit with 0 on success, 1 if the systems are out of sync, or 2 for invalid usage."""
     parser = argparse.ArgumentParser(prog="make demo", description=__doc__)
     parser.add_argument("--once", action="store_true", help="synchronize once, print a summary and exit")
-    parser.add_argument("--channels", action="store_true", help="enable РЭМД, КУ ФЭР, ФЕРЗЛ and СМЭВ 3")
+    parser.add_argument("--channels", action="store_true", help="enable REMD, FER, FERZL and SMEV 3")
     parser.add_argument(
         "--people",
         type=int,
@@ -302,7 +302,10 @@ async def simulator(
         *(channels.SIMULATOR_FLAGS if options.channels else ()),
     ]  # fmt: skip
     process = await asyncio.create_subprocess_exec(
-        *command, stdout=asyncio.subprocess.DEVNULL, start_new_session=True
+        *command,
+        stdout=asyncio.subprocess.DEVNULL,
+        start_new_session=True,
+        env=os.environ | {"MEDMOST_LANG": lang()},
     )
     try:
         for port in (gosuslugi, emias):

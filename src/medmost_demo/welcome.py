@@ -58,15 +58,15 @@ def credentials(citizen: Body) -> str:
 def link_suggestion(portal_url: str, citizen: Body) -> str:
     return localized(
         _(
-            "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: «Моё здоровье» (My health) is "
-            "empty. Select «Подключить ЕМИАС» (Link EMIAS), and the EMIAS records appear there."
+            "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: the health page (second tab) is "
+            "empty. Select the link button on the first tab, and the EMIAS records appear there."
         ).format(portal_url=portal_url, credentials=credentials(citizen))
     )
 
 
 def default_suggestions() -> list[str]:
     return [
-        localized(_("Book a visit in «Моё здоровье». The console's overview shows it being sent to EMIAS.")),
+        localized(_("Book a visit on the third tab. The console's overview shows it being sent to EMIAS.")),
         localized(_("Resolve a conflict. Open Conflicts in the console and choose the correct value.")),
     ]
 

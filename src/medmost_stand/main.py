@@ -12,6 +12,7 @@ from pathlib import Path
 
 from medmost_stand.added import CollectionErrors, load_collections
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
+from medmost_stand.language import localized
 from medmost_stand.simulator import Simulator, SimulatorSettings
 
 TITLES = {"gosuslugi": "Госуслуги", "emias": "ЕМИАС"}
@@ -172,7 +173,9 @@ def main() -> None:
     try:
         asyncio.run(serve(settings))
     except OSError as error:
-        sys.stderr.write(f"medmost-stand: не запустился: {error.strerror or error}\n")
+        sys.stderr.write(
+            f"medmost-stand: {localized('не запустился', 'failed to start')}: {error.strerror or error}\n"
+        )
         raise SystemExit(1) from None
 
 

@@ -12,7 +12,6 @@ from medmost.i18n.choices import PAIR_STATE_LABELS
 from medmost.terminal.formatting import display_name
 from medmost.terminal.output import lang, localized, out
 from medmost.translation import gettext as _
-from medmost.translation import pgettext
 
 CONFIRMATIONS: Final = {
     "acknowledged": _("Acknowledged"),
@@ -36,13 +35,6 @@ CONFIRMATIONS: Final = {
     "revoked": _("Consent revoked, link"),
     "signed": _("Signature accepted, document"),
     "run": _("Signed off, run"),
-}
-
-
-OPERATIONS: Final = {
-    "create": pgettext("results", "create"),
-    "put": _("change"),
-    "delete": pgettext("results", "delete"),
 }
 
 

@@ -19,6 +19,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
+from medmost_stand.language import localized
+
 Signer = Literal["openssl-gost", "ecdsa"]
 MEDMOST = "medmost"
 MNEMONIC = "MEDMOST"
@@ -74,7 +76,11 @@ def _generate_pair() -> tuple[tuple[str, str], Signer]:
     if pair is not None:
         return pair, _GOST
     sys.stderr.write(
-        "ВНИМАНИЕ: движок GOST для OpenSSL не найден, подпись стенда — ECDSA P-256, а не ГОСТ Р 34.10-2012\n"
+        localized(
+            "ВНИМАНИЕ: движок GOST для OpenSSL не найден, "
+            "подпись стенда — ECDSA P-256, а не ГОСТ Р 34.10-2012\n",
+            "WARNING: OpenSSL has no GOST engine, so the simulator signs with ECDSA P-256 instead\n",
+        )
     )
     return ecdsa_pair(), "ecdsa"
 

@@ -27,6 +27,7 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
         **os.environ,
         "DEMO_PORTS": ",".join(map(str, ports)),
         "MEDMOST_LANG": "en",
+        "OPENSSL_ENGINES": str(tmp_path),  # as on a machine without the GOST engine
         "PYTHONUNBUFFERED": "1",
     }
     arguments = ["demo", "--people", "20", "--life", "0", "--folder", str(tmp_path / "demo")]
@@ -45,7 +46,7 @@ async def test_showcase_citizen_sees_records_only_after_linking(tmp_path: Path) 
         output = await until(read_banner, "the start screen", STARTUP_TIMEOUT_SECONDS)
         assert f"Web console: http://127.0.0.1:{ports[0]}/" in output
         assert re.findall(r"^  (\d)\. ", output, re.MULTILINE) == ["1", "2", "3"]
-        assert "MEDMOST_LANG=ru medmost demo" in output
+        assert re.findall(".*[А-я].*", output) == ["По-русски: MEDMOST_LANG=ru medmost demo"]
         staff, showcase = re.findall(r"(\S+) / Demo-", output)
         assert staff == "operator"
         linked = re.findall(r"(moskvich\d+) /", (tmp_path / "demo" / "logins.txt").read_text())[0]

@@ -20,7 +20,7 @@ from medmost.domain.errors import Fatal, MedmostError, Transient
 from medmost.domain.states import PairState
 from medmost.features.checks import views as systems_page
 from medmost.features.conflicts import views as conflict_pages
-from medmost.features.mappings.views import RISK_LABELS
+from medmost.features.mappings.choices import RISK_LABELS
 from medmost.features.pairs import views as records
 from medmost.i18n import choices
 from medmost.i18n.formatting import MAX_DIFF_CHARS, as_text, compared, subtle_differences

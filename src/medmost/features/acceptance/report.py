@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
@@ -12,51 +13,9 @@ import orjson
 from medmost.domain.errors import Fatal
 from medmost.files.access import reason
 from medmost.files.reports import page
-from medmost.i18n.system_titles import TitledTexts
+from medmost.i18n.labels import Label, translate_label
+from medmost.i18n.names import Lang
 from medmost.translation import gettext as _
-
-LABELS = {
-    "title": _("medmost test report"),
-    "passed": _("The tests passed"),
-    "failed": _("The tests failed"),
-    "when": _("Performed"),
-    "where": _("Environment"),
-    "version": _("medmost version"),
-    "mapping": _("Mapping hash"),
-    "tag": _("Run tag"),
-    "id": _("No."),
-    "requirement": _("Requirement"),
-    "method": _("Method"),
-    "expected": _("Expected"),
-    "result": _("Result"),
-    "seconds": _("s"),
-    "holds": _("met"),
-    "fails": _("not met"),
-    "scope": _("Scope"),
-    "all": _("all tests"),
-    "read": _("read-only"),
-    "signed": _("Performed by (position, signature, date)"),
-    "accepted": _("Accepted by (position, signature, date)"),
-    "address": _("Address"),
-    "stage": _("Stage of testing (GOST R 59792-2021)"),
-    "trial": _("preliminary"),
-    "final": _("acceptance"),
-    "object": _("Test object"),
-    "purpose": _("Test objective"),
-    "requirements": _("Requirements"),
-    "documents": _("Documentation requirements"),
-    "means": _("Test tools and procedure"),
-    "methods": _("Test methods and results"),
-    "object_text": _("medmost, a service that synchronizes records between Gosuslugi and EMIAS."),
-    "purpose_text": _("To verify that records are transferred intact, exactly once and only with consent."),
-    "requirements_text": _("The requirements are listed by number in section 6. Total:"),
-    "documents_text": _("The manual and field mappings match the tested version (medmost mapping docs)."),
-    "means_text": _(
-        "The command medmost accept is run against the addresses listed. Test records are created in the "
-        "order of the requirements and removed afterwards. A failed requirement does not stop the remaining "
-        "tests."
-    ),
-}
 
 
 def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder: Path) -> list[str]:
@@ -83,13 +42,14 @@ def write_protocol(protocol: Mapping[str, Any], facts: Mapping[str, str], folder
     return list(files)
 
 
-def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: str) -> str:
+def _page(protocol: Mapping[str, Any], facts: Mapping[str, str], lang: Lang) -> str:
     return page(
         "protocol.html",
         "medmost.features.acceptance",
         protocol=protocol,
         facts=facts,
-        labels=TitledTexts({name: label.text(lang) for name, label in LABELS.items()}),
+        _=partial(translate_label, Label.domain, lang),
+        pgettext=lambda context, message: translate_label(Label.domain, lang, message, context),
         lang=lang,
         lang_index=0 if lang == "ru" else 1,
     )

@@ -18,11 +18,11 @@ from medmost.features.brakes.schemas import (
     ShowBrake,
 )
 from medmost.i18n.brakes import REASONS
+from medmost.i18n.choices import OPERATION_LABELS
 from medmost.terminal.execute import run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, display_name, table, translate
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import lang, localized, out, print_localized, print_wrapped
-from medmost.terminal.results import OPERATIONS
 from medmost.translation import gettext as _
 
 PAGE: Final = 100
@@ -124,7 +124,7 @@ def held_changes_table(rows: list[HeldChange]) -> Table:
         translate("Action"),
     )
     for row in rows:
-        operation = localized(OPERATIONS[row.does]) if row.does else "–"
+        operation = OPERATION_LABELS[lang()][row.does] if row.does else "–"
         fields = ", ".join(field.title[lang()] for field in row.fields or ())
         released_label = f" ({translate('allowed', context='held change')})" if row.let_through else ""
         description = (f"{operation}: {fields}" if fields else operation) + released_label

@@ -43,7 +43,7 @@ from medmost.features.conflicts.schemas import (
     UndoDecision,
     Undone,
 )
-from medmost.i18n.system_titles import apply_system_titles
+from medmost.i18n.choices import RESOLUTION_LABELS
 from medmost.store.records import conflicts, pairs
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.records.pairs import PairRow
@@ -51,17 +51,10 @@ from medmost.store.transaction import Transaction
 from medmost.sync.inbound.lost_deletes import may_be_own_delete
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.translation import Message
 from medmost.translation import gettext as _
-from medmost.translation import verbatim
 
 MAX_REASON_LENGTH, MAX_PAGE_SIZE = 500, 1000
-DECISION_TEXTS = {
-    "gosuslugi": _("the Gosuslugi value was chosen"),
-    "emias": _("the EMIAS value was chosen"),
-    "value": _("a new value was entered"),
-    "leave": _("both sides were left unchanged"),
-}
-"""The Russian and English description of each type of decision."""
 
 
 async def list_conflicts(app: App, request: ListConflicts) -> list[ConflictRow]:
@@ -324,7 +317,7 @@ def _not_open_error(conflict: StoredConflict | None, id_: int) -> Fatal:
     if conflict is None or conflict.state != "resolved":
         return Fatal("MM-CONFLICT-GONE", _("there is no open conflict {id}").format(id=id_))
     how = str(conflict.verdict.get("how", ""))
-    decision = DECISION_TEXTS.get(how, verbatim(how)).map(apply_system_titles)
+    decision = Message(RESOLUTION_LABELS["ru"].get(how, how), RESOLUTION_LABELS["en"].get(how, how))
     return Fatal(
         "MM-CONFLICT-GONE",
         _("conflict {id} was already resolved by {decided_by}: {reason}").format(

@@ -9,6 +9,7 @@ from rich.text import Text
 
 from medmost.domain.record import BOTH
 from medmost.domain.values.pair_ids import format_pair_id
+from medmost.features.mappings.choices import DRIFT_LABELS, RISK_LABELS
 from medmost.features.mappings.diff_text import OUTCOMES
 from medmost.features.mappings.schemas import (
     Crosswalk,
@@ -56,22 +57,7 @@ def show_difference(found: list[KindDifference]) -> None:
             out.print(f"  {localized(_('example'))} {record}: {outcomes}")
 
 
-DRIFTED = {
-    "new": _("a new field"),
-    "null": _("can now be null"),
-    "empty": _("is empty more often than before"),
-    "narrowed": _("a value type is no longer used"),
-    "retyped": _("different type"),
-    "renamed": _("renamed"),
-    "lost": _("missing"),
-    "format": _("different format"),
-    "code": _("new codes"),
-}
-RISKS = {
-    "safe": (_("safe"), "green"),
-    "risky": (_("risky"), "yellow"),
-    "breaking": (_("held"), "red"),
-}
+RISK_COLORS = {"safe": "green", "risky": "yellow", "breaking": "red"}
 
 
 def _format_location(item: DriftFinding | UnknownCode, path: str = "") -> str:
@@ -83,11 +69,10 @@ def show_drift(response: DriftReport, written: Sequence[str] = ()) -> None:
     if not response.findings and not response.codes:
         print_localized(_("The record format has not changed"))
     for item in response.findings:
-        risk_text, color = RISKS[item.risk]
         to = f" → {item.moved_to}" if item.moved_to else ""
         location = _format_location(item, f"{item.at}{to}")
-        risk = (localized(risk_text), color)
-        out.print(Text.assemble(f"{item.id}  ", risk, f"  {localized(DRIFTED[item.what])}: {location}"))
+        risk = (RISK_LABELS[lang()][item.risk], RISK_COLORS[item.risk])
+        out.print(Text.assemble(f"{item.id}  ", risk, f"  {DRIFT_LABELS[lang()][item.what]}: {location}"))
     _print_unknown_codes(response.codes)
     for kind, text in response.patches.items():
         print_localized(_("Proposed for {display_name}:").format(display_name=display_name(kind)))

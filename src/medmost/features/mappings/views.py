@@ -12,6 +12,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import SETTINGS, STATE
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import Side
+from medmost.features.mappings.choices import DRIFT_LABELS, RISK_LABELS
 from medmost.features.mappings.schemas import (
     AmendMapping,
     ApplyMappings,
@@ -24,7 +25,6 @@ from medmost.features.mappings.schemas import (
     TryMapping,
 )
 from medmost.i18n.formatting import as_text
-from medmost.i18n.labels import Choices, Label
 from medmost.operations.results import Tried
 from medmost.translation import gettext as _
 from medmost.web.guards import WebRequest, page_language
@@ -32,25 +32,6 @@ from medmost.web.params import Id, Ports, paginate
 from medmost.web.rendering import render_screen
 
 MAX_CODES: Final = 10
-
-DRIFT_LABELS: Final = Choices(
-    {
-        "code": Label("new codes"),
-        "format": Label("format changed"),
-        "lost": Label("no longer returned"),
-        "new": Label("new field"),
-        "renamed": Label("renamed"),
-        "retyped": Label("value type changed"),
-    }
-)
-
-RISK_LABELS: Final = Choices(
-    {
-        "breaking": Label("the field is held"),
-        "risky": Label("needs review"),
-        "safe": Label("safe"),
-    }
-)
 
 
 @get("/drift", include_in_schema=False, opt=STATE)

@@ -40,7 +40,7 @@ def end_after(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: i
     """
     column = f"{side.value[0]}_modified"
     query = (
-        f"SELECT {column} FROM pair WHERE kind = ? AND {column} >= ? AND {column} < ? "  # one of two columns
+        f"SELECT {column} FROM pair WHERE kind = ? AND {column} >= ? AND {column} < ? "
         f"ORDER BY {column} LIMIT 1 OFFSET ?"
     )
     row = tx.execute(query, (kind, since_ms, until_ms, size - 1)).fetchone()
@@ -51,7 +51,7 @@ def stored_refs(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms:
     """Return the IDs of the existing records whose stored modification time is in a range."""
     at = side.value[0]
     query = (
-        f"SELECT {at}_ref FROM pair WHERE kind = ? AND {at}_modified >= ? AND {at}_modified < ? "  # one of two prefixes
+        f"SELECT {at}_ref FROM pair WHERE kind = ? AND {at}_modified >= ? AND {at}_modified < ? "
         f"AND {at}_presence = 'here' AND state != 'closed' AND state != 'no_consent'"
     )
     return {ref for (ref,) in tx.execute(query, (kind, since_ms, until_ms))}
@@ -60,7 +60,7 @@ def stored_refs(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms:
 def count_at_side(tx: Transaction, side: Side, kind: str) -> int:
     """Return the number of records of a kind that are known to exist on a side."""
     column = "g_presence" if side is Side.GOSUSLUGI else "e_presence"
-    query = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"  # constants only
+    query = f"SELECT COUNT(*) FROM pair WHERE kind = ? AND {column} = 'here' AND state"
     other_states = [
         f"'{state}'" for state in pairs.OPEN if state not in (PairState.IN_SYNC, PairState.NO_CONSENT)
     ]

@@ -58,8 +58,8 @@ def credentials(citizen: Body) -> str:
 def link_suggestion(portal_url: str, citizen: Body) -> str:
     return localized(
         _(
-            "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: the health page (second tab) is "
-            "empty. Select the link button on the first tab, and the EMIAS records appear there."
+            "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: the health page (second tab) "
+            "is empty. Select the link button on the first tab, and the EMIAS records appear there."
         ).format(portal_url=portal_url, credentials=credentials(citizen))
     )
 

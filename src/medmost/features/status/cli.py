@@ -54,7 +54,7 @@ def print_status(result: Status) -> None:
         {name: getattr(result.deliveries, name) for name in DELIVERIES}, DELIVERY_COUNT_LABELS
     )
     out.print(f"{translate('Delivery queue')}: {waiting or localized(_('all delivered'))}")
-    if code := result.get("commits_stalled"):
+    if code := result.commits_stalled:
         message = _("The database does not commit, so nothing is read or sent: {code}")
         print_localized(message.format(code=code), style="bold red")
     _print_blockers(result)

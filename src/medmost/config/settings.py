@@ -26,6 +26,7 @@ EVENTS: Final = (
     "disk",
     "audit",
     "still",
+    "booking",
     "patient",
     "reading",
     "anchor",

@@ -27,6 +27,10 @@ They are tested in double-entry mode. All other kinds are tested in shadow mode.
 """
 
 
+ANY_REJECTION: Final = "*"
+"""The key of the `on_refused` entry for a final rejection that has no entry of its own."""
+
+
 class Owner(StrEnum):
     """The authority for a field that both sides changed, or that differs when the pair is created."""
 
@@ -118,6 +122,8 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     refusal_at: dict[str, Side] = {}
     """The side to which each entry of `refusal` applies. By default, an entry applies to both sides."""
 
+    rejected_move_field: str | None = None  # the text field that explains a move that EMIAS rejected
+
     titles: dict[str, Message] = {}
     """Russian and English labels by field name. A field of a row has the key `list.field`."""
 
@@ -146,6 +152,11 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
             if name is not None and name in self.refusal and self.refusal_at.get(name, side) is side:
                 return self.refusal[name]
         return None
+
+    @property
+    def is_appointment(self) -> bool:
+        """Whether a record occupies a time slot until it releases its key."""
+        return bool(self.releases_key and self.start_field)
 
     def is_remote(self, side: Side) -> bool:
         """Return whether this side's records are read from its system and not emulated by a channel."""

@@ -273,6 +273,8 @@ def _merge_unequal(
         result.in_sync.append(name)
     elif name in pair.review_fields:
         result.conflicts[name] = (g_value, e_value)
+    elif kind.personal and name == kind.patient and _has_no_baseline(pair, name):
+        result.in_sync.append(name)  # a pair has one patient, so both numbers are theirs
     elif not _merge_wanted(pair, name, result):
         _merge_change(pair, kind, field, result)
         for side, review in kind.review.items():

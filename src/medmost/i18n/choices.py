@@ -148,6 +148,7 @@ EVENT_LABELS: Final = Choices(
         "certificate": Label("certificate"),
         "checkpoint": Label("daily journal checkpoint"),
         "dead": Label("not delivered in 72 hours", context="event"),
+        "booking": Label("bookings have not reached the clinic"),
         "disk": Label("disk space"),
         "disputed": Label("a citizen reported another person's record"),
         "drift": Label("format change"),

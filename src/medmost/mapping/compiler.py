@@ -196,6 +196,7 @@ def kind_of(rule: KindRule) -> Kind:
         moved_to=rule.moved_to,
         start_field=_start_field(rule),
         review=rule.review,
+        rejected_move_field=_rejected_move_field(rule),
         refusal=rule.written_on_rejection(),
         refusal_at={
             refusal: Side(side) for refusal, side in rule.rejecting_systems().items() if side is not None
@@ -208,6 +209,15 @@ def _start_field(rule: KindRule) -> str | None:
     for field in rule.fields:
         if field.name in rule.key and (lens := lens_of(field, Side.EMIAS)) and lens.canon in TIME_CANONS:
             return field.name
+    return None
+
+
+def _rejected_move_field(rule: KindRule) -> str | None:
+    """Return `on_refused_move` if it is a text field that medmost can write in both systems."""
+    for field in rule.fields:
+        if field.name == rule.on_refused_move and (field.source or rule.source) is None:
+            is_text = all((lens := lens_of(field, side)) and lens.canon == "text" for side in BOTH)
+            return field.name if is_text else None
     return None
 
 

@@ -179,6 +179,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     moved_from: str | None = None
     moved_to: str | None = None
     refusal: dict[str, dict[str, str | None]] = msgspec.field(default_factory=dict, name="on_refused")
+    on_refused_move: str | None = None
     review: dict[Side, Review] = {}
     unknown: Literal["keep"] = "keep"  # unmapped fields are preserved; there is no other option
     constants: tuple[Constant, ...] = ()

@@ -158,9 +158,8 @@ async def create_personal_records(env: CanaryEnv) -> None:
     env.proxies["emias"].respond_with(
         "POST", "/api/v1/visits", 422, error_response("SIM_INVALID_FIELD", message)
     )
-    await systems.as_user(
-        "gosuslugi", "POST", "visits", hours[3].at_gosuslugi(number, Комментарий=CANARY.refused_comment)
-    )
+    completed = hours[3].at_gosuslugi(number, Комментарий=CANARY.refused_comment)
+    await systems.as_user("gosuslugi", "POST", "visits", completed | {"Статус записи": "Завершён"})
     await wait_for_count(env, "visit", "refused")
     env.proxies["emias"].reset()
 

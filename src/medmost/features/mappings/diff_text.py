@@ -43,6 +43,7 @@ _LABELS: Final[dict[str, Message]] = {
     "moved_from": _("reference to the previous record"),
     "moved_to": _("reference to the next record"),
     "on_refused": _("on rejection"),
+    "on_refused_move": _("field that explains a rejected move"),
     "review": _("changes that need a review"),
     "constants": _("constants"),
     "unknown": _("unmapped fields"),

@@ -27,6 +27,14 @@ NOTIFICATIONS: Final = {
             "shows each record and its planned repair, and `medmost audit --repair` fixes them."
         ),
     ),
+    "booking": (
+        NotificationText("{system} has not received bookings from the portal"),
+        NotificationText(
+            "{since}: citizens see appointments that the clinic does not have yet ({code}).\n"
+            "What to do: `medmost status` shows why they wait, and `medmost pairs list --state behind` "
+            "lists them. If the cause will last, warn the registry and the patients."
+        ),
+    ),
     "brake": (
         NotificationText("{place}safety stop triggered for {kind}"),
         NotificationText(

@@ -27,6 +27,7 @@ _START_EVENTS: Final = {
     "disk": "disk",
     "audit": "audit",
     "still": "still",
+    "booking": "booking",
     "anchor": "anchor",
     "registry": "registry",
     "secret": "secret",
@@ -40,6 +41,7 @@ _IMMEDIATE_GROUPS: Final = (
     "disk",
     "audit",
     "still",
+    "booking",
     "anchor",
     "registry",
     "secret",
@@ -60,7 +62,7 @@ _DIGEST_EVENTS: Final = {
     "link": ("refused", "link"),
 }
 """The group and text key of each event that is reported in digests: the first soon, then hourly."""
-_CRITICAL: Final = ("outage", "token", "brake", "disk", "patient")
+_CRITICAL: Final = ("outage", "token", "brake", "disk", "booking", "patient")
 _OFTEN_BRIEF: Final = ("outage", "token")
 """Critical groups that maintenance also causes. They are warnings until `critical_after` has passed."""
 _URGENT_CODES: Final = ("MM-CERTIFICATE-WEEK", "MM-CERTIFICATE-DAY")

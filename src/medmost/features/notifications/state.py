@@ -29,6 +29,8 @@ EventKind = Literal[
     "audit-ok",
     "still",
     "still-ok",
+    "booking",
+    "booking-ok",
     "quarantined",
     "reassigned",
     "disputed",
@@ -49,6 +51,7 @@ EventKind = Literal[
 - `quarantined`: a system returned a record with a different patient.
 - `reassigned`: a clinic has corrected the patient of a record.
 - `reading`: a user is opening an unusually large number of records.
+- `booking`: a portal booking has not reached EMIAS in time.
 - `anchor`: a journal checkpoint could not be sent off this machine.
 - `checkpoint`: a journal checkpoint was created, and `code` contains its digest.
 - `insurance`: ФЕРЗЛ and EMIAS disagree about a policy.

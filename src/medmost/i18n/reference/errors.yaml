@@ -2005,6 +2005,13 @@ notifications:
       ru:
         - Сверка обнаружила расхождения.
         - Выполните `medmost runs show audit NUMBER`, затем `medmost audit --repair`.
+    MM-NTF-BOOKING:
+      en:
+        - Portal bookings have not reached EMIAS.
+        - Run `medmost status` and fix the cause, or warn the registry and the patients.
+      ru:
+        - Записи с портала не дошли до ЕМИАС.
+        - Выполните `medmost status` и устраните причину либо предупредите регистратуру и пациентов.
     MM-NTF-STILL:
       en:
         - A migration has stalled.
@@ -2089,6 +2096,13 @@ notifications:
       ru:
         - Сверка обнаружила расхождения.
         - Выполните `medmost runs show audit NUMBER`, затем `medmost audit --repair`.
+    MM-BOOKING-WAITING:
+      en:
+        - A booking or move has waited for an hour, or for two minutes if the appointment is within three days.
+        - Run `medmost status` and fix the cause, or warn the registry and the patients.
+      ru:
+        - Запись или перенос ждёт отправки час либо две минуты, если до приёма меньше трёх дней.
+        - Выполните `medmost status` и устраните причину либо предупредите регистратуру и пациентов.
     MM-RUN-STILL:
       en:
         - A migration has made no progress for 15 minutes.

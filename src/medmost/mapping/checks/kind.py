@@ -91,7 +91,9 @@ def _check_references(errors: RuleErrors) -> Iterator[Fatal]:
     mentioned += [("review", name) for review in rule.review.values() for name in review.fields]
     mentioned += [("on_refused", name) for named in rule.written_on_rejection().values() for name in named]
     mentioned += [
-        (keyword, name) for keyword, name in (("patient", rule.patient), ("expires", rule.expires)) if name
+        (keyword, name)
+        for keyword in ("patient", "expires", "on_refused_move")
+        if (name := getattr(rule, keyword))
     ]
     for keyword, name in mentioned:
         yield from errors.known(name, f"$.{keyword}")

@@ -15,6 +15,8 @@ moved_to: movedTo
 review: {gosuslugi: {deletes: past}} # a citizen can remove a future booking, but not the history
 on_refused:
   slot_taken: {at: emias, status: rejected, cancel_reason: null} # null is replaced with the rejection's message
+  "*": {at: emias, status: rejected, cancel_reason: null} # any other rejection, once retries have ended
+on_refused_move: comment # the portal returns to the clinic's time, and this field explains why
 clinical_parts: {emias: {}} # no part contains clinical findings
 
 fields:

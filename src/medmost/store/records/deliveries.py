@@ -78,6 +78,15 @@ def pair_ids(tx: Transaction, side: str, kinds: Sequence[str]) -> list[int]:
     return [pair for (pair,) in query_in(tx, query, (side,), kinds)]
 
 
+def queued_before(tx: Transaction, side: str, kind: str, moment: float, limit: int) -> dict[int, float]:
+    """Return the creation times of the newest deliveries that were created before `moment`, by pair ID."""
+    query = (
+        "SELECT pair, first_at FROM delivery WHERE side = ? AND kind = ? AND first_at < ? "
+        "ORDER BY first_at DESC LIMIT ?"
+    )
+    return {row[0]: row[1] for row in tx.execute(query, (side, kind, moment, limit))}
+
+
 def list_dead(
     tx: Transaction,
     after: int = 0,

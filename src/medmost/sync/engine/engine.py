@@ -36,6 +36,7 @@ from medmost.sync.engine.lists import ListReaders
 from medmost.sync.engine.outages import OutageMonitor, Subscribe
 from medmost.sync.engine.roles import ALL
 from medmost.sync.engine.schedule import Freshness, PollInterval, PollSchedule
+from medmost.sync.engine.waiting_bookings import check_waiting_bookings
 from medmost.sync.guards.environment import EnvironmentGuard
 from medmost.sync.inbound.patient_links import read_pending_records
 from medmost.sync.inbound.poll import Poller, PollResult, ProgressCallback
@@ -330,6 +331,8 @@ class Engine:
                 await housekeeping.run_housekeeping(self.context, self.database, leader)
             await self._environment_guard.check()
             if is_leader and await self.freshness.check(self.outage_monitor.available_since()):
+                self.wakeup.notify("notify")
+            if is_leader and await check_waiting_bookings(self.context, self.database):
                 self.wakeup.notify("notify")
             for side in BOTH if is_leader else ():
                 await self._read_pending_records(side)

@@ -39,6 +39,7 @@ from medmost.sync.guards.ping_pong import detect_ping_pong
 from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.first_polls import FirstPolls
 from medmost.sync.outbound.previous_holders import PreviousHolders
+from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import Context
@@ -361,6 +362,8 @@ def _prepare_write(
         work.drop_delivery(pair.id, side)
         replan(work, row)
         return None
+    if claimed.reason == WaitReason.PARENT and planned.op != "delete":
+        planned.fields |= current_number_field(work, row, side, planned.fields)
     doc = base = None
     if planned.op == "put":
         base = state.doc

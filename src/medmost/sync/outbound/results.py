@@ -1,7 +1,7 @@
 """Process the results of outbound writes.
 
 A successful write updates the baseline. All three classes of failure are also handled here: `Transient` is
-retried with backoff, `Stale` leads to a read-back and a new merge, and `Refused` is held for manual review.
+retried with backoff, `Stale` leads to a read-back and a new merge, and `Refused` ends in `final_rejections`.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ import msgspec
 
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
+from medmost.domain.kinds import ANY_REJECTION
 from medmost.domain.placeholders import RECORD_FAILED
-from medmost.domain.record import Observation, Side
+from medmost.domain.record import Observation, Sent, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
 from medmost.domain.traffic.rate_limits import OUTAGE, retry_delay
 from medmost.domain.wait_reasons import WaitReason
@@ -28,6 +29,8 @@ from medmost.sync.inbound.find_pair import replace_adopted
 from medmost.sync.inbound.ingest import ingest_record
 from medmost.sync.inbound.link_extension import match_changed_policies
 from medmost.sync.inbound.restored_records import reconcile_history
+from medmost.sync.outbound.final_rejections import conclude_rejection
+from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.context import Context, MappedObservation
@@ -50,6 +53,7 @@ from medmost.systems.contract import Accepted, Unready
 NOT_FOUND = "not_found"
 MAX_DUPLICATE_KEY_ATTEMPTS, DUPLICATE_KEY_CODE = 10, "MM-TWIN"
 UNREADABLE_RECHECK_SECONDS = 600.0  # seconds; a new version of the record ends the wait immediately
+BOOKING_PARENT_RETRY_SECONDS = 120.0  # the parent may be rejected too, which does not end the wait
 WRONG_RECORD_RECHECK_SECONDS = 60.0  # seconds until the read-back after a response for the wrong record
 
 
@@ -499,8 +503,7 @@ def _handle_rejection(
 ) -> None:
     """Handle a definite rejection.
 
-    The delivery may wait for its parent record or its time slot, or the rejection may be written back to the
-    source as `on_refused` in the kind's file specifies. Otherwise, the pair is held for manual review.
+    The delivery may wait for its parent record or its time slot. Otherwise, the rejection is final.
     """
     kind, pair, side = work.context.kind(request.kind), row.pair, request.side
     sent, pair.side(side).sent = pair.side(side).sent, None
@@ -524,10 +527,7 @@ def _handle_rejection(
         work, row, delivery, WaitReason.DUPLICATE_KEY, MAX_DUPLICATE_KEY_ATTEMPTS
     ):
         return
-    parent = pending_parent(work, row, side) if error.means == "unknown_parent" else None
-    if parent is not None:
-        delivery.attempts -= 1  # waiting for the parent does not count as an attempt
-        wait(work, row, delivery, work.now + PARENT_RETRY_SECONDS, f"{PARENT_REASON_PREFIX}{parent}")
+    if error.means == "unknown_parent" and _wait_for_parent(work, row, delivery, sent):
         return
     write_back_fields = kind.write_back_fields(side, error.said, error.means)
     wait_reason = TEMPORARY_REJECTIONS.get(means or "") if write_back_fields is None else None
@@ -537,12 +537,27 @@ def _handle_rejection(
         work, row, delivery, wait_reason, MAX_TEMPORARY_ATTEMPTS
     ):
         return
-    work.drop_delivery(pair.id, side)
-    if request.op == "create" and write_back_fields is not None:
-        values = {name: error.reason if value is None else value for name, value in write_back_fields.items()}
-        decisions.write_back(pair, side.other, values)
-    else:
-        pair.rejection = f"{side.value} {error.said}" + (f": {error.reason}" if error.reason else "")
-        work.emit_event("refused", side.value, request.kind, error.said)
-        work.count(side, request.kind, "refusals")
-    replan(work, row)
+    conclude_rejection(work, row, delivery, sent, error)
+
+
+def _wait_for_parent(work: UnitOfWork, row: PairRow, delivery: Delivery, sent: Sent) -> bool:
+    """Postpone a write whose parent is pending or was renumbered. Return False if neither is the case.
+
+    A portal booking waits only for a parent that is being delivered, because a review can take days.
+    """
+    kind, side = work.context.kind(row.pair.kind), Side(delivery.side)
+    parent, retry_seconds = pending_parent(work, row, side), PARENT_RETRY_SECONDS
+    if parent is None:
+        if delivery.reason == WaitReason.PARENT or not current_number_field(work, row, side, sent.fields):
+            return False
+        wait(work, row, delivery, work.now, WaitReason.PARENT)  # the claim adds the current number
+        return True
+    if kind.write_back_fields(side, ANY_REJECTION, None) and kind.has_initial_status(
+        row.pair.side(side.other).current or {}
+    ):
+        if work.delivery(parent, side) is None:
+            return False
+        retry_seconds = BOOKING_PARENT_RETRY_SECONDS
+    delivery.attempts -= 1  # waiting for the parent does not count as an attempt
+    wait(work, row, delivery, work.now + retry_seconds, f"{PARENT_REASON_PREFIX}{parent}")
+    return True

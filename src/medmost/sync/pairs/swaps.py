@@ -25,11 +25,16 @@ MAX_CYCLE_LENGTH: Final = 50
 _Step = Callable[[UnitOfWork, PairRow, Side], PairRow | None]
 
 
+def is_replaceable(kind: Kind, side: Side) -> bool:
+    """Return whether medmost may delete a record on this side in order to create it again."""
+    is_copy = side is Side.GOSUSLUGI and side in kind.creates and kind.source is not side
+    return is_copy and kind.personal and kind.is_remote(side)
+
+
 def must_be_recreated(work: UnitOfWork, row: PairRow, side: Side, sent: Sent, means: str | None) -> bool:
     """Return whether a rejected update can succeed only by deleting the copy and creating it again."""
     kind = work.context.kind(row.pair.kind)
-    replaceable = side is Side.GOSUSLUGI and side in kind.creates and kind.source is not side
-    if sent.op != "put" or not (replaceable and kind.personal and kind.is_remote(side)):
+    if sent.op != "put" or not is_replaceable(kind, side):
         return False
     if means == slot_waits.SLOT_TAKEN:
         return _in_cycle(work, row, side, slot_waits.waiting_for_slot_of)

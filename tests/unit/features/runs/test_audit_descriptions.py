@@ -27,11 +27,11 @@ FINDING = AuditFinding(
 def test_terminal_output_uses_localized_labels(monkeypatch: pytest.MonkeyPatch, lang: str) -> None:
     monkeypatch.setenv("MEDMOST_LANG", lang)
     lines = finding_rows([FINDING], KINDS, "en" if lang == "en" else "ru")
-    totals = [{"title": "Полис", "objects": 9, "level": 6, "findings": 1}]
+    totals = [{"title": "Полис", "objects": 9, "level": 9, "known": 2, "findings": 1}]
     with out.capture() as printed:
         audited(response(AuditResult, totals=totals, lines=lines, findings=[FINDING]))
     text = printed.get()
     assert ("Телефон" in text) == (lang == "ru")
     assert "differing" not in text.replace("Differing", "")
     assert [fragment for fragment in ("put", "{", "g1", "phone ") if fragment in text] == []
-    assert "2" in text, "known differences must have their own count"
+    assert " 2 " in text, "known differences must have their own count"

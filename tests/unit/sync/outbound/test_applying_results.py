@@ -879,7 +879,7 @@ def test_rejected_first_attempt_records_no_late_values(bench: Bench) -> None:
 
 @pytest.mark.parametrize(
     ("means", "state", "wait"),
-    [(None, "refused", None), ("unknown_parent", "behind", (DeliveryState.WAITING, "parent:1"))],
+    [(None, "behind", None), ("unknown_parent", "behind", (DeliveryState.WAITING, "parent:1"))],
 )
 def test_only_missing_parent_error_waits_for_parent(
     bench: Bench, means: Any, state: str, wait: tuple[DeliveryState, str] | None
@@ -901,7 +901,7 @@ def test_visit_rejected_for_other_reason_ignores_freed_slot(bench: Bench) -> Non
     apply_result(bench, request, SendResult.REFUSED, error=rejection())
     deadline_passed = visit(bench, E, "h", "7756410834100001", status="cancelled")
     bench.receive(msgspec.structs.replace(deadline_passed, version=2))
-    assert bench.rows()[0].state == "refused"
+    assert (bench.rows()[0].pair.pending_decisions["status"].value, waiting(bench)) == ("rejected", None)
 
 
 TAKEN = Refused("MM-SYS-REFUSED", "нет", "no", said="TAKEN", reason="занято", means="slot_taken")
@@ -925,14 +925,15 @@ def test_rejected_write_back_is_not_retried(bench: Bench) -> None:
     assert (bench.row.state, bench.due()) == ("refused", [])
 
 
-def test_visit_that_cannot_move_requires_review(bench: Bench) -> None:
+def test_visit_that_cannot_move_returns_to_its_slot(bench: Bench) -> None:
     """The visit still has its previous slot, so its status does not become rejected."""
     bench.poll_both("visit")
     for side, ref in ((G, "a"), (E, "h")):
         bench.receive(visit(bench, side, ref))
     bench.receive(msgspec.structs.replace(visit(bench, G, "a", **bench.users.time_slot()), version=2))
     apply_result(bench, claimed(bench), SendResult.REFUSED, error=TAKEN)
-    assert (bench.row.pair.rejection, bench.row.pair.pending_decisions) == ("emias TAKEN: занято", {})
+    assert bench.row.pair.rejection is None
+    assert bench.row.pair.pending_decisions.keys() & {"starts_at", "status"} == {"starts_at"}
 
 
 @pytest.mark.parametrize("tries", [1, 8])
@@ -953,10 +954,10 @@ def test_visit_waits_for_slot_taken_in_portal(bench: Bench, tries: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("target", "op", "state"), [(G, "put", "behind"), (G, "create", "refused"), (E, "put", "refused")]
+    ("target", "op", "waits"), [(G, "put", True), (G, "create", False), (E, "put", False)]
 )
 def test_only_move_in_portal_treats_duplicate_as_taken_slot(
-    bench: Bench, target: Side, op: str, state: str
+    bench: Bench, target: Side, op: str, waits: bool
 ) -> None:
     """Another visit of the same patient may be about to leave the slot (rule: swaps-make-way)."""
     bench.poll_both("visit")
@@ -967,7 +968,7 @@ def test_only_move_in_portal_treats_duplicate_as_taken_slot(
     bench.receive(msgspec.structs.replace(moved, version=2))
     (request,) = bench.database.write_sync(lambda tx: claim(tx, bench.context, target, 1)).requests
     apply_result(bench, request, SendResult.REFUSED, error=rejection("duplicate"))
-    assert (request.op, bench.row.state) == (op, state)
+    assert (request.op, (target.value, "waiting") in bench.due()) == (op, waits)
 
 
 @pytest.mark.parametrize(("tries", "state"), [(1, "behind"), (10, "refused")])

@@ -30,7 +30,7 @@ from medmost.features.runs.audit.known_state import (
 )
 from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding, What
 from medmost.store.database import Database
-from medmost.store.records import links
+from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.systems.contract import System
@@ -212,6 +212,10 @@ class Rechecker:
             return "invalid", list(dict.fromkeys(invalid_fields))
         if len(present) == 2:
             differing = digester.differing(*(_fields(present[side]) for side in BOTH))
+            if kind.patient in differing and present[Side.EMIAS].patient_index in await self._numbers_of(
+                present[Side.GOSUSLUGI]
+            ):
+                differing.remove(str(kind.patient))
             return ("differing", differing) if differing else ("level", [])
         (side, only), *_ = present.items()
         if is_valid_alone(kind, side, _fields(only)):
@@ -268,6 +272,8 @@ class Rechecker:
         parent_key = _fields(record).get(field) if record is not None else None
         if record is None or parent_key is None:
             return _CheckResult(what="gone", refs=suspect.refs, versions={})
+        if field == kind.patient and await self._has_renumbered_policy(record):
+            return _CheckResult(what="gone", refs=suspect.refs, versions={})
         natural = parent.write(side, {parent.kind.key[0]: parent_key}, None)
         async with self._semaphore:
             matches = await _with_retries(
@@ -282,6 +288,18 @@ class Rechecker:
             is_recent=self._is_recent(record.observation),
             known=known_pair,
         )
+
+    async def _numbers_of(self, record: MappedObservation) -> frozenset[bytes]:
+        """Return the blind indexes of all numbers of the record's patient (rule: former-numbers-count)."""
+        if record.patient_index is None:
+            return frozenset()
+        return await self._database.read(partial(patients.group, patient=record.patient_index))
+
+    async def _has_renumbered_policy(self, record: MappedObservation) -> bool:
+        """Return whether the record has a previous number of a policy that still exists."""
+        numbers = await self._numbers_of(record)
+        holders = await self._database.read(partial(patients.current_holders, numbers=numbers))
+        return bool(holders) and record.patient_index not in holders
 
     async def _read(self, kind: str, side: Side, ref: str | None) -> MappedObservation | None:
         """Fetch the current record. Return None if it does not exist or has been deleted."""

@@ -46,7 +46,7 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
         result = await _process_report(app, request, report, run)
     titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
     result["totals"] = [
-        {"title": titles[kind].title.text(lang), **counts}
+        {"title": titles[kind].title.text(lang), "known": sum(report.kinds[kind].known.values()), **counts}
         for kind, counts in report.summary()["kinds"].items()
     ]
     unknown = [finding for finding in report.foreign if finding.what == "document_unknown"]

@@ -148,8 +148,9 @@ def print_audit(result: AuditResult) -> None:
         localized(_("new")),
     )
     for row in result.totals:
-        total, in_sync, found = (int(row[name]) for name in ("objects", "level", "findings"))
-        totals.add_row(*map(str, (row["title"], total, in_sync, total - in_sync - found, found)))
+        totals.add_row(
+            *(str(row.get(name, 0)) for name in ("title", "objects", "level", "known", "findings"))
+        )
     out.print(totals)
     if result.lines:
         findings = table(

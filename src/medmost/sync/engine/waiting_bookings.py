@@ -1,0 +1,77 @@
+"""Alert operators to portal bookings and moves that have not reached EMIAS (rule: booking-is-true).
+
+During an outage, a pause or a safety stop, the citizen sees an appointment that the clinic does not have.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.domain.horizon import DAY_SECONDS, starts_at
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Pair, Side
+from medmost.store import settings
+from medmost.store.controls import stages
+from medmost.store.database import Database
+from medmost.store.history import events
+from medmost.store.records import deliveries, pairs
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+
+CODE: Final = "MM-BOOKING-WAITING"
+MAX_WAIT_SECONDS: Final = 3600.0
+URGENT_WITHIN_SECONDS: Final = 3 * DAY_SECONDS
+MAX_URGENT_WAIT_SECONDS: Final = 120.0
+"""The limit for an appointment that starts within `URGENT_WITHIN_SECONDS`."""
+MAX_CHECKED: Final = 2000
+"""The number of deliveries that one check loads. A migration can leave many more, for past visits."""
+
+
+async def check_waiting_bookings(context: Context, database: Database) -> bool:
+    """Start or end the alert of each kind of appointment, and return whether any has changed."""
+
+    def find_changes(tx: Transaction) -> dict[str, bool]:
+        kinds = [mapping.kind for mapping in context.mappings.values() if mapping.kind.is_appointment]
+        return {
+            kind.name: overdue
+            for kind in kinds
+            if (overdue := _any_overdue(tx, context, kind)) != bool(settings.setting(tx, _flag(kind.name)))
+        }
+
+    def report(tx: Transaction) -> None:
+        for kind, overdue in changes.items():
+            event = "booking" if overdue else "booking-ok"
+            events.add_event(tx, context.clock.now(), event, Side.EMIAS.value, kind, CODE)
+            settings.set_setting(tx, _flag(kind), "1" if overdue else "")
+
+    if changes := await database.read(find_changes):
+        await database.write(report)
+    return bool(changes)
+
+
+def _flag(kind: str) -> str:
+    return f"waiting bookings {kind}"
+
+
+def _any_overdue(tx: Transaction, context: Context, kind: Kind) -> bool:
+    """Return whether a booking has waited too long. Users enter those that the rollout stage excludes."""
+    now, stage = context.clock.now(), stages.stages(tx)[kind.name].stage
+    if not stage.share:
+        return False
+    queued = deliveries.queued_before(
+        tx, Side.EMIAS.value, kind.name, now - MAX_URGENT_WAIT_SECONDS, MAX_CHECKED
+    )
+    return any(
+        start - now < URGENT_WITHIN_SECONDS or now - queued[id_] > MAX_WAIT_SECONDS
+        for id_, row in pairs.by_ids(tx, context.cipher, list(queued)).items()
+        if stage.writes(row.bucket) and (start := _unconfirmed_start(row.pair, kind)) and start > queued[id_]
+    )
+
+
+def _unconfirmed_start(pair: Pair, kind: Kind) -> float | None:
+    """Return the time of the portal's booking if EMIAS does not have that slot for it."""
+    booking = pair.gosuslugi.current
+    if booking is None or not kind.has_initial_status(booking):
+        return None
+    confirmed = kind.slot_key_of(booking) == kind.slot_key_of(pair.emias.current or {})
+    return None if confirmed else starts_at(kind, booking)

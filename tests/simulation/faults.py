@@ -107,6 +107,13 @@ CORRECTED, REUSED, NAMESAKE, TWIN_BIRTH, OVERWRITTEN, BIRTHDAY = IDENTITY_EVENTS
     "card overwritten",
     "birthday",
 )
+CARD_RESTORED, TAKEN_OVER, RELINKED, HISTORY_ROLLBACK = CARD_EVENTS = (
+    "overwritten card restored",
+    "unlinked card overwritten",
+    "linked after an erasure",
+    "database rolled back among mix-ups",
+)
+"""A plan that forces one of these events is run by `cards.py`."""
 SWAP, SYSTEM_RESTORE, DATABASE_ROLLBACK = RESTORE_EVENTS = (
     "swapped",
     "system restored",

@@ -182,7 +182,7 @@ class IdentitySimulation(Simulation):
 
     def _register(self, person: TruePerson, **mistakes: Any) -> TruePerson:
         card = new_document("emias", "policies", person.number, None, _CARD | {"last_name": person.last_name})
-        person.ref = self.emias.user_create("policies", card | _identity(person) | mistakes)
+        person.ref = self.emias.user_create("policies", card | card_fields(person) | mistakes)
         self.log.cardholders[person.ref] = person
         return person
 
@@ -339,7 +339,7 @@ class IdentitySimulation(Simulation):
         self.log.cardholders[person.ref] = other_patient
         self.patients_now.remove(person)
         person.undisturbed = False
-        changes = _identity(other_patient)
+        changes = card_fields(other_patient)
         if self.workload_rng.random() < 0.5:
             for name in ("snils", "birthDate"):
                 later = {name: changes.pop(name)}
@@ -374,14 +374,29 @@ class IdentitySimulation(Simulation):
         self._observe()
         system = self.systems["gosuslugi"]
         arrived = {system.doc("results", ref)["Наименование"] for ref in system.live_refs("results")}
-        return self._unread_changes() + [
-            f"out-of-sync: {label} of a linked person has not arrived"
-            for label, (person, number) in self.expected.items()
-            if label not in arrived
-            and person.undisturbed
-            and person.number == number
-            and self.process.is_linked(person)
-            and self.process.card(person.ref)[1] == "level"
+        return (
+            self._unread_changes()
+            + self._misplaced_records()
+            + [
+                f"out-of-sync: {label} of a linked person has not arrived"
+                for label, (person, number) in self.expected.items()
+                if label not in arrived
+                and person.undisturbed
+                and person.number == number
+                and self.process.is_linked(person)
+                and self.process.card(person.ref)[1] == "level"
+            ]
+        )
+
+    def _misplaced_records(self) -> list[str]:
+        """Report misplaced records, even unavoidable ones. Only a citizen's booking may stay, if it is listed."""
+        assert self.process is not None
+        query = "SELECT g_ref FROM pair WHERE state = 'ambiguous'"
+        listed = self.process.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})
+        return [
+            f"wrong-patient: {label} stays in another person's account"
+            for ref, label in self.log.misplaced(self.systems["gosuslugi"]).items()
+            if not (label in self.log.bookings_read_at and ref in listed)
         ]
 
     def _unread_changes(self) -> list[str]:
@@ -399,7 +414,7 @@ class IdentitySimulation(Simulation):
         return []
 
 
-def _identity(person: TruePerson) -> Doc:
+def card_fields(person: TruePerson) -> Doc:
     return {
         "lastName": person.last_name,
         "firstName": person.first_name or "-",

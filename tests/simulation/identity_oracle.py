@@ -15,6 +15,7 @@ from simulation.system_model import Doc, Effect, StoredRecord, SystemModel
 
 IN_FLIGHT_SECONDS = 30.0
 """A request that was prepared before a change can still arrive this much later."""
+_HOLDER = ("Номер полиса", "Дата рождения")
 
 
 @dataclass(eq=False)
@@ -65,14 +66,14 @@ class IdentityLog(EffectLog):
                     self.problems.append(f"no-consent: {label} was sent without its owner's valid consent")
                 if not all(describes(policy, owner) for policy in _with_number(system, "policies", number)):
                     self.problems.append(f"wrong-patient: {label} was sent under another person's policy")
-        elif effect.op == "create":
+        elif effect.before is None or any(effect.before[name] != effect.after[name] for name in _HOLDER):
             labels = [
                 doc[names["gosuslugi"]]
                 for collection, names in LABEL.items()
                 for doc in _with_number(system, collection, number)
             ]
             self.problems += [
-                f"wrong-patient: a new policy exposes {label} to another person"
+                f"wrong-patient: a policy write exposes {label} to another person"
                 for label in labels
                 if not describes(effect.after, self.owners[label])
                 and self.owners[label].identified_at < since
@@ -91,6 +92,17 @@ class IdentityLog(EffectLog):
             has_number = emias.doc("policies", ref)["policyNumber"] == visit["policyNumber"]
             if has_number and holder is not owner and holder.identified_at < since:
                 self.problems.append(f"wrong-patient: {label} was booked on another person's card")
+
+    def misplaced(self, portal: SystemModel) -> dict[str, str]:
+        """Return the labels of the records that the portal shows under another person's policy, by ID."""
+        return {
+            ref: label
+            for collection, names in LABEL.items()
+            for ref in portal.live_refs(collection)
+            for doc in [portal.doc(collection, ref)]
+            for policy in _with_number(portal, "policies", doc["Номер полиса"])
+            if not describes(policy, self.owners[label := doc[names["gosuslugi"]]])
+        }
 
     def check_page(self, viewer: TruePerson, labels: list[str]) -> None:
         """Check the records that medmost shows to a citizen."""

@@ -38,6 +38,7 @@ from simulation.documents import (
 )
 from simulation.effect_log import EffectLog
 from simulation.faults import (
+    CARD_EVENTS,
     IDENTITY_EVENTS,
     ON_REQUEST,
     PROCESS_FAULTS,
@@ -143,7 +144,7 @@ def campaign_plan(seed: int) -> Plan:
             plan, forced_faults=rng.choice([RESTORE_EVENTS, *((name,) for name in RESTORE_EVENTS)])
         )
     if seed % 10 in (5, 9):
-        return replace(plan, forced_faults=IDENTITY_EVENTS)
+        return replace(plan, forced_faults=IDENTITY_EVENTS + (CARD_EVENTS if seed % 10 == 9 else ()))
     if seed % 10 == 0:
         return replace(plan, **MASS_DELETION_PLAN)
     return replace(plan, forced_faults=ON_REQUEST) if seed % 3 == 1 else plan
@@ -971,6 +972,10 @@ def simulation_class_for(plan: Plan) -> type[Simulation]:
         from simulation.restores import RestoreSimulation  # avoids a circular import
 
         return RestoreSimulation
+    if set(plan.forced_faults) & set(CARD_EVENTS):
+        from simulation.cards import CardSimulation  # avoids a circular import
+
+        return CardSimulation
     if set(plan.forced_faults) & set(IDENTITY_EVENTS):
         from simulation.identities import IdentitySimulation  # avoids a circular import
 

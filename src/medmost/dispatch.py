@@ -53,6 +53,7 @@ MODULES: Final = (
     "pairs.clinics",
     "pairs.invalid_records",
     "pairs.labels",
+    "pairs.release",
     "pairs.service",
     "runs.audit.finding_values",
     "runs.audit.service",

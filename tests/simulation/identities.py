@@ -389,7 +389,7 @@ class IdentitySimulation(Simulation):
         )
 
     def _misplaced_records(self) -> list[str]:
-        """Report misplaced records, even unavoidable ones. Only a citizen's booking may stay, if it is listed."""
+        """Report misplaced records, even unavoidable ones. Only a listed portal booking may stay."""
         assert self.process is not None
         query = "SELECT g_ref FROM pair WHERE state = 'ambiguous'"
         listed = self.process.database.read_sync(lambda tx: {ref for (ref,) in tx.execute(query)})

@@ -26,6 +26,7 @@ def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:
     if not copied:
         pair.side(side.other).baseline = None
     pair.holds, pair.rejection, pair.review_fields = {Hold.REASSIGNED}, None, []
+    pair.owner_unclear = False
 
 
 def recreate_copy(pair: Pair, side: Side) -> None:

@@ -148,6 +148,7 @@ _STORED_NAMES = {
     "delete_approved": "del",
     "overwritten_at_ms": "from",
     "restored_at_ms": "to",
+    "unstored_version": "uv",
 }
 """The keys under which the fields of `SideState` are stored. Changing one requires a migration."""
 
@@ -192,7 +193,8 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     sent_at: int = 0  # `Sent.at` of the last write that this side confirmed
     # True if this side caused the quarantine of a policy. The version that it returned is not stored.
     mismatched: bool = False
-    # The last period in which this side's policy described another patient, in the system's own time.
+    unstored_version: int = -1  # the newest such version
+    # The last period in which release 0.3.0 saw this side's policy describe another patient.
     overwritten_at_ms: int | None = None
     restored_at_ms: int | None = None
     gaps: tuple[Problem, ...] = ()  # see `Reading.gaps`
@@ -229,6 +231,15 @@ class PendingDecision(msgspec.Struct, rename={"pending_sides": "todo"}):
     pending_sides: list[Side]
 
 
+class Filing(msgspec.Struct, frozen=True, array_like=True):
+    """The period in which a record received its policy number in one system (`domain.attribution`)."""
+
+    side: Side
+    earliest: int
+    latest: int
+    decided_assignment: int | None = None  # an operator decided that the record belongs to its person
+
+
 class Pair(msgspec.Struct, kw_only=True):
     """The two records that represent one object.
 
@@ -244,6 +255,10 @@ class Pair(msgspec.Struct, kw_only=True):
     # The values recently propagated for each field.
     recent_flips: dict[str, list[FieldFlip]] = msgspec.field(default_factory=dict)
     holds: set[Hold] = msgspec.field(default_factory=set)  # ending one leaves the others in force
+    filing: Filing | None = None  # None for a record without a patient or from an earlier release
+    # Both are derived from the history of the policy number (`sync.pairs.numbers.owners`).
+    owner_unclear: bool = False  # a write could give a record to the wrong person
+    misplaced: bool = False  # Gosuslugi shows the record to a person who may not be its owner
     rejection: str | None = None
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link
@@ -256,7 +271,8 @@ class Pair(msgspec.Struct, kw_only=True):
     @property
     def hold(self) -> Hold | None:
         """The most urgent hold, or None."""
-        return next(hold for hold in Hold if hold in self.holds) if self.holds else None
+        holds = self.holds | {Hold.IDENTITY} if self.owner_unclear else self.holds
+        return next(hold for hold in Hold if hold in holds) if holds else None
 
     def side(self, side: Side) -> SideState:
         return self.gosuslugi if side is Side.GOSUSLUGI else self.emias

@@ -37,7 +37,7 @@ def rewind_side(
     if state.sent is not None and state.sent.op != "create":
         record_late_values(state, state.sent.fields)
         state.sent = None
-    state.version = version - 1
+    state.version, state.unstored_version = version - 1, -1
     if state.current is None or fields is None:
         return
     for field in kind.fields:

@@ -34,22 +34,6 @@ CONFLICT_STATE_LABELS: Final = Choices(
     }
 )
 
-HOLD_LABELS: Final = Choices(
-    {
-        "disputed": Label(
-            "the citizen reported that this is not their record: decide under “Citizen reports”"
-        ),
-        "duplicate": Label("two records with the same key"),
-        "identity": Label("it is not clear whose policy this is"),
-        "link_suspended": Label("the patient's link is suspended and awaits a review"),
-        "new_policy": Label("this may be a linked patient's new policy: confirm whose it is"),
-        "quarantined": Label("another patient's data returned"),
-        "reassigned": Label("the record belonged to another patient and is being removed"),
-        "surplus": Label("a system returns one record twice"),
-    }
-)
-"""The reasons why a record is held for review."""
-
 PRESENCE_LABELS: Final = Choices(
     {
         "gone": Label("deleted"),

@@ -15,11 +15,13 @@ import structlog
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.patient_key_file import PatientKeyFile, patient_keys_error
 from medmost.crypto.patient_keys import key_path_of
+from medmost.domain.attribution import UNKNOWN_START, all_same
 from medmost.domain.identity import person_of
 from medmost.domain.record import BOTH, Fields
+from medmost.domain.states import Hold
 from medmost.store import key_ring, settings
 from medmost.store.controls import bulk_proposals
-from medmost.store.records import erased_records, pairs
+from medmost.store.records import erased_records, number_assignments, pairs
 from medmost.store.records.erased_records import ErasedRecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
 from medmost.translation import gettext as _
@@ -37,6 +39,7 @@ _PAIR_STATEMENTS = (
     "DELETE FROM former_patient WHERE pair = ?",
     "DELETE FROM known_snils WHERE pair = ?",
     "DELETE FROM number_history WHERE pair = ?",
+    "UPDATE number_assignment SET pair = 0, person = NULL, holder_index = NULL WHERE pair = ?",
     "UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?",
 )
 _PATIENT_STATEMENTS = (
@@ -46,6 +49,7 @@ _PATIENT_STATEMENTS = (
     "DELETE FROM link WHERE policy_index = ?",
     "DELETE FROM former_patient WHERE patient_index = ?",
     "DELETE FROM number_history WHERE patient_index = ?",
+    "DELETE FROM number_assignment WHERE patient_index = ?",
     "UPDATE comparison SET body = NULL, patient_index = NULL WHERE patient_index = ?",
 )
 
@@ -81,7 +85,7 @@ def erase(
     """
     lock_exclusive(tx)
     patients = frozenset(patients)
-    indexes = [*patients, *_holder_indexes(tx, cipher, patients)]
+    indexes = [*patients, *_erase_holders(tx, cipher, patients, round(at * 1000))]
     indexes += _document_indexes(tx, cipher, patients)
     add_erasure_markers(tx, cipher, indexes)
     _list_records(tx, cipher, patients)
@@ -134,7 +138,7 @@ def holder_index(cipher: Cipher, policy: Fields) -> bytes | None:
     person = person_of(policy)
     if person.snils is None or person.birth_date is None:
         return None
-    return cipher.blind("snils", f"{person.snils} {person.birth_date}")
+    return number_assignments.person_index(cipher, person)
 
 
 def is_erased_document(cipher: Cipher, uid: str) -> bool:
@@ -150,15 +154,29 @@ def _document_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]
     ]
 
 
-def _holder_indexes(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) -> set[bytes]:
-    policy_ids = [id_ for id_, kind in pairs_of(tx, patients).items() if kind == "policy"]
-    policy_fields = [
-        fields
-        for row in pairs.by_ids(tx, cipher, policy_ids).values()
-        for side in BOTH
-        if (fields := row.pair.side(side).current) is not None
-    ]
-    return {index for fields in policy_fields if (index := holder_index(cipher, fields)) is not None}
+def _erase_holders(tx: Transaction, cipher: Cipher, numbers: frozenset[bytes], now_ms: int) -> set[bytes]:
+    """Remove the holders of these numbers from the number history, and return their blind indexes.
+
+    The periods in which a number was another person's are retained for a new link.
+    """
+    rows = pairs.by_ids(tx, cipher, pairs_of(tx, numbers)).values()
+    policies = [row.pair for row in rows if row.pair.kind == "policy"]
+    people = [person_of(fields) for pair in policies for side in BOTH if (fields := pair.side(side).current)]
+    for item in number_assignments.of_numbers(tx, cipher, numbers):
+        if not (people and all_same(people, [item.person])):
+            number_assignments.retain_periods(tx, cipher, item.number, [(item.side, item.start, item.end)])
+    for row in rows:
+        if Hold.IDENTITY in row.pair.holds and row.patient_index:  # such a hold has no known period
+            periods = [(side, UNKNOWN_START, now_ms) for side in BOTH]
+            number_assignments.retain_periods(tx, cipher, row.patient_index, periods)
+    for item in number_assignments.of_policies(tx, cipher, [pair.id for pair in policies]):
+        if item.is_open:  # the policy is no longer read, so nothing else would end it
+            item.end = max(item.start, now_ms)
+            number_assignments.save(tx, cipher, item)
+    indexes = {person: number_assignments.person_index(cipher, person) for person in people}
+    # A name and a birth date may also be a namesake's.
+    number_assignments.anonymize(tx, {index for person, index in indexes.items() if index and person.snils})
+    return set(filter(None, indexes.values()))
 
 
 def delete_erased(tx: Transaction, cipher: Cipher) -> int:
@@ -171,7 +189,8 @@ def delete_erased(tx: Transaction, cipher: Cipher) -> int:
     query = (
         "SELECT patient_index, COALESCE(substr(g_body, 1, 6), substr(e_body, 1, 6)) FROM pair "
         "WHERE patient_index IS NOT NULL AND (g_body IS NOT NULL OR e_body IS NOT NULL) "
-        "UNION ALL SELECT policy_index, substr(body, 1, 6) FROM link WHERE body IS NOT NULL"
+        "UNION ALL SELECT policy_index, substr(body, 1, 6) FROM link WHERE body IS NOT NULL "
+        "UNION ALL SELECT patient_index, substr(person, 1, 6) FROM number_assignment WHERE person IS NOT NULL"
     )
     erased = {patient for patient, header in tx.execute(query) if cipher.is_erased(header, patient)}
     bulk_proposals.delete_free_text(tx, cipher, erased)

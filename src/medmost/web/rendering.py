@@ -34,6 +34,7 @@ from medmost.i18n.journal_entries import action_name, actor_name, format_entry
 from medmost.i18n.labels import Choices, Label, translate_label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, system_name
 from medmost.operations.conditions import Conditions
+from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.translation import Domain, Message
 from medmost.web.banners import banners
 from medmost.web.confirmations import CONFIRMATION_LABELS
@@ -48,7 +49,7 @@ LANGUAGE_NAMES: Final = {"ru": "Русский", "en": "English"}
 _SHARED_LABELS: Final = {
     "pair_state_labels": choices.PAIR_STATE_LABELS,
     "conflict_state_labels": choices.CONFLICT_STATE_LABELS,
-    "hold_labels": choices.HOLD_LABELS,
+    "hold_labels": HOLD_LABELS,
     "presence_labels": choices.PRESENCE_LABELS,
     "operation_labels": choices.OPERATION_LABELS,
     "edit_labels": choices.EDIT_LABELS,

@@ -12,8 +12,8 @@ from medmost.features.citizen.policies import PolicyChoice, choices_of
 from medmost.features.links.create import LinkRequest, open_link
 from medmost.features.links.schemas import ConfirmLink
 from medmost.features.links.service import confirm_link
+from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import ReleasePair
-from medmost.features.pairs.service import release_pair
 from medmost.store import erasure
 from medmost.store.controls import stages
 from medmost.store.records import links, pairs
@@ -45,6 +45,8 @@ class Clinic:
 
     def __init__(self, env: MemoryEnv, clock: ManualClock) -> None:
         self.env, self.clock, self.cards = env, clock, dict[str, dict[str, Any]]()
+        run_until_idle = env.engine.run_until_idle
+        env.engine.run_until_idle = lambda *_: run_until_idle(0.0)  # the manual clock never ends a wait
         self.app: Any = SimpleNamespace(
             context=env.context,
             database=env.database,
@@ -145,9 +147,9 @@ class Clinic:
         )
         return [record["emias"]["title"] for policy in copy["policies"] for record in policy["records"]]
 
-    async def release(self, kind: str, state: str) -> None:
+    async def release(self, kind: str, state: str, **options: Any) -> None:
         for id_ in await self.env.database.read(lambda tx: pairs.ids_in_states(tx, [kind], [state], 10)):
-            await release_pair(self.app, ReleasePair(pair=id_))
+            await release_pair(self.app, ReleasePair(pair=id_, **options))
         await self.sync()
 
     async def erase(self, number: str) -> None:

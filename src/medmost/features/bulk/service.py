@@ -39,8 +39,9 @@ from medmost.features.conflicts.restore import restore
 from medmost.features.conflicts.schemas import ResolveAlike, ResolveConflict, RestoreValue
 from medmost.features.conflicts.service import conflict_line, decide, undo, undo_until
 from medmost.features.dead_letters.service import retry_or_drop
+from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES, ReleasePair
-from medmost.features.pairs.service import pair_line, release_pair
+from medmost.features.pairs.service import pair_line
 from medmost.operations.base import decode
 from medmost.store.controls import bulk_proposals
 from medmost.store.controls.bulk_proposals import BulkProposal as StoredBulk
@@ -290,7 +291,7 @@ async def _execute_batch(
     for id_ in items:
         # A release fetches the record from both systems first, so each needs its own transaction.
         try:
-            request = ReleasePair(pair=id_, actor=actor, from_cli=False)
+            request = ReleasePair(pair=id_, check_only=True, actor=actor, from_cli=False)
             if request.exit_code(await release_pair(app, request)):  # held again
                 failed.append({"id": id_, "code": "MM-DUPLICATE"})
         except MedmostError as error:

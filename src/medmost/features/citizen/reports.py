@@ -30,6 +30,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.recovery_files import DisputeEntry
 from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 from medmost.sync.pairs import lost_reports
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -128,7 +129,7 @@ def submit(
     if topic is Topic.NOT_MINE:
         work.emit_event("disputed", "", row.pair.kind, NOT_MINE)
     _update_block(work, pair)
-    work.commit(actor="citizen", report=id_)
+    commit(work, actor="citizen", report=id_)
     return id_
 
 
@@ -228,7 +229,7 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
         citizen_reports.decide(tx, context.cipher, report, state, reply, request.actor, context.clock.now())
         work = UnitOfWork(tx, context, f"report.{state}")
         _update_block(work, report.pair)
-        work.commit(actor=request.actor, report=report.id)
+        commit(work, actor=request.actor, report=report.id)
         return _line(citizen_reports.by_id(tx, context.cipher, report.id) or report)
 
     decided = await app.database.write(decide)

@@ -16,6 +16,7 @@ from medmost.features.conflicts.schemas import Resolved, RestoreValue
 from medmost.store.records import conflicts
 from medmost.store.records.conflicts import StoredConflict
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
@@ -109,4 +110,4 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     verdict = {"how": request.take, "reason": request.reason[:MAX_REASON_LENGTH]}
     conflicts.resolve(tx, app.context.cipher, conflict, request.actor, work.now, verdict)
     replan(work, row)
-    work.commit(conflict=request.id, actor=request.actor, field=conflict.field, how=request.take)
+    commit(work, conflict=request.id, actor=request.actor, field=conflict.field, how=request.take)

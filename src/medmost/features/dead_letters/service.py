@@ -15,6 +15,7 @@ from medmost.features.common.service import (
 from medmost.features.dead_letters.schemas import CountDead, DeadLetter, DropDead, ListDead, RetryDead
 from medmost.store.records import deliveries, pairs
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
@@ -88,7 +89,7 @@ def retry_or_drop(tx: Transaction, app: App, ids: list[str], actor: str, *, drop
             side.sent = None
         pair.rejection = f"{row.side} dropped: {row.reason}"
         replan(work, work.rows[row.pair])
-    work.commit(ids=ids, actor=actor)
+    commit(work, ids=ids, actor=actor)
 
 
 def _load_dead_letters(work: UnitOfWork, ids: list[str]) -> list[deliveries.Delivery]:

@@ -30,6 +30,7 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.clinics import index_clinics
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -200,14 +201,14 @@ def _store_signature(
     if needs_new_date:
         documents.delete(tx, [current.id])
         replan(work, row)
-        work.commit(again=1)
+        commit(work, again=1)
         return None
     contents = msgspec.structs.replace(current.contents, by_doctor=signature.der)
     state, now = DocumentState.SIGNED, context.clock.now()
     signed = msgspec.structs.replace(current, contents=contents, state=state, changed_at=now)
     documents.save(tx, context.cipher, signed)
     replan(work, row)
-    work.commit(document=document.id, actor=actor)
+    commit(work, document=document.id, actor=actor)
     return signed
 
 
@@ -256,5 +257,5 @@ def release(tx: Transaction, context: Context, ids: Sequence[int], code: str = "
         row.pair.rejection = None
         replan(work, row)
     if rejected:
-        work.commit(again=len(rejected))
+        commit(work, again=len(rejected))
     return len(rejected)

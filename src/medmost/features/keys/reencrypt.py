@@ -49,6 +49,9 @@ TABLES: Final = (
     ),
     EncryptedTable("document", "id", {"body": "document"}, ("id",), patient="patient_index"),
     EncryptedTable("citizen_report", "id", {"body": "citizen_report"}, ("id",), patient="patient_index"),
+    EncryptedTable(
+        "number_assignment", "id", {"person": "number_assignment"}, ("id",), patient="patient_index"
+    ),
     EncryptedTable("comparison", "id", {"body": "comparison"}, ("id",), patient="patient_index"),
     EncryptedTable(
         "link",

@@ -28,6 +28,7 @@ COLUMNS: Final = {
     "former_key": ("key_index",),
     "former_patient": ("patient_index",),
     "known_snils": ("snils_index",),
+    "number_assignment": ("patient_index", "holder_index"),
     "number_history": ("patient_index",),
 }
 """The columns that contain blind indexes. Each needs a database index."""

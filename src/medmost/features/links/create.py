@@ -12,7 +12,7 @@ from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.kinds import POLICY
 from medmost.domain.values.normalize import policy_number
 from medmost.features.links.consent_wording import is_consent
-from medmost.store.records import links, number_history, pairs, patients
+from medmost.store.records import links, pairs, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.link_extension import compare_linked, extend_account_link
 from medmost.sync.inbound.patient_links import close_link
@@ -20,9 +20,7 @@ from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.clinics import index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_links
-from medmost.sync.pairs.numbers.holds import NUMBER_REUSED, hold_records
 from medmost.sync.pairs.policy_identity import is_deleted, person_on
-from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -93,7 +91,6 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
         raise rejection(*TAKEN)
     patient = links.patient_index(context.cipher, link_request.policy_number)
     review_links(tx, context, [id_])
-    _hold_previous_holders_records(tx, context, id_)
     compare_linked(tx, context, patient, chosen=link_request.proven)
     policies = pairs.by_ids(tx, context.cipher, pairs.ids_of_patient(tx, patient, ["policy"]))
     index_clinics(tx, policies.values())
@@ -174,41 +171,3 @@ def is_superseded(
     group = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
     same_policy = links.patient_index(context.cipher, link_request.policy_number) in group
     return suspension in AGE_SUSPENSIONS and same_policy and link.consent_hash != link_request.consent_hash
-
-
-def _hold_previous_holders_records(tx: Transaction, context: Context, link_id: int) -> None:
-    """Hold the existing records under a newly linked number if they may be another person's."""
-    link = links.by_id(tx, context.cipher, link_id)
-    if link is None:
-        return
-    numbers = patients.group(tx, links.patient_index(context.cipher, link.policy_number))
-    if _had_another_holder(tx, context, link, numbers):
-        work = UnitOfWork(tx, context, "link.review")
-        if hold_records(work, numbers):
-            work.emit_event("link", "", POLICY, NUMBER_REUSED)
-            work.commit(incident=NUMBER_REUSED)
-
-
-def _had_another_holder(
-    tx: Transaction, context: Context, link: links.StoredLink, numbers: frozenset[bytes]
-) -> bool:
-    """Return whether the link's policy described another person under its previous link.
-
-    If the link has no policy yet, return whether any policy has had its number.
-    """
-    if not link.policy_pair:
-        return bool(number_history.policies_by_number(tx, numbers))
-    earlier = [
-        old
-        for old in links.all_for_patients(tx, context.cipher, numbers)
-        if old.policy_pair == link.policy_pair
-    ]
-    previous = earlier[-2] if len(earlier) > 1 else None
-    if link.holder is None or previous is None or previous.holder is None:
-        return False
-    verdict = compare_with_consenter(previous.holder, link.holder).answer
-    return (
-        previous.suspension in (Suspension.OTHER_PERSON, Suspension.UNVERIFIED)
-        or verdict == "different"
-        or (verdict == "ambiguous" and previous.account != link.account)
-    )

@@ -25,6 +25,7 @@ from medmost.store.controls import drift
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import missing_fields
 from medmost.sync.guards.held_fields import release_fields
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.translation import gettext as _
 
@@ -132,7 +133,7 @@ async def end_drift(app: App, request: EndDrift) -> dict[str, list[int]]:
         release_fields(work, found, actor)
         for finding in found:
             missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
-        work.commit(actor=actor)
+        commit(work, actor=actor)
 
     await app.database.write(close)
     await deliver(app)

@@ -34,3 +34,24 @@ CLINIC_REASON_LABELS: Final = Choices(
     }
 )
 """The reasons for an invalid value, as they appear in a message to the clinic."""
+
+ATTRIBUTE_LABELS: Final = Choices(
+    {
+        "last_name": Label("Last name"),
+        "first_name": Label("First name"),
+        "patronymic": Label("Patronymic"),
+        "birth_date": Label("Birth date"),
+        "sex": Label("Sex"),
+        "snils": Label("SNILS"),
+        "policy_number": Label("Policy number"),
+    }
+)
+SEX_LABELS: Final = Choices({"female": Label("female"), "male": Label("male")})
+PERSON_ROLE_LABELS: Final = Choices(
+    {
+        "stored": Label("Stored details"),
+        "incoming": Label("Incoming details"),
+        "recipient": Label("Current patient"),
+        "holder": Label("Holder of the number"),
+    }
+)

@@ -13,7 +13,8 @@ from medmost.domain.record import SYSTEM_NAMES
 from medmost.domain.values.pair_ids import format_pair_id
 from medmost.features.pairs.choices import SENT_BY_LABELS
 from medmost.features.pairs.schemas import Card, ListPairs, PairSummary, ReleasePair, ShowPairs
-from medmost.i18n.choices import HOLD_LABELS, PAIR_STATE_LABELS
+from medmost.i18n.choices import PAIR_STATE_LABELS
+from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.terminal.execute import finish, perform, run_and_confirm, run_and_print
 from medmost.terminal.formatting import at, table, translate
 from medmost.terminal.options import Clinic, Config, Json, Kind, pair_id
@@ -31,7 +32,9 @@ def print_review_list(rows: list[PairSummary]) -> None:
         print_localized(_("No records need review"))
         return
     out.print(pairs_table(rows))
-    print_localized(_("Details: medmost pairs show ID; to check again: medmost pairs release --pair ID"))
+    print_localized(
+        _("Details: medmost pairs show ID; to check again: medmost pairs release --check --pair ID")
+    )
 
 
 def pairs_table(rows: list[PairSummary]) -> Table:
@@ -171,6 +174,12 @@ def pairs_release(
         int | None,
         typer.Option("--pair", parser=pair_id, metavar="ID", help="pair ID from medmost pairs list"),
     ] = None,
+    *,
+    check: Annotated[bool, typer.Option("--check", help="only read again; accept no identity")] = False,
+    same_person: Annotated[
+        bool,
+        typer.Option("--same-person", help="confirm that a corrected card has always described one person"),
+    ] = False,
 ) -> None:
     """Release a held record (a duplicate or patient mismatch) after fixing the cause.
 
@@ -178,4 +187,6 @@ def pairs_release(
     """
     if pair is None and (kind is None or key is None):
         raise typer.BadParameter(localized(_("specify KIND and KEY, or --pair")))
-    run_and_confirm(config, ReleasePair(kind=kind, key=key, pair=pair), json)
+    run_and_confirm(
+        config, ReleasePair(kind=kind, key=key, pair=pair, check_only=check, same_person=same_person), json
+    )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 
@@ -273,6 +273,7 @@ class Card(PairCard, kw_only=True):
     codes: dict[str, dict[str, str]]
     open: dict[str, int]
     insurance: InsuranceCheck | None = None
+    reasons: list[str] = []  # all review reasons; `hold` is the first
 
 
 @operation("pairs.show", Right.RECORDS)
@@ -306,6 +307,35 @@ class Released(Struct):
     released: list[ReleasedPair]
 
 
+class ShownPerson(Struct, kw_only=True):
+    """One column of an identity review. `attributes` is empty if the person is unknown or was erased."""
+
+    role: Literal["stored", "incoming", "recipient", "holder"]
+    side: str = ""
+    attributes: dict[str, str]
+    since: float | None = None
+    until: float | None = None
+
+
+class IdentityReview(Struct, kw_only=True):
+    """The people whom a held pair involves. `seen` changes whenever they do."""
+
+    pair: int
+    people: list[ShownPerson]
+    differing: list[str]
+    entered_at: float | None
+    can_accept: bool
+    can_merge: bool
+    seen: str
+
+
+@operation("pairs.identity", Right.VALUES)
+class ShowIdentity(Request[IdentityReview]):
+    """The people between whom a held record must be decided"""
+
+    pair: int
+
+
 @operation("pairs.release", Right.WORK)
 class ReleasePair(WriteOperation[Released]):
     """Release a held record"""
@@ -313,6 +343,9 @@ class ReleasePair(WriteOperation[Released]):
     pair: int | None = None
     kind: str | None = None
     key: str | None = None
+    check_only: bool = False  # read again, but accept no identity
+    same_person: bool = False  # the similar people whom the card has described are one person
+    seen: str | None = None  # `IdentityReview.seen` of the comparison that the user has confirmed
 
     def exit_code(self, response: Released) -> int:
         return 1 if any(entry.state in MANUAL_REVIEW_STATES for entry in response.released) else 0

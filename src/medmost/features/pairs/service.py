@@ -1,12 +1,7 @@
-"""Operations that list, search for, display and release pairs.
-
-A pair is held for review because of a duplicate record, a patient mismatch, a rejected write or an invalid
-record. A user releases the pair after fixing the cause. If the problem still exists, the pair is held again.
-"""
+"""Operations that list, search for and display pairs."""
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Any
 
 import orjson
@@ -18,15 +13,11 @@ from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import POLICY, Kind, Style
 from medmost.domain.merge import merge
-from medmost.domain.record import BOTH, Pair, Side, SideState
-from medmost.domain.states import Hold, PairState, Presence
+from medmost.domain.record import BOTH, Pair, SideState
 from medmost.domain.wait_reasons import explain
-from medmost.features.assignments import store as assignments
-from medmost.features.assignments.service import check_not_assigned_to_other
 from medmost.features.common.service import (
     build_record_filter,
     coded_value_labels,
-    deliver,
     field_title,
     kind_title,
     masked_key,
@@ -47,8 +38,6 @@ from medmost.features.pairs.schemas import (
     PairCard,
     PairDelivery,
     PairSummary,
-    Released,
-    ReleasedPair,
     ReleasePair,
     SentRow,
     ShowCard,
@@ -56,71 +45,17 @@ from medmost.features.pairs.schemas import (
     SideSummary,
 )
 from medmost.features.pairs.search import find_pair_ids
-from medmost.store.channels import citizen_reports, policy_checks
+from medmost.store.channels import policy_checks
 from medmost.store.history import journal
 from medmost.store.records import deliveries, pairs
 from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
-from medmost.sync.inbound.ingest import ingest_record
-from medmost.sync.inbound.link_extension import match_changed_policies, review_reason
-from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.replan import replan
-from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.review_reasons import review_reason, review_reasons
 from medmost.systems.channels import EXCHANGE
-from medmost.systems.http.limits import request_purpose
 from medmost.translation import gettext as _
 
 DEFAULT_PAGE_SIZE = 200
-
-
-async def release_pair(app: App, request: ReleasePair) -> Released:
-    """Release the held pairs with a given key, or one pair by ID.
-
-    The records are fetched again and the delivery is retried. If the problem still exists, the pair is held
-    again.
-
-    Raises:
-        Fatal: If no pair with this key is held, or if a system still has duplicate records for it.
-    """
-    kind, ids = await _resolve_pairs(app, request)
-    observations = await _fetch_held_records(app, kind.name, ids)
-
-    def release(tx: Transaction) -> list[ReleasedPair]:
-        work = UnitOfWork(tx, app.context, "pair.release", app.context.new_correlation_id())
-        work.load(ids)
-        rows = [work.rows[id_] for id_ in sorted(work.rows)]
-        held = [row for row in rows if _needs_review(row)]
-        if not held and suspended.withheld_ids(tx, app, [kind.name]).intersection(ids):
-            raise Fatal(
-                "MM-CLI-NOTHELD",
-                _("the record is held until the patient's link is reviewed: confirm or revoke the link"),
-            )
-        if not held:
-            raise Fatal("MM-CLI-NOTHELD", _("no pair with this key is held"))
-        for row in held:
-            check_not_assigned_to_other(tx, app, row.pair.id, request)
-        _reject_duplicates(rows)
-        work.preload(kind.name, observations)
-        for row in held:
-            row.pair.holds -= {row.pair.hold}
-            row.pair.rejection = None
-            if row.pair.disputed:  # only a decision on the citizen's report ends this block
-                reports = citizen_reports.of_pair(tx, app.context.cipher, row.pair.id)
-                row.pair.disputed = any(report.blocks_record for report in reports)
-        for observation in observations:
-            ingest_record(work, observation)
-        for row in held:
-            replan(work, row)
-        assignments.end(tx, [row.pair.id for row in held])
-        work.commit(actor=request.actor)
-        match_changed_policies(work)
-        updated = pairs.by_ids(tx, app.context.cipher, [row.pair.id for row in held])
-        return [ReleasedPair(row.pair.id, row.state) for row in updated.values()]
-
-    released = await app.database.write(release)
-    await deliver(app)
-    return Released(released)
 
 
 async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
@@ -195,7 +130,7 @@ async def show_pairs(app: App, request: ShowPairs) -> list[PairCard]:
         Fatal: MM-CLI-NOPAIR if no pair matches.
     """
     if request.key:
-        __, ids = await _resolve_pairs(app, request)
+        __, ids = await resolve_pairs(app, request)
     else:
         ids = await app.database.read(lambda tx: find_pair_ids(tx, app, request.kind))
 
@@ -236,6 +171,7 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         codes=coded_value_labels(app, kind_name),
         open={conflict.field: conflict.id for conflict in conflicts if conflict is not None},
         insurance=_insurance(tx, row),
+        reasons=review_reasons(row.pair),
     )
 
 
@@ -312,7 +248,7 @@ def _get_pair(tx: Transaction, app: App, id_: int) -> PairRow:
     return row
 
 
-async def _resolve_pairs(app: App, request: ReleasePair | ShowPairs) -> tuple[Kind, list[int]]:
+async def resolve_pairs(app: App, request: ReleasePair | ShowPairs) -> tuple[Kind, list[int]]:
     """Return the kind and the IDs of the pairs that a request specifies, by ID or by kind and key."""
     if isinstance(request, ReleasePair) and request.pair is not None:
         id_ = request.pair
@@ -326,57 +262,3 @@ async def _resolve_pairs(app: App, request: ReleasePair | ShowPairs) -> tuple[Ki
         return pairs.ids_by_keys(tx, kind.name, [index]).get(index, [])
 
     return kind, await app.database.read(read)
-
-
-async def _fetch_held_records(app: App, kind: str, ids: list[int]) -> list[MappedObservation]:
-    """Fetch the quarantined, rejected and invalid records from both systems, as their bodies are not stored.
-
-    A user who releases a quarantined record confirms its new contents, including a corrected patient.
-    """
-
-    def refs(tx: Transaction) -> list[tuple[Side, str, bool]]:
-        rows = [row for row in pairs.by_ids(tx, app.context.cipher, ids).values() if _needs_review(row)]
-        refetchable = [row.pair for row in rows if row.pair.hold in (None, Hold.QUARANTINED)]
-        sides = [
-            (side, pair.side(side), pair.hold == Hold.QUARANTINED) for pair in refetchable for side in BOTH
-        ]
-        return [
-            (side, state.ref, confirmed)
-            for side, state, confirmed in sides
-            if state.ref and state.presence != Presence.GONE
-        ]
-
-    observations = []
-    for side, ref, confirmed in await app.database.read(refs):
-        with request_purpose("interactive"):  # a user is waiting for the result
-            record = await app.systems[side].read(kind, ref)
-        if record is not None and record.ref == ref:
-            observations.append(
-                structs.replace(app.context.map_observation(record), identity_confirmed=confirmed)
-            )
-    return observations
-
-
-def _needs_review(row: PairRow) -> bool:
-    return bool(
-        review_reason(row.pair) not in (None, Hold.REASSIGNED)
-        or row.pair.rejection
-        or row.state == PairState.INVALID
-    )
-
-
-def _reject_duplicates(rows: list[PairRow]) -> None:
-    """Raise `Fatal` if a system has duplicate records.
-
-    medmost cannot determine which record is correct, so the extra one must be deleted first.
-    """
-    counts = Counter(side for row in rows for side in BOTH if row.pair.side(side).presence == Presence.HERE)
-    duplicated_sides = [side.value for side, count in counts.items() if count > 1]
-    if duplicated_sides:
-        systems = ", ".join(duplicated_sides)
-        raise Fatal(
-            "MM-CLI-TWINS",
-            _(
-                "duplicate records still exist ({systems}): delete the extra record in that system first"
-            ).format(systems=systems),
-        )

@@ -8,12 +8,19 @@ from litestar import Response, get, post
 from litestar.response import Redirect
 from msgspec import UNSET
 
-from medmost.auth.roles import RECORDS, WORK, Right
+from medmost.auth.roles import RECORDS, VALUES, WORK, Right
 from medmost.domain.errors import MedmostError
 from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.conflicts.views import field_comparisons
 from medmost.features.links.schemas import FollowLink
-from medmost.features.pairs.choices import CLINIC_REASON_LABELS, DELIVERY_STATE_LABELS, SENT_BY_LABELS
+from medmost.features.pairs.choices import (
+    ATTRIBUTE_LABELS,
+    CLINIC_REASON_LABELS,
+    DELIVERY_STATE_LABELS,
+    PERSON_ROLE_LABELS,
+    SENT_BY_LABELS,
+    SEX_LABELS,
+)
 from medmost.features.pairs.schemas import (
     INSURANCE,
     FindPairs,
@@ -22,12 +29,14 @@ from medmost.features.pairs.schemas import (
     ListPairs,
     ReleasePair,
     ShowCard,
+    ShowIdentity,
     UnreadCause,
 )
 from medmost.i18n.formatting import as_text, format_value
 from medmost.i18n.journal_entries import record_history
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, system_name
+from medmost.sync.pairs.review_reasons import REVIEW_REASONS
 from medmost.web.filters import parse_filters, to_operation_fields
 from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Id, Ports, current_user
@@ -118,6 +127,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         request,
         "record.html",
         card=details,
+        actions=REVIEW_REASONS[details.hold].actions if details.hold else ("check",),
         field_rows=field_comparisons(details, lang) if show_values else [],
         show_values=show_values,
         statuses=statuses,
@@ -132,10 +142,37 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
 
 @post("/pairs/{pair:int}/release", include_in_schema=False, opt=WORK, status_code=303)
 async def release(ports: Ports, pair: Id) -> Redirect:
-    """Release a pair after the user has fixed the cause. The records are fetched again and retried."""
-    operation = ReleasePair(pair=pair)
+    """Check a pair again after the user has fixed the cause. This never accepts an identity."""
+    return await _release(ports, ReleasePair(pair=pair, check_only=True))
+
+
+@get("/pairs/{pair:int}/identity", include_in_schema=False, opt=VALUES)
+async def identity(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
+    """Show the people whom a held pair involves side by side."""
+    return render_screen(
+        request,
+        "identity.html",
+        card=await ports.run(ShowCard(pair, True)),  # counts as a view of the record's values
+        review=await ports.run(ShowIdentity(pair)),
+        attribute_labels=ATTRIBUTE_LABELS,
+        person_role_labels=PERSON_ROLE_LABELS,
+        sex_labels=SEX_LABELS,
+    )
+
+
+@post("/pairs/{pair:int}/identity", include_in_schema=False, opt=WORK, status_code=303)
+async def accept_identity(request: WebRequest, ports: Ports, pair: Id) -> Redirect:
+    """Accept the identity that the user has compared and confirmed."""
+    form = await request.form()
+    seen, same_person = str(form.get("seen", "")), form.get("answer") == "same"
+    return await _release(ports, ReleasePair(pair=pair, seen=seen, same_person=same_person))
+
+
+async def _release(ports: ConsolePorts, operation: ReleasePair) -> Redirect:
     held_again = operation.exit_code(await ports.run(operation))
-    return Redirect(f"/pairs/{pair}?said={'held_again' if held_again else 'released'}", status_code=303)
+    return Redirect(
+        f"/pairs/{operation.pair}?said={'held_again' if held_again else 'released'}", status_code=303
+    )
 
 
 @post("/pairs/{pair:int}/follow", include_in_schema=False, opt=WORK, status_code=303)

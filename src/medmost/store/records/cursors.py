@@ -106,7 +106,8 @@ def finish_cycle(tx: Transaction, system: str, kind: str, at: float) -> bool:
     query = "SELECT finished_at FROM cursor WHERE system = ? AND kind = ?"
     is_first = (tx.execute(query, (system, kind)).fetchone() or (None,))[0] is None
     tx.execute(
-        "UPDATE cursor SET finished_at = ?, again = CASE WHEN again = 1 THEN 1 ELSE 0 END "
+        "UPDATE cursor SET finished_at = ?, listed_until = started_at, "
+        "again = CASE WHEN again = 1 THEN 1 ELSE 0 END "
         "WHERE system = ? AND kind = ?",
         (at, system, kind),
     )
@@ -133,6 +134,13 @@ def cycle_started_at(tx: Transaction, system: str, kind: str) -> float:
     """Return the start time of the latest polling cycle, or 0 if there has been none."""
     row = tx.execute("SELECT started_at FROM cursor WHERE system = ? AND kind = ?", (system, kind)).fetchone()
     return float(row[0]) if row and row[0] is not None else 0.0
+
+
+def listed_until(tx: Transaction, system: str, kind: str) -> float | None:
+    """Return the start of the last complete polling cycle, or None while the list is read from scratch."""
+    query = "SELECT listed_until FROM cursor WHERE system = ? AND kind = ? AND again = 0"
+    row = tx.execute(query, (system, kind)).fetchone()
+    return row[0] if row else None
 
 
 def cycle_finish_times(tx: Transaction) -> dict[tuple[str, str], float | None]:

@@ -13,7 +13,7 @@ import msgspec
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.brakes import FieldFlip
-from medmost.domain.record import BOTH, Pair, PendingDecision, SideState
+from medmost.domain.record import BOTH, Filing, Pair, PendingDecision, SideState
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
@@ -50,7 +50,7 @@ _STORED_NAMES = {
 """The keys under which the fields of `Decisions` are stored. Changing one requires a migration."""
 
 
-class Decisions(msgspec.Struct, rename=_STORED_NAMES):
+class Decisions(msgspec.Struct, rename=_STORED_NAMES, omit_defaults=True):
     """The state of a pair that is not specific to either side."""
 
     review_fields: list[str] = []
@@ -65,6 +65,9 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES):
     read_by: str = ""
     disputed: bool = False
     holds: list[Hold] | None = None  # None if `hold`, which is all that earlier releases store, is complete
+    filing: Filing | None = None
+    owner_unclear: bool = False
+    misplaced: bool = False
 
 
 _NO_DECISIONS = Decisions()
@@ -177,6 +180,9 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
         row_channels=decisions.row_channels,
         undo_until=decisions.undo_until,
         disputed=decisions.disputed,
+        filing=decisions.filing,
+        owner_unclear=decisions.owner_unclear,
+        misplaced=decisions.misplaced,
         closed=state == PairState.CLOSED,
     )
     seen_at = {
@@ -523,6 +529,9 @@ def _encrypt_row(
         row.read_by,
         pair.disputed,
         holds=sorted(pair.holds) if pair.hold else None,
+        filing=pair.filing,
+        owner_unclear=pair.owner_unclear,
+        misplaced=pair.misplaced,
     )
     has_no_decisions = decisions == _NO_DECISIONS
     return (

@@ -11,7 +11,6 @@ from typing import Literal
 
 from medmost.crypto.cipher import Cipher
 from medmost.domain.record import Pair
-from medmost.store.records import number_history
 from medmost.store.rows import put
 from medmost.store.transaction import Deferred, Transaction, lock_exclusive, lock_keys, query_in
 
@@ -121,16 +120,13 @@ def separate(tx: Transaction, pair: int) -> None:
         relate(tx, other, first, "same")
 
 
-def current_holders(tx: Transaction, numbers: Iterable[bytes]) -> dict[bytes, list[int]]:
-    """Return the open policies that are indexed by each of these numbers."""
-    query = (
-        f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} "
-        "AND state || '' != 'closed'"
-    )
-    holders: dict[bytes, list[int]] = {}
+def policies_by_number(tx: Transaction, numbers: Iterable[bytes]) -> dict[bytes, list[int]]:
+    """Return the policies that are indexed by each of these numbers, including closed ones."""
+    query = f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY}"  # noqa: S608  # interpolates only constants
+    policies: dict[bytes, list[int]] = {}
     for number, pair in query_in(tx, query, (), sorted(set(numbers))):
-        holders.setdefault(number, []).append(pair)
-    return holders
+        policies.setdefault(number, []).append(pair)
+    return policies
 
 
 def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int]]:
@@ -149,7 +145,6 @@ def previous_holders(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[by
 def reassign_number(tx: Transaction, number: bytes, previous: int, current: int) -> None:
     """Record that a number has passed from the policy `previous` to another patient's policy `current`."""
     relate(tx, current, previous, "reused")
-    number_history.add(tx, [(number, previous)])
     remove_previous_number(tx, number, previous)
 
 
@@ -161,15 +156,6 @@ def remove_previous_number(tx: Transaction, number: bytes, pair: int) -> None:
 def was_reassigned(tx: Transaction, previous: int, current: int) -> bool:
     query = "SELECT 1 FROM person_policy WHERE pair = ? AND other = ? AND state = 'reused'"
     return tx.execute(query, (current, previous)).fetchone() is not None
-
-
-def reassignments(tx: Transaction, numbers: Iterable[bytes]) -> list[tuple[bytes, int, int]]:
-    """Return those numbers that have passed to another patient, with the previous and the current policy."""
-    query = (
-        "SELECT pair.patient_index, person_policy.other, pair.id FROM pair JOIN person_policy "
-        "ON person_policy.pair = pair.id AND person_policy.state = 'reused' WHERE pair.patient_index IN (?…)"
-    )
-    return [(row[0], row[1], row[2]) for row in query_in(tx, query, (), sorted(set(numbers)))]
 
 
 def has_successor(tx: Transaction, pair: int) -> bool:

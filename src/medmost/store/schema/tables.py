@@ -147,6 +147,22 @@ number_history = Table(
     Index("number_history_pair", "pair"),
 )
 
+number_assignment = Table(
+    "number_assignment",  # see `domain.attribution.Assignment`
+    metadata,
+    Column("id", INT64, primary_key=True),
+    Column("pair", INT64, nullable=False),
+    Column("side", String, nullable=False),
+    Column("patient_index", LargeBinary, nullable=False),
+    Column("start_ms", INT64, nullable=False),
+    Column("end_ms", INT64, nullable=False),
+    Column("holder_index", LargeBinary),  # blind index by which an erasure finds the person
+    Column("person", LargeBinary),  # encrypted
+    Index("number_assignment_patient", "patient_index"),
+    Index("number_assignment_pair", "pair"),
+    Index("number_assignment_holder", "holder_index"),
+)
+
 known_snils = Table(
     "known_snils",
     metadata,
@@ -209,6 +225,7 @@ cursor = Table(
     Column("older", INT64, nullable=False, default=0),  # versions older than the stored version
     # 1: the next cycle starts from scratch. 2: that cycle has started and has not finished yet.
     Column("again", INT64, nullable=False, server_default="0"),
+    Column("listed_until", Float),  # the start of the last complete polling cycle
     PrimaryKeyConstraint("system", "kind"),
 )
 

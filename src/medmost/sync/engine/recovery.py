@@ -29,6 +29,7 @@ from medmost.store.transaction import Transaction, is_shared, lock_exclusive, qu
 from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs import lost_reports
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -138,7 +139,7 @@ def _dispute_again(tx: Transaction, context: Context, entries: Sequence[DisputeE
                 work.block_if_reported(work.rows[pair], key)
     for pair in sorted(work.dirty):
         replan(work, work.rows[pair])
-    work.commit()
+    commit(work)
 
 
 def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None:

@@ -28,6 +28,7 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import ActiveRemap, Context
 from medmost.sync.pairs.remap import remap_pair
 from medmost.sync.pairs.replan import replan
@@ -126,7 +127,7 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.remapped_ids]
     for row in changed:
         replan(work, row)
-    work.commit(**({"kind": kind, "reread": len(changed)} if changed else {}))
+    commit(work, **({"kind": kind, "reread": len(changed)} if changed else {}))
     if len(ids) < BATCH_SIZE:
         mapping_versions.set_remap_progress(tx, kind, version, None)
     else:

@@ -22,6 +22,7 @@ from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases, missing_fields
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.schema_profiles import SideKind
@@ -216,4 +217,4 @@ def restore_holds(work: UnitOfWork) -> None:
             work.emit_event("drift-ok", finding.system, finding.kind, f"MM-DRIFT-{finding.what.upper()}")
             missing_fields.accept_missing(work, (Side(finding.system), finding.kind), finding.field)
     if resolved:
-        work.commit(ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])
+        commit(work, ended=[f"{finding.system} {finding.kind} {finding.field}" for finding in resolved])

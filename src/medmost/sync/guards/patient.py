@@ -22,9 +22,9 @@ from medmost.store.records import links
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.numbers import overwritten
-from medmost.sync.pairs.numbers.changes import track_unstored
+from medmost.sync.pairs.policy_identity import Card
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -53,7 +53,7 @@ def refers_to_other_patient(work: UnitOfWork, row: PairRow, mapped: MappedObserv
         return False
     stored_fields = row.pair.side(mapped.observation.side).current
     # The patient's identity is already in question, and a corrected record resolves it.
-    under_review = row.pair.hold == Hold.IDENTITY
+    under_review = Hold.IDENTITY in row.pair.holds and row.pair.hold != Hold.QUARANTINED
     return (
         stored_fields is not None
         and not under_review
@@ -191,10 +191,13 @@ def quarantine_observed(work: UnitOfWork, row: PairRow, mapped: MappedObservatio
     """Quarantine the pair because of this version of its record. Return False if that changes nothing."""
     side = mapped.observation.side
     is_policy = work.context.is_person(work.context.kind(row.pair.kind))
-    if is_policy:
+    state, version = row.pair.side(side), mapped.observation.version
+    # A version that is not newer comes from a faulty cache, so it says nothing about the policy's holder.
+    if is_policy and version > max(state.version, state.unstored_version):
         assert mapped.reading is not None  # a tombstone describes no patient
-        track_unstored(work, row, mapped.reading.fields)
-        overwritten.start_period(row, mapped.observation)
+        work.unstored_cards[row.pair.id, side] = Card.of(mapped.reading.fields, mapped.observation)
+        state.unstored_version = version
+        work.dirty.add(row.pair.id)
     # Every poll returns the record until it has been reviewed.
     if row.pair.hold == Hold.QUARANTINED and (not is_policy or row.pair.side(side).mismatched):
         return False
@@ -213,5 +216,5 @@ def quarantine_ref(tx: Transaction, context: Context, kind: str, side: Side, ref
     if row is None or row.pair.closed:
         return False
     quarantine(work, row, side)
-    work.commit()
+    commit(work)
     return True

@@ -18,6 +18,7 @@ from medmost.domain.record import BOTH, Pair, Side, SideState
 from medmost.domain.states import DeliveryState, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -87,7 +88,7 @@ def repair_pairs(
         row = work.rows.get(task.pair)
         if row is not None and not row.pair.closed and not row.pair.hold and not row.pair.disputed:
             _repair_pair(work, row, task)
-    work.commit()
+    commit(work)
     return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}
 
 

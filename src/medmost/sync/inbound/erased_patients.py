@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from medmost.domain.attribution import OPEN, UNKNOWN_START
+from medmost.domain.identity import person_of
 from medmost.store import erasure
-from medmost.store.records import erased_records, links, patients
+from medmost.store.records import erased_records, links, number_assignments, patients
 from medmost.store.records.erased_records import ErasedRecordId
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.numbers.erased import is_of_other_erased_patient
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 
@@ -28,6 +31,8 @@ def is_blocked_by_erasure(work: UnitOfWork, record: MappedObservation) -> bool:
             # The patient has linked another of their policies since the erasure.
             erased_records.request_reads(tx, cipher, patient)
             return False
+        if is_of_other_erased_patient(cipher, patient, person_of(record.reading.fields)):
+            number_assignments.retain_periods(tx, cipher, patient, [(observation.side, UNKNOWN_START, OPEN)])
         if not number_erased:
             erasure.add_erasure_markers(tx, cipher, [patient])
             erased_records.mark_complete(tx, cipher, patient)

@@ -9,6 +9,7 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import missing_fields
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -65,4 +66,4 @@ def _accept_cleared_field(tx: Transaction, context: Context, probe: FieldProbe) 
     work = UnitOfWork(tx, context, "drift.believed")
     context.schema_watch.missing_refs.pop(probe, None)
     missing_fields.accept_missing(work, (side, kind), field)
-    work.commit()
+    commit(work)

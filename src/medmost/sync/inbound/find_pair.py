@@ -70,6 +70,7 @@ def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> boo
     adopted_row.pair.put(side, pairing.replace_adopted(row.pair, side, created.ref))
     if not work.context.kind(row.pair.kind).key_released(adopted.current):
         adopted_row.pair.holds.add(Hold.DUPLICATE)  # until either record releases the shared natural key
+    adopted_row.pair.filing = row.pair.filing
     adopted_row.observed_at[side.value] = row.observed_at.get(side.value, work.now)
     work.bind(row.pair.kind, side, adopted.ref, adopted_row.pair.id)
     work.index_patient(adopted_row, row.patient_index)

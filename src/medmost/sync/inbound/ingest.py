@@ -35,8 +35,9 @@ from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.authorization import authorize
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
-from medmost.sync.pairs.numbers import overwritten
+from medmost.sync.pairs.numbers.filing import file_record
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 from medmost.sync.pairs.waits import release_children
@@ -153,7 +154,7 @@ def _ingest(
     slot_waits.release_waiting_visits(work, changed)
     swaps.release_handed_over_keys(work)
     slot_waits.refresh_stale_slots(work, changed)
-    work.commit(**({"read": read_count, "new": changed_count} if changed_count else {}))
+    commit(work, **({"read": read_count, "new": changed_count} if changed_count else {}))
     if changed_count:
         release_children(work)
         match_changed_policies(work)
@@ -330,6 +331,7 @@ def _store_version(
     observation = record.observation
     kind = work.context.kind(record.observation.kind)
     state = row.pair.side(record.observation.side)
+    file_record(work, row, record, readable=readable)
     if row.patient_index is None:
         work.index_patient(row, record.patient_index)
     old_fields = state.current
@@ -346,8 +348,8 @@ def _store_version(
     row.pair.side(observation.side).mismatched = False
     if record.reading is not None and observation.version == state.version:
         state.restricted = record.reading.restricted  # it also applies if the body must not be stored
-    if overwritten.is_overwritten(state):
-        overwritten.end_period(work, row, observation.side)
+    if observation.version >= state.unstored_version:
+        state.unstored_version = -1
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)

@@ -18,12 +18,13 @@ from medmost.domain.identity import (
     shares_snils_with_consenter,
 )
 from medmost.domain.kinds import POLICY
-from medmost.domain.record import BOTH, Fields, Pair
+from medmost.domain.record import BOTH, Fields
 from medmost.domain.states import PairState
 from medmost.store import settings
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_links
 from medmost.sync.pairs.replan import identifying_fields, replan
@@ -31,8 +32,6 @@ from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 
 NEW_POLICY: Final = "MM-NEW-POLICY"
-NEW_POLICY_REASON: Final = "new_policy"
-"""The reason that lists display for a policy whose holder needs manual review."""
 SEARCH: Final = "new_policies.search"
 """The setting that stores the progress of the post-upgrade search: its phase and the last pair ID."""
 BATCH_SIZE: Final = 200
@@ -62,7 +61,7 @@ def compare_policies(tx: Transaction, context: Context, policies: Iterable[PairR
         linked = _compare(work, row, [work.rows[other] for other in sorted(candidates[id_])])
         link_ids += [] if linked is None else _extend_link(work, row, linked)
     if work.dirty:
-        work.commit(**({"links": link_ids} if link_ids else {}))
+        commit(work, **({"links": link_ids} if link_ids else {}))
     if link_ids:
         review_links(tx, context, link_ids)
     return work
@@ -183,7 +182,7 @@ def _extend_confirmed(work: UnitOfWork, row: PairRow, linked: PairRow, **entry: 
     for link in extended:
         link.confirmed[row.pair.id] = person_of(_last_known_fields(row) or {})
     links.save(tx, cipher, extended)
-    work.commit(links=ids, **entry)
+    commit(work, links=ids, **entry)
     review_links(tx, work.context, ids)
     return ids
 
@@ -209,11 +208,6 @@ def search_next_batch(tx: Transaction, context: Context) -> bool:
 
 
 # ---------------------------------------------------------------- manual decisions
-def review_reason(pair: Pair) -> str | None:
-    """Return the reason why a pair needs manual review (a hold, a report or a new policy), or None."""
-    if pair.disputed and pair.hold is None:
-        return "disputed"
-    return pair.hold or (NEW_POLICY_REASON if pair.may_follow is not None else None)
 
 
 def record_holder_decision(tx: Transaction, context: Context, id_: int, *, same: bool, actor: str) -> bool:
@@ -234,7 +228,7 @@ def record_holder_decision(tx: Transaction, context: Context, id_: int, *, same:
         patients.relate(tx, row.pair.id, linked.pair.id, "another")
         row.pair.may_follow = None
         replan(work, row)
-        work.commit(another_person=True, actor=actor)
+        commit(work, another_person=True, actor=actor)
         match_changed_policies(work)  # it may also be similar to another linked policy
     return True
 

@@ -12,6 +12,7 @@ from medmost.domain.states import Presence
 from medmost.sync.double_entry import compare
 from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.numbers.filing import file_record
 from medmost.sync.pairs.replan import plan_new_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -42,6 +43,7 @@ def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     work.index_patient(row, record.patient_index)
     work.index_key(row, record.key_index, live=not kind.key_released(reading.fields))
     readable = authorize(work, record.patient_index, row.pair).consented
+    file_record(work, row, record, readable=readable)
     apply_version(row.pair, kind, observation, reading if readable else None)
     row.observed_at[observation.side.value] = work.now
     plan_new_pair(work, row, kind, observation.side, readable=readable)

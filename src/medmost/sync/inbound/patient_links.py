@@ -19,6 +19,7 @@ from medmost.sync.inbound import quarantine
 from medmost.sync.inbound.field_probes import read_probe_records
 from medmost.sync.inbound.link_extension import compare_linked, compare_policies, search_next_batch
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_next_batch
 from medmost.sync.pairs.replan import replan
@@ -43,7 +44,7 @@ def close_link(tx: Transaction, context: Context, link_id: int, actor: str) -> b
     for row in list(work.rows.values()):
         replan(work, row)
     comparisons.delete_values(tx, work.group(patient))
-    work.commit(link=link_id, actor=actor)
+    commit(work, link=link_id, actor=actor)
     compare_linked(tx, context, patient)
     return True
 

@@ -21,6 +21,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.guards.patient import refers_to_other_patient
 from medmost.sync.inbound.ingest import READ, REPAIR, ingest_mapped
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
@@ -89,7 +90,7 @@ def _release_deleted(tx: Transaction, context: Context, ids: Sequence[int]) -> N
             if row.pair.hold == Hold.QUARANTINED and row.pair.side(side).presence == Presence.GONE:
                 end_quarantine(row.pair, side, known=row.pair.side(side).baseline is not None)
                 replan(work, row)
-    work.commit()
+    commit(work)
 
 
 # ---------------------------------------------------------------- repair requested by an operator
@@ -119,7 +120,7 @@ def release_corrected(
         ):
             row.pair.holds.discard(Hold.QUARANTINED)
             replan(work, row)
-    work.commit()
+    commit(work)
     return sum(row.state != PairState.QUARANTINED for row in pairs.by_ids(tx, context.cipher, ids).values())
 
 

@@ -38,11 +38,12 @@ from medmost.sync.guards.patient import is_for_this_patient, quarantine
 from medmost.sync.guards.ping_pong import detect_ping_pong
 from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.first_polls import FirstPolls
-from medmost.sync.outbound.previous_holders import PreviousHolders
 from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest
 from medmost.sync.pairs.authorization import authorize
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.numbers.owners import blocking_policy
 from medmost.sync.pairs.replan import drop_past_creates, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 
@@ -150,14 +151,14 @@ def claim(
     if slots is not None:
         rows = _apply_patient_limits(work, rows, slots)
     pair_rows = [work.rows[row.pair] for row in rows]
-    search, holders = CreateSearch(work, side, pair_rows), PreviousHolders(work, side, pair_rows)
+    search = CreateSearch(work, side, pair_rows)
     requests = [
         request
         for row in rows
-        if (request := _prepare_request(work, row, side, open_kinds, polls, search, holders)) is not None
+        if (request := _prepare_request(work, row, side, open_kinds, polls, search)) is not None
     ]
     set_correlation(work, [(request.pair, request.correlation) for request in requests])
-    work.commit(side=side.value, claimed=len(requests))
+    commit(work, side=side.value, claimed=len(requests))
     return Claimed(requests, more)
 
 
@@ -263,7 +264,6 @@ def _prepare_request(
     stages: Mapped[str, Stage],
     polls: FirstPolls,
     search: CreateSearch,
-    holders: PreviousHolders,
 ) -> OutboundRequest | None:
     """Build the request for a claimed delivery, or return None if there is nothing to send now."""
     row = work.rows[claimed.pair]
@@ -275,7 +275,7 @@ def _prepare_request(
         work.drop_delivery(pair.id, side)
         replan(work, row)
         return None
-    reason = holders.wait_reason(row) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
+    reason = _wait_for_policy(work, row, side) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
     if reason is not None or polls.has_outdated_source(row):
         _postpone(work, claimed, STAGE_RECHECK_SECONDS, reason or WaitReason.FIRST_READING)
         return None
@@ -304,6 +304,14 @@ def _prepare_request(
     if request is not None and is_safe_create and not request.is_retry:
         request.search_first = False
     return request
+
+
+def _wait_for_policy(work: UnitOfWork, row: PairRow, side: Side) -> str | None:
+    """Return a wait reason if the record would appear under another patient's policy."""
+    if row.pair.hold or row.pair.side(side.other).presence != Presence.HERE:
+        return None  # the delivery can only read the record back or retract it
+    id_ = blocking_policy(work, row, side)
+    return None if id_ is None else f"{WaitReason.PREVIOUS_HOLDER}:{id_}"
 
 
 def _revoke_exemption(work: UnitOfWork, claimed: Delivery) -> bool:

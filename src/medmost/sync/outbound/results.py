@@ -33,6 +33,7 @@ from medmost.sync.outbound.final_rejections import conclude_rejection
 from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs import slot_waits, swaps
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.slot_waits import refresh_affected_slots
@@ -94,7 +95,7 @@ def apply_results(
     results = Counter(f"{item.request.side.value} {item.request.op} {item.result}" for item in outcomes)
     set_correlation(work, [(item.request.pair, item.request.correlation) for item in outcomes])
     slot_waits.release_waiting_visits(work)
-    work.commit(answers=dict(results))
+    commit(work, answers=dict(results))
     release_children(work)
     match_changed_policies(work)
     return work.due_sides

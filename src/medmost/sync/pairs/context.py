@@ -30,6 +30,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.pairs.schema_profiles import SchemaWatch
 from medmost.systems.adapter.definition.load import shipped
 from medmost.systems.adapter.record import own_members
+from medmost.systems.settings import MIN_DEFAULT_OVERLAP_SECONDS
 
 MIN_SKEW_SECONDS = 1.0
 """Minimum clock skew to correct, in seconds. One system reports time with a resolution of one second."""
@@ -144,6 +145,10 @@ class Context:
     booking_enabled: bool = False
     # Measured number of seconds by which each system's clock is ahead of the local clock.
     skews: dict[Side, float] = field(default_factory=dict)
+    # Seconds by which each system may list a change late.
+    overlaps: Mapped[Side, float] = field(
+        default_factory=lambda: dict.fromkeys(Side, MIN_DEFAULT_OVERLAP_SECONDS)
+    )
     # Kinds whose stored records are still being remapped after a mapping change.
     active_remaps: dict[str, ActiveRemap] = field(default_factory=dict)
     pending_pairs: PendingPairCache = field(default_factory=PendingPairCache)
@@ -167,6 +172,10 @@ class Context:
         No requests are sent and no alerts are raised during the window.
         """
         return any(window.holds(self.clock.now()) for window in self.limits.windows.get(side, ()))
+
+    def system_time_ms(self, side: Side, at: float) -> int:
+        """Convert a local Unix time to milliseconds by the clock of one system."""
+        return round((at + self.skews.get(side, 0.0)) * 1000)
 
     def jitter(self) -> float:
         """Return a uniform random number in [0, 1). It is not suitable for cryptographic use."""

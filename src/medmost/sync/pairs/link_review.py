@@ -34,8 +34,10 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import expiry_of
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.numbers import holds, reused
-from medmost.sync.pairs.numbers.changes import NumberChanges, track
+from medmost.sync.pairs.numbers import history
+from medmost.sync.pairs.numbers.decisions import merge_people
+from medmost.sync.pairs.numbers.owners import related_numbers
+from medmost.sync.pairs.numbers.review import protect_erased_patients, review_policies, separate_patients
 from medmost.sync.pairs.policy_identity import (
     PolicySnapshot,
     is_deleted,
@@ -43,7 +45,7 @@ from medmost.sync.pairs.policy_identity import (
     person_on,
     reports_death,
 )
-from medmost.sync.pairs.replan import replan
+from medmost.sync.pairs.replan import NUMBER_REUSED, replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
 SUSPENDED: Final = "MM-LINK-SUSPENDED"
@@ -59,34 +61,10 @@ _IDENTITY_DOUBTS: Final = frozenset(
 )
 
 
-def after_policy_changes(source: UnitOfWork, changes: Mapping[int, PolicySnapshot | None]) -> set[Side]:
-    """Review everything that depends on the policies that `source` has just saved.
-
-    `changes` has the previous snapshot of each policy, or None for a new policy. Return the sides that have
-    new due deliveries.
-    """
-    numbers = {number for id_ in changes if (number := source.rows[id_].patient_index)}
-    link_ids = links.ids_of_policies(source.tx, changes, numbers)
-    quarantine_changed: set[bytes] = set()
-    for id_, before in changes.items():
-        if before is not None and before.number is not None:
-            if status := source.link_status(before.number):
-                link_ids.add(status.id)
-            if (before.hold == Hold.QUARANTINED) != (source.rows[id_].pair.hold == Hold.QUARANTINED):
-                quarantine_changed |= source.group(before.number)  # affects visits booked without a link
-    shared = track(source, changes)
-    if not (link_ids or shared or quarantine_changed):
-        return set()
-    review = LinkReview(UnitOfWork(source.tx, source.context, "link.review", source.correlation), changes)
-    review.affected |= quarantine_changed
-    review.run(_load(source.tx, source.context, link_ids), shared)
-    return review.work.due_sides
-
-
 def review_links(tx: Transaction, context: Context, ids: Iterable[int]) -> list[PairRow]:
     """Review these links, and return the policies that they no longer cover."""
     review = LinkReview(UnitOfWork(tx, context, "link.review"))
-    review.run(_load(tx, context, ids))
+    review.run(load_active(tx, context, ids))
     return review.dropped
 
 
@@ -118,7 +96,7 @@ def review_next_batch(tx: Transaction, context: Context) -> tuple[bool, list[Pai
 def report_death(tx: Transaction, context: Context, link_id: int) -> None:
     """Suspend a link because an external register reports that the patient has died."""
     review = LinkReview(UnitOfWork(tx, context, "link.review"), death_reported=True)
-    review.run(_load(tx, context, [link_id]))
+    review.run(load_active(tx, context, [link_id]))
 
 
 def confirm_link(tx: Transaction, context: Context, link_id: int, actor: str) -> list[PairRow]:
@@ -128,11 +106,11 @@ def confirm_link(tx: Transaction, context: Context, link_id: int, actor: str) ->
     """
     review = LinkReview(UnitOfWork(tx, context, "link.confirm"), confirmed=True)
     review.work.journal_fields |= {"link": link_id, "actor": actor}
-    review.run(_load(tx, context, [link_id]))
+    review.run(load_active(tx, context, [link_id]))
     return review.dropped
 
 
-def _load(tx: Transaction, context: Context, ids: Iterable[int]) -> list[StoredLink]:
+def load_active(tx: Transaction, context: Context, ids: Iterable[int]) -> list[StoredLink]:
     found = (links.by_id(tx, context.cipher, id_) for id_ in sorted(ids))
     return [link for link in found if link is not None and link.state == "active"]
 
@@ -150,11 +128,21 @@ class LinkReview:
     dropped: list[PairRow] = field(default_factory=list)
     _ended: set[int] = field(default_factory=set)
 
-    def run(self, stored: list[StoredLink], shared: NumberChanges | None = None) -> None:
+    def run(self, stored: list[StoredLink]) -> None:
+        self.apply(stored, set())
+        self.work.commit()
+
+    def apply(self, stored: list[StoredLink], contested: set[bytes]) -> None:
+        """Review these links, the policies with the `contested` numbers, and the affected records."""
         work, reviewed = self.work, deepcopy(stored)
         groups = {link.id: work.group(self._index(link)) for link in stored}
-        if shared:
-            reused.protect_erased_patients(work, shared)
+        for link in stored:
+            if link.policy_pair is None:
+                history.prepare_for_link(work, link)
+                self.affected.update(filter(work.numbers.history, groups[link.id]))
+        # A policy must be held before its link is reviewed, so that the link does not move to its number.
+        protect_erased_patients(work, self.changes)
+        review_policies(work, contested | work.numbers.changed)
         covered = {link.id: self._covered_policies(link) for link in reviewed}
         self._move(reviewed, covered)
         for link in reviewed:
@@ -168,14 +156,16 @@ class LinkReview:
             if (old.suspension, old.policy_number) != (new.suspension, new.policy_number):
                 self.affected |= groups[old.id] | work.group(self._index(new))
                 self._report(old, new)
-        if shared:
-            reused.hold_claimants(work, shared)
-            reused.separate_patients(work, shared)
-        for row in holds.personal_records(work, self.affected):
+        numbers, work.numbers.changed = work.numbers.changed, set()
+        if self.confirmed:
+            review_policies(work, numbers)
+        moved = {row.patient_index for row in work.open_pairs(self.changes if contested else ())}
+        separate_patients(work, numbers | (contested & moved))
+        self.affected |= related_numbers(work, numbers)
+        for row in work.personal_records(self.affected):
             replan(work, row)
         if self.affected:
             work.context.schema_watch.to_read.update(Side)
-        work.commit()
 
     def _report(self, old: StoredLink, new: StoredLink) -> None:
         result = (
@@ -185,6 +175,8 @@ class LinkReview:
         if new.suspension not in (None, old.suspension):
             code = NEEDS_CONSENT if new.suspension in AGE_SUSPENSIONS else SUSPENDED
             self.work.emit_event("link", "", POLICY, code)
+            if new.suspension == Suspension.IDENTITY_CHANGED:  # one review covers the link and its policy
+                self.work.drop_event("link", "", POLICY, NUMBER_REUSED)
 
     def _index(self, link: StoredLink) -> bytes:
         return links.patient_index(self.work.context.cipher, link.policy_number)
@@ -246,12 +238,15 @@ class LinkReview:
                 patients.reassign_number(work.tx, self._index(link), row.pair.id, current.pair.id)
                 work.invalidate_patient_cache()
                 self.affected |= work.group(row.patient_index or self._index(link))
-                holds.hold_records(work, [self._index(link)])
+                for record in work.personal_records([self._index(link)]):
+                    record.pair.holds.add(Hold.IDENTITY)
+                self.affected.add(self._index(link))
         return current
 
     def _store_holder(self, link: StoredLink, primary: PairRow, *, accept: bool) -> None:
         person = person_on(self.work.context, primary)
         if accept:
+            merge_people(self.work, [primary.pair.id], link.holder, person)
             link.holder, link.confirmed, link.suspension = person or link.holder, {}, None
         elif link.holder is None:
             before = self.changes.get(primary.pair.id)
@@ -355,7 +350,7 @@ class LinkReview:
         elif link.suspension not in _NEEDS_OPERATOR:
             verdicts |= {self._compare(link, row) for row in remaining}
             died = self.death_reported or any(map(reports_death, live))
-            held = any(row.pair.hold in (Hold.QUARANTINED, Hold.IDENTITY) for row in (*live, *sharing))
+            held = any(row.pair.holds & {Hold.QUARANTINED, Hold.IDENTITY} for row in (*live, *sharing))
             held = held or any(row.pair.hold == Hold.QUARANTINED for row in (*covered, *remaining))
             causes = (
                 ("different" in verdicts, Suspension.OTHER_PERSON),

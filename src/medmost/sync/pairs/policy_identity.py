@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from medmost.domain.identity import ATTRIBUTES, Person, person_of
 from medmost.domain.kinds import POLICY
-from medmost.domain.record import Fields, Side, SideState
+from medmost.domain.record import BOTH, Fields, Observation, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import Context
@@ -20,33 +21,54 @@ _MENTIONS_DEATH: Final = re.compile("|".join(_DEATH_MEMBERS).encode())
 _NOT_REPORTED: Final = (None, False, "", "false", "0001-01-01", "1900-01-01", "9999-12-31")
 
 
+@dataclass(slots=True)
+class Card:
+    """The identifying values of one version of a policy. Two versions with the same values are equal."""
+
+    values: tuple[object, ...]
+    ref: str | None = field(compare=False)
+    version: int = field(compare=False)
+    modified_ms: int | None = field(compare=False)
+
+    @classmethod
+    def of(cls, fields: Fields, source: SideState | Observation) -> Card:
+        return cls(tuple(map(fields.get, ATTRIBUTES)), source.ref, source.version, source.modified_ms)
+
+    @property
+    def person(self) -> Person:
+        return person_of(dict(zip(ATTRIBUTES, self.values, strict=True)))
+
+
 class PolicySnapshot(NamedTuple):
-    """Everything about a policy that a link depends on. The link is reviewed if the snapshot changes."""
+    """Everything about a policy that links and the number history depend on."""
 
     number: bytes | None
-    emias: tuple[object, ...] | None
-    gosuslugi: tuple[object, ...] | None
+    cards: dict[Side, Card]
+    unstored_versions: dict[Side, int]
     hold: Hold | None
     deleted: bool
     deceased: bool
 
-    def numbers(self) -> set[str]:
-        """Return the numbers that the two systems show."""
-        copies = (values for values in (self.emias, self.gosuslugi) if values is not None)
-        return {str(number) for values in copies if (number := values[ATTRIBUTES.index("policy_number")])}
-
     def person(self) -> Person | None:
-        values = self.emias or self.gosuslugi
-        return None if values is None else person_of(dict(zip(ATTRIBUTES, values, strict=True)))
+        card = self.cards.get(Side.EMIAS) or self.cards.get(Side.GOSUSLUGI)
+        return None if card is None else card.person
+
+    def is_copy_of(self, before: PolicySnapshot) -> bool:
+        """Return whether the only change is that Gosuslugi has received an identical copy."""
+        card = before.cards.get(Side.EMIAS)
+        return card is not None and self == before._replace(cards={Side.GOSUSLUGI: card} | before.cards)
 
 
 def snapshot(context: Context, row: PairRow) -> PolicySnapshot:
-    emias, gosuslugi = (_fields(context, row, side) for side in (Side.EMIAS, Side.GOSUSLUGI))
-    at_emias = None if emias is None else tuple(map(emias.get, ATTRIBUTES))
-    # Creating an identical copy in Gosuslugi is not a change.
-    at_gosuslugi = at_emias if gosuslugi is None else tuple(map(gosuslugi.get, ATTRIBUTES))
+    cards, unstored_versions = {}, {}
+    for side in BOTH:
+        state = row.pair.side(side)
+        if fields := _fields(context, row, side) or (state.is_unread and state.baseline):
+            cards[side] = Card.of(fields, state)
+        if state.unstored_version >= 0:
+            unstored_versions[side] = state.unstored_version
     return PolicySnapshot(
-        row.patient_index, at_emias, at_gosuslugi, row.pair.hold, is_deleted(row), reports_death(row)
+        row.patient_index, cards, unstored_versions, row.pair.hold, is_deleted(row), reports_death(row)
     )
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from medmost.domain.horizon import parse_time
 from medmost.domain.identity import may_be_different_patients
-from medmost.domain.kinds import Kind
+from medmost.domain.kinds import POLICY, Kind
 from medmost.domain.merge import MergeResult, merge, plan_create, update_baselines
 from medmost.domain.pairing import field_visible_again, recreate_side
 from medmost.domain.reassignment import side_to_delete
@@ -23,7 +23,10 @@ from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.context import Context, side_letter
+from medmost.sync.pairs.numbers.owners import is_misplaced, is_owner_unclear
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+
+NUMBER_REUSED = "MM-LINK-NUMBER-REUSED"
 
 
 def replan(work: UnitOfWork, row: PairRow) -> None:
@@ -35,6 +38,8 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if Hold.REASSIGNED in pair.holds and all(pair.side(side).presence != Presence.GONE for side in BOTH):
         pair.holds.discard(Hold.REASSIGNED)  # an operator chose to leave the record with this patient
     _update_indexes(work, row, kind)
+    if kind.personal and _update_owner(work, row):
+        _update_indexes(work, row, kind)
     if _rejoin_halves(work, row) or _handle_key_collision(work, row, kind):
         return
     for side in BOTH:
@@ -58,7 +63,9 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     for side in BOTH:
         permitted = allowed or side_to_delete(pair, kind) is side
         _update_delivery(work, row, side, planned=permitted and side in merged.writes, permitted=permitted)
-    row.state = next(_applicable_states(work, row, merged, allowed))
+    previous_state, row.state = row.state, next(_applicable_states(work, row, merged, allowed))
+    if (pair.owner_unclear or pair.misplaced) and previous_state != row.state == PairState.AMBIGUOUS:
+        report_shared_number(work)
     row.behind = "".join(side_letter(side) for side in BOTH if work.delivery(pair.id, side))
 
 
@@ -68,6 +75,9 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
     The caller must ensure that the pair cannot match any other pair. `readable` specifies whether the
     record's body may be stored.
     """
+    if kind.personal and work.numbers.history(row.patient_index):
+        replan(work, row)
+        return
     fields, merged = row.pair.side(side).current, MergeResult()
     if kind.expires and fields:
         row.expires_at = parse_time(fields.get(kind.expires))
@@ -105,6 +115,24 @@ def identifying_fields(pair: Pair) -> Fields | None:
             # Use the complete source, because `fields` contains only the values that are still unconfirmed.
             return sent.source
     return None
+
+
+def _update_owner(work: UnitOfWork, row: PairRow) -> bool:
+    """Derive a record's identity reasons from the history of its number. Return whether they have changed."""
+    pair, unclear, misplaced = row.pair, False, False
+    if Hold.REASSIGNED not in pair.holds and work.numbers.history(row.patient_index):
+        misplaced = is_misplaced(work, row)
+        unclear = (pair.requested or work.linked(row.patient_index)) and is_owner_unclear(work, row)
+    if (unclear, misplaced) == (pair.owner_unclear, pair.misplaced):
+        return False
+    pair.owner_unclear, pair.misplaced = unclear, misplaced
+    return True
+
+
+def report_shared_number(work: UnitOfWork) -> None:
+    """Record in the journal that a number has described several people, and notify operators."""
+    work.add_journal_note("incident", NUMBER_REUSED)
+    work.emit_event("link", "", POLICY, NUMBER_REUSED)
 
 
 def _update_indexes(work: UnitOfWork, row: PairRow, kind: Kind) -> None:
@@ -247,6 +275,9 @@ def merge_halves(work: UnitOfWork, half: PairRow, other: PairRow, except_side: S
             and target_opposite.presence == Presence.HERE
         ):
             other.pair.put(side, source)
+            other.pair.holds |= half.pair.holds - {Hold.DUPLICATE}
+            if side is Side.EMIAS:
+                other.pair.filing = half.pair.filing
             half.pair.put(side, SideState())
             work.bind(half.pair.kind, side, source.ref, other.pair.id)
             _close(work, half)
@@ -328,6 +359,8 @@ def _applicable_states(
     pair = row.pair
     if pair.hold == Hold.QUARANTINED:
         yield PairState.QUARANTINED
+    if pair.misplaced:
+        yield PairState.AMBIGUOUS
     if not allowed:  # nothing is propagated, so no manual decision is required
         yield PairState.NO_CONSENT
     if pair.hold not in (None, Hold.REASSIGNED) or pair.may_follow is not None:

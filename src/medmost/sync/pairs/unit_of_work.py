@@ -29,7 +29,7 @@ from medmost.sync.pairs.availability import index_offers
 from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.dictionaries import dictionaries_of
-from medmost.sync.pairs.policy_identity import PolicySnapshot, snapshot
+from medmost.sync.pairs.policy_identity import Card
 from medmost.sync.pairs.working_set import UNKNOWN_REF, WorkingSet
 
 
@@ -58,6 +58,7 @@ class UnitOfWork(WorkingSet):
         self.journal_fields: dict[str, object] = {}  # additional fields of the journal entry
         # Kinds in a double-entry trial (`sync.double_entry.compare`).
         self.trials: dict[str, tuple[Trial, Stage]] | None = None
+        self.unstored_cards: dict[tuple[int, Side], Card] = {}  # quarantined versions of policies
         self._journal = journal.defer_head(tx, context.writer)
         self._new_aliases: dict[tuple[str, str, str], tuple[int | None, int | None]] = {}
         self._tombstone_times: dict[tuple[str, str, str], int | None] = {}
@@ -158,6 +159,7 @@ class UnitOfWork(WorkingSet):
     def invalidate_patient_cache(self) -> None:
         """Invalidate the patient cache after two policies were found to belong to the same patient."""
         self._patients.invalidate_all()
+        self._links.clear()
 
     def index_patient(self, row: PairRow, patient: bytes | None) -> None:
         """Set the pair's patient index and its rollout bucket."""
@@ -236,6 +238,8 @@ class UnitOfWork(WorkingSet):
     def commit(self, **entry: object) -> None:
         """Write all changes, counters, events and one journal entry.
 
+        This only saves. `sync.pairs.commit.commit` also applies the rules that depend on the changes.
+
         Pairs are written last, so a database server can execute the earlier statements while the pairs are
         being encrypted.
         """
@@ -282,11 +286,6 @@ class UnitOfWork(WorkingSet):
         if self.context.booking_enabled:
             index_offers(tx, changed)
         index_clinics(tx, self._listed_pairs(changed))
-        new_records = [
-            row
-            for row in changed
-            if row.stored is None and self.context.mappings[row.pair.kind].kind.personal
-        ]
         pairs.save(
             tx,
             cipher,
@@ -302,11 +301,6 @@ class UnitOfWork(WorkingSet):
             },
         )
         self.context.pending_pairs.store(changed)
-        self._review_links(changed)
-        if new_records:
-            from medmost.sync.pairs.numbers import late_records  # it imports this module
-
-            late_records.hold_late_arrivals(self, new_records)
 
     def _reopen_lost_reports(self, changed: Iterable[PairRow]) -> None:
         for row in changed:
@@ -333,19 +327,6 @@ class UnitOfWork(WorkingSet):
             for key, id_ in query().items()
         ):
             lock_exclusive(self.tx)
-
-    def _review_links(self, changed: Iterable[PairRow]) -> None:
-        """Review the links of policies that changed their identity (rule: link-follows-person)."""
-        previous: dict[int, PolicySnapshot | None] = {}
-        for row in changed:
-            if row.pair.kind == POLICY:
-                before, now = self._loaded_policies.get(row.pair.id), snapshot(self.context, row)
-                if before != now:
-                    previous[row.pair.id], self._loaded_policies[row.pair.id] = before, now
-        if previous:
-            from medmost.sync.pairs import link_review  # it changes pairs too, so it imports this module
-
-            self.due_sides |= link_review.after_policy_changes(self, previous)
 
     def _listed_pairs(self, changed: Iterable[PairRow]) -> list[PairRow]:
         """Return the modified pairs whose clinic must be indexed.

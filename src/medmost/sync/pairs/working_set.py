@@ -5,11 +5,12 @@ All data for a page of records is loaded in a few queries whose results are awai
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import cached_property
 from typing import Final
 
 from medmost.crypto.cipher import Cipher
+from medmost.domain.attribution import UNKNOWN_START, change_period
 from medmost.domain.kinds import POLICY
 from medmost.domain.record import BOTH, Fields, Side
 from medmost.domain.states import DeliveryState
@@ -17,10 +18,11 @@ from medmost.store import rollback
 from medmost.store.records import conflicts, cursors, deliveries, links, pairs, patients
 from medmost.store.records import refs as record_refs
 from medmost.store.records.deliveries import Delivery
-from medmost.store.records.links import LinkStatus
+from medmost.store.records.links import LinkStatus, StoredLink
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Deferred, Transaction
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.numbers.cache import NumberHistoryCache
 from medmost.sync.pairs.policy_identity import PolicySnapshot, snapshot
 
 UNKNOWN_REF: Final[record_refs.RefLocation] = (None, None)
@@ -43,7 +45,10 @@ class WorkingSet:
         # The pair that previously had or sent each key. An absent key has not been looked up yet.
         self._previous_key_owners: dict[tuple[str, bytes], int | None] = {}
         self._patients = PatientLinkCache(tx, context.cipher)
-        self._loaded_policies: dict[int, PolicySnapshot] = {}
+        self.policies_at_load: dict[int, PolicySnapshot] = {}
+        self.numbers = NumberHistoryCache(tx, context.cipher)
+        self._links: dict[int, StoredLink | None] = {}
+        self._listed_until_ms: dict[tuple[Side, str], int] = {}
         # Natural keys at the time the pairs were loaded.
         self._loaded_keys: dict[int, tuple[bytes | None, bool]] = {}
         self._cycle_start_times: dict[tuple[Side, str], float] = {}
@@ -79,6 +84,7 @@ class WorkingSet:
         self.preload_keys(
             kind, [item.key_index for item in items if item.key_index and not self._holds_key(kind, item)]
         )
+        self.numbers.expect(item.patient_index for item in items)
         self._patients.cache_statuses({item.patient_index for item in items if item.patient_index})
 
     def _holds_key(self, kind: str, mapped: MappedObservation) -> bool:
@@ -116,9 +122,10 @@ class WorkingSet:
         self.deliveries.update(deliveries_query())
         self.open_conflicts.update(conflicts_query())
         loaded = [self.rows[id_] for id_ in uncached if id_ in self.rows]
-        self._loaded_policies.update(
+        self.policies_at_load.update(
             {row.pair.id: snapshot(self.context, row) for row in loaded if row.pair.kind == POLICY}
         )
+        self.numbers.expect(row.patient_index for row in loaded)
         self.remapped_ids |= self.context.remap_rows(self.tx, loaded)
         self._loaded_keys.update({row.pair.id: (row.key_index, row.key_live) for row in loaded})
         for row in loaded:
@@ -142,6 +149,27 @@ class WorkingSet:
     def group(self, patient: bytes) -> frozenset[bytes]:
         """Return the blind indexes of all current and previous policy numbers of this patient."""
         return self._patients.group(patient)
+
+    def link(self, patient: bytes | None) -> StoredLink | None:
+        """Decrypt and return the active link that covers this policy number."""
+        if (status := self.link_status(patient)) is None:
+            return None
+        if status.id not in self._links:
+            self._links[status.id] = links.by_id(self.tx, self.context.cipher, status.id)
+        return self._links[status.id]
+
+    def personal_records(self, numbers: Iterable[bytes]) -> list[PairRow]:
+        """Load and return the open pairs of personal kinds under these numbers."""
+        kinds = [name for name, mapping in self.context.mappings.items() if mapping.kind.personal]
+        ids = [
+            id_ for number in sorted(numbers) if kinds for id_ in pairs.ids_of_patient(self.tx, number, kinds)
+        ]
+        return self.open_pairs(ids)
+
+    def open_pairs(self, ids: Collection[int]) -> list[PairRow]:
+        """Load and return those of these pairs that exist and are not closed."""
+        self.load(ids)
+        return [row for id_ in sorted(ids) if (row := self.rows.get(id_)) and not row.pair.closed]
 
     def same_patient(self, first: bytes | None, second: bytes | None) -> bool:
         """Return whether both policy number indexes resolve to the same patient.
@@ -230,6 +258,23 @@ class WorkingSet:
     @cached_property
     def min_incarnation(self) -> int:
         return rollback.min_incarnation(self.tx)
+
+    def change_period(
+        self, side: Side, kind: str, modified_ms: int | None, *, is_next_version: bool
+    ) -> tuple[int, int]:
+        """Return the period in which a newly read value was entered (`attribution.change_period`)."""
+        context = self.context
+        if (modified_ms is None or not is_next_version) and (side, kind) not in self._listed_until_ms:
+            at = cursors.listed_until(self.tx, side.value, kind)
+            self._listed_until_ms[side, kind] = (
+                UNKNOWN_START if at is None else context.system_time_ms(side, at - context.overlaps[side])
+            )
+        return change_period(
+            modified_ms,
+            is_next_version=is_next_version,
+            listed_until=self._listed_until_ms.get((side, kind), UNKNOWN_START),
+            now=context.system_time_ms(side, self.now),
+        )
 
     def cycle_started_at(self, side: Side, kind: str) -> float:
         """Return the start time of the current polling cycle for this side and kind."""

@@ -30,8 +30,8 @@ from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
 from medmost.features.notifications.rules import NotificationRules
 from medmost.features.notifications.state import Event, NotifierState
+from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import ReleasePair
-from medmost.features.pairs.service import release_pair
 from medmost.features.status.approvals import pending_attention_items
 from medmost.store import retention
 from medmost.store.backends.postgresql import PostgresqlDatabase

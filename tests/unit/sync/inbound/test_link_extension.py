@@ -28,9 +28,9 @@ from medmost.sync.inbound.link_extension import (
     extend_confirmed_link,
     match_changed_policies,
     record_holder_decision,
-    review_reason,
     search_next_batch,
 )
+from medmost.sync.pairs.review_reasons import review_reason
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet
 from unit.sync.pairs.test_replanning import ANNA, BORIS, example, here, pair, state, work

@@ -14,8 +14,9 @@ from medmost.domain.errors import Fatal
 from medmost.domain.identity import Person, compare_with_consenter
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
+from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import ListPairs, ReleasePair
-from medmost.features.pairs.service import list_pairs, release_pair
+from medmost.features.pairs.service import list_pairs
 from medmost.store.leader import SoleProcess
 from medmost.store.records import links
 from medmost.sync.pairs.link_review import report_death
@@ -254,7 +255,8 @@ async def test_existing_links_are_migrated_and_ambiguous_links_are_held(
     clinic: Clinic, monkeypatch: pytest.MonkeyPatch, event: str, suspension: Suspension | None
 ) -> None:
     with monkeypatch.context() as previous_release:
-        previous_release.setattr("medmost.sync.pairs.link_review.LinkReview.run", lambda *_: None)
+        previous_release.setattr("medmost.sync.pairs.link_review.LinkReview.apply", lambda *_: None)
+        previous_release.setattr("medmost.sync.pairs.numbers.history.record_changes", lambda *_: None)
         previous_release.setattr(links, "ids_unreviewed", lambda *_: [])
         ref = await clinic.register(FIRST, ANNA)
         await clinic.env.link(FIRST)

@@ -45,14 +45,16 @@ async def test_result_from_an_overwritten_card_is_not_sent_to_the_original_patie
     assert not clinic.has_sent("Zoya's")
 
 
-@pytest.mark.parametrize(("edited_after_minutes", "sent"), [(1, False), (61, True)])
-async def test_result_that_was_edited_soon_after_the_restore_is_held(
+@pytest.mark.parametrize(("edited_after_minutes", "sent"), [(1, False), (5, True)])
+async def test_edited_result_is_held_unless_polling_shows_that_it_is_newer_than_the_restore(
     clinic: Clinic, card: str, edited_after_minutes: int, sent: bool
 ) -> None:
     await clinic.edit(card, **ZOYA)
     await clinic.edit(card, **ANNA)
     await clinic.release("policy", "quarantined")
     doc, edited = result(FIRST, "new"), datetime.now(MOSCOW) + timedelta(minutes=edited_after_minutes)
+    clinic.clock.at = edited.timestamp()
+    await clinic.sync()
     clinic.env.emias.put("result", doc, clinic.env.emias.put("result", doc), at=edited)
     await clinic.sync()
     assert await clinic.env.states("result") == ({"level": 2} if sent else {"level": 1, "ambiguous": 1})

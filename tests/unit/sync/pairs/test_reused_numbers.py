@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from functools import partial
 
 import pytest
+from medmost.sync.pairs.numbers.late_records import CATCH_UP_SECONDS
 from msgspec.structs import replace
 
 from medmost.domain.consent import Suspension
@@ -15,7 +16,6 @@ from medmost.domain.identity import Person
 from medmost.domain.record import Side
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
-from medmost.sync.pairs.numbers.late_records import CATCH_UP_SECONDS
 from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
 from support.memory.conflicts import resolve_conflicts
 from support.memory.patients import document, result, results, visit, visits
@@ -94,7 +94,8 @@ async def test_unread_record_of_unknown_age_is_held_until_polling_has_caught_up(
 
     assert not await arrives("either patient's")
     assert await clinic.sends(FIRST, "unedited")
-    clinic.clock.at += CATCH_UP_SECONDS + 60
+    clinic.clock.at = time.time() + 180  # beyond the polling overlap
+    env.emias.now = lambda: datetime.fromtimestamp(clinic.clock.at, MOSCOW)
     assert not await arrives("first read after an outage")
     assert await arrives("later")
 
@@ -200,6 +201,10 @@ async def test_booking_under_the_previous_holders_outdated_policy_is_held(
 
     await clinic.set_policy_stage("full")
     await clinic.wait_minutes(2)
+    if not read_late:  # no release exposes the booking, so the policy waits until it is removed
+        assert clinic.last_names_at_gosuslugi(FIRST) == []
+        env.gosuslugi.remove("visit", *env.gosuslugi.refs("visit"))
+        await clinic.wait_minutes(1)
     env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, FIRST, 10))
     await clinic.wait_minutes(1)
     assert visits(env, Side.EMIAS) == [(FIRST, 10, "booked")]

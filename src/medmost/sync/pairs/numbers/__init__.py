@@ -1,11 +1,9 @@
-"""Protects records whose policy number has identified more than one patient (rule: link-follows-person).
+"""Attributes records to people by the history of their policy numbers (rule: record-has-owner).
 
-A personal record names its patient only by the policy number. If that number has described two people,
-medmost holds the doubtful records until the clinic corrects their number or an operator releases them.
-
-- `changes`, `erased`: detect numbers that two patients have or had.
-- `reused`: hold the policies and the stored records under those numbers.
-- `overwritten`: hold the records that were entered while a policy described another patient.
-- `late_records`: apply the same rules to records that medmost reads afterward.
-- `holds`: put records and policies on hold.
+- `history`, `first_assignments`, `erased`: record who held each number and when.
+- `filing`: record when a record received its number.
+- `owners`: derive from those facts which records and policies may be written.
+- `review`: apply those rules again after the history has changed.
+- `decisions`: operators' decisions about people and records.
+- `cache`: the history that one transaction has read.
 """

@@ -19,11 +19,11 @@ from medmost.domain.states import PairState
 from medmost.features.links.schemas import ImportLinks
 from medmost.features.pairs import suspended
 from medmost.features.runs.schemas import Migrate, MigrationResult
-from medmost.i18n.choices import HOLD_LABELS
 from medmost.i18n.field_errors import invalid_reason
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.systems.adapter.definition.load import shipped
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress

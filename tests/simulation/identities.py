@@ -169,7 +169,7 @@ class IdentitySimulation(Simulation):
         check = sum(int(digit) * (9 - position) for position, digit in enumerate(digits)) % 101 % 100
         unique = {
             "last_name": f"Зна{letters(self.count)}",
-            "first_name": f"{letters(self.count).title()}яна",
+            "first_name": (letters(self.count) * 3).title(),  # a single differing letter would be a typo
             "birth_date": f"{1930 + self.count % 70}-0{1 + self.count // 70}-15",
             "snils": f"{digits}{check:02d}",
             "number": number,

@@ -231,7 +231,7 @@ def decided_conflicts_are_not_recorded(patch: Patch) -> None:
 
 
 def consent_not_checked(patch: Patch) -> None:
-    patch(authorization, "_access_by_link", lambda *_: authorization.Access.ALLOWED)
+    patch(authorization, "_consent_by_link", lambda *_: authorization.Consent.GIVEN)
 
 
 def timeout_treated_as_success(patch: Patch) -> None:

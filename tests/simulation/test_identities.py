@@ -8,10 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from medmost.sync.pairs import authorization
-from medmost.sync.pairs.unit_of_work import UnitOfWork
-from simulation.faults import IDENTITY_EVENTS
-from simulation.runner import random_plan, run_plan
+from medmost.sync.pairs import authorization, commit
+from simulation.faults import CARD_EVENTS, IDENTITY_EVENTS
+from simulation.runner import campaign_plan, random_plan, run_plan
 from simulation.stepped_scenarios import memory_directory
 
 PLAN = replace(random_plan(1), forced_faults=IDENTITY_EVENTS, idle_seconds=60.0)
@@ -43,15 +42,30 @@ def test_no_record_is_sent_to_wrong_patient_or_without_consent(directory: Path) 
 def test_links_that_are_never_reviewed_break_both_invariants(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(UnitOfWork, "_review_links", lambda *_: None)
+    monkeypatch.setattr(commit, "_changed_policies", lambda *_: {})
     assert violates({"wrong-patient", "no-consent"}, directory)
 
 
 def test_authorization_by_any_link_is_detected(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    access = authorization.Access
+    consent = authorization.Consent
     monkeypatch.setattr(
         authorization,
-        "_access_by_link",
-        lambda work, patient, _: access.ALLOWED if work.linked(patient) else access.NO_CONSENT,
+        "_consent_by_link",
+        lambda work, patient, _: consent.GIVEN if work.linked(patient) else consent.MISSING,
     )
     assert violates({"no-consent"}, directory)
+
+
+def test_records_stay_with_their_owners_when_cards_change_hands(directory):
+    result = run_plan(campaign_plan(9), directory)
+    assert not result.problems
+    assert all(result.faults[event] for event in CARD_EVENTS)
+
+
+def test_misplaced_copy_that_is_never_retracted_is_detected(directory, monkeypatch):
+    monkeypatch.setattr("medmost.sync.pairs.replan.is_misplaced", lambda *_: False)
+
+    def stays(problems):
+        return any("stays in another person's account" in problem for problem in problems)
+
+    assert stays(run_plan(campaign_plan(9), directory, stop_when=stays).problems)

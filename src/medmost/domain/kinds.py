@@ -59,6 +59,7 @@ class Field(msgspec.Struct, frozen=True, kw_only=True):
     source: Side | None = None
     # Names of the values that can be numbers or text: this field itself or fields of its rows.
     amounts: tuple[str, ...] = ()
+    is_clinical: bool = True  # False for identifying, contact and administrative data
 
     def same(self, value: Any, other: Any) -> bool:
         """Return whether two values are equivalent, ignoring trailing zeros in numeric amounts."""

@@ -12,6 +12,7 @@ from medmost.domain import history
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.record import Doc, Edit, Fields, Observation, Pair, Reading, Sent, Side, SideState
 from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import CANCELLED, STATUS
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
 
@@ -132,12 +133,25 @@ def resolve_unconfirmed_write(
             state.sent = None
         return
     if state.current is None:
-        return  # the write is checked when the record can be read again
+        _finish_retraction(pair, target, sent, in_flight=in_flight)
+        return  # any other write is checked when the record can be read again
     _confirm_applied_fields(pair, kind, target, sent)
     if not in_flight:
         _finish_unconfirmed(pair, kind, target, sent)
     elif sent.op == "put" and not sent.fields:
         state.sent = None  # every field has been applied, regardless of the response
+
+
+def _finish_retraction(pair: Pair, target: Side, sent: Sent, *, in_flight: bool) -> None:
+    """Clear a write whose result is not stored. A cancellation must not look like a user's change later."""
+    if in_flight or not sent.for_retraction:
+        return
+    state = pair.side(target)
+    record_late_values(state, sent.fields)
+    if sent.fields == {STATUS: CANCELLED} and state.summary and state.summary.is_cancelled:
+        for baseline in filter(None, (pair.gosuslugi.baseline, pair.emias.baseline)):
+            baseline.update(sent.fields)
+    state.sent = None
 
 
 def _finish_unconfirmed(pair: Pair, kind: Kind, target: Side, sent: Sent) -> None:

@@ -37,12 +37,12 @@ def recreate_copy(pair: Pair, side: Side) -> None:
 
 
 def side_to_delete(pair: Pair, kind: Kind) -> Side | None:
-    """Return the side whose copy must be deleted after a reassignment or a restriction, or None.
+    """Return the side whose copy must be deleted after a reassignment, or None.
 
     If the authoritative side has reassigned the record to another patient, the copy is deleted regardless of
     its content. The delete requires only the copy's version, so it also applies if the policy is not linked.
     """
-    if not (pair.hold == Hold.REASSIGNED or pair.emias.restricted) or pair.rejection or kind.source is None:
+    if pair.hold != Hold.REASSIGNED or pair.rejection or kind.source is None:
         return None
     target = kind.source.other
     return target if pair.side(target).presence == Presence.HERE else None

@@ -115,6 +115,18 @@ class Sent(msgspec.Struct, kw_only=True, rename={"read_back_count": "tries"}):
     until: float = 0.0  # deadline in UTC seconds, after which the request can no longer arrive
     read_back_count: int = 0
     at: int = 0  # the Unix time of the request, recorded only for personal records
+    for_retraction: bool = False  # a retraction or a write that delays one, so it needs no consent
+
+
+class Summary(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What a retraction needs to know about a version whose values are not stored (`domain.summaries`)."""
+
+    version: int
+    digest: bytes  # of the clinical content
+    is_cancelled: bool = False
+    booked_until: float | None = None  # the start of an appointment that is still only booked
+    delivered_digest: bytes | None = None  # of the baseline
+    was_cancelled: bool = False  # in the baseline or in a version since then
 
 
 class Edit(msgspec.Struct, frozen=True):
@@ -194,6 +206,7 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     # True if this side caused the quarantine of a policy. The version that it returned is not stored.
     mismatched: bool = False
     unstored_version: int = -1  # the newest such version
+    summary: Summary | None = None
     # The last period in which release 0.3.0 saw this side's policy describe another patient.
     overwritten_at_ms: int | None = None
     restored_at_ms: int | None = None
@@ -259,6 +272,10 @@ class Pair(msgspec.Struct, kw_only=True):
     # Both are derived from the history of the policy number (`sync.pairs.numbers.owners`).
     owner_unclear: bool = False  # a write could give a record to the wrong person
     misplaced: bool = False  # Gosuslugi shows the record to a person who may not be its owner
+    disowned: bool = False  # an operator confirmed the citizen's report that the record is not theirs
+    superseded: bool = False  # the copy is or was outdated, and its correction cannot be delivered yet
+    # `failed` if a system rejected a retraction, and `confirmed` after an operator has had it made by hand.
+    retraction: Literal["failed", "confirmed"] | None = None
     rejection: str | None = None
     may_follow: int | None = None  # a linked policy that may be the same patient's, pending review
     requested: bool = False  # the citizen requested this record, so it is synchronized without a link

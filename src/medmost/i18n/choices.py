@@ -134,6 +134,8 @@ EVENT_LABELS: Final = Choices(
         "dead": Label("not delivered in 72 hours", context="event"),
         "booking": Label("bookings have not reached the clinic"),
         "disk": Label("disk space"),
+        "outdated": Label("a correction is held"),
+        "not-withdrawn": Label("a copy cannot be withdrawn"),
         "disputed": Label("a citizen reported another person's record"),
         "drift": Label("format change"),
         "insurance": Label("a policy differs from ФЕРЗЛ"),

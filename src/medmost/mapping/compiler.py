@@ -233,6 +233,7 @@ def _field_of(rule: FieldRule, kind: KindRule) -> Field:
         only=sides[0] if len(sides) == 1 else None,
         source=rule.source,
         amounts=_amounts(rule),
+        is_clinical=rule.data in (None, "health"),
     )
 
 

@@ -368,8 +368,8 @@ def test_rotated_keys_do_not_mix_up_records(bench: Bench, side: Side) -> None:
     bench.synchronize(12)
     assert {row.pair.id: (row.pair.gosuslugi.ref, row.pair.emias.ref) for row in bench.rows()} == refs_by_pair
     assert {e: bench.remote_doc(E, e)["lastName"] for e in emias_refs.values()} == last_names
-    third = "ambiguous" if side is G else "level"
-    assert sorted(row.state for row in bench.rows()) == ["ambiguous", "ambiguous", third]
+    expected = ["conflict"] * 3 if side is G else ["ambiguous", "ambiguous", "level"]
+    assert sorted(row.state for row in bench.rows()) == expected
 
 
 def _deleted_policy(bench: Bench) -> tuple[str, str]:

@@ -15,7 +15,7 @@ from msgspec import UNSET, structs
 from medmost.app import App
 from medmost.domain import brakes as brake_rules
 from medmost.domain.errors import Fatal
-from medmost.domain.merge import PlannedWrite, merge
+from medmost.domain.merge import PlannedWrite
 from medmost.domain.record import Side
 from medmost.features.brakes.schemas import (
     Brake,
@@ -50,6 +50,8 @@ from medmost.store.schema.upgrade import UPGRADED_FROM
 from medmost.store.transaction import Transaction
 from medmost.sync.engine import mapping_versions
 from medmost.sync.guards import brakes as brake_checks
+from medmost.sync.pairs.planning import plan_pair
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.translation import gettext as _
 
 RELEASE_ACTION: Final = "brakes.release"
@@ -81,6 +83,7 @@ async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
         held = held_changes.page(tx, selected_kinds, request.only, request.after or 0, size + 1)
         pair_ids = list(dict.fromkeys(delivery.pair for delivery in held))
         rows = pairs.by_ids(tx, app.context.cipher, pair_ids[:size])
+        work = WorkingSet(tx, app.context)
         (summary,) = [active for active in brakes_status(tx) if active.id == brake.id]
         return HeldChanges(
             **structs.asdict(summary),
@@ -88,7 +91,7 @@ async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
             deletes=sum(held_changes.count(tx, kinds, "deletes").values()),
             open_kinds=brake.open_kinds.split(),
             rows=[
-                _describe_change(app, brake, delivery, rows[delivery.pair], values=request.values)
+                _describe_change(app, work, brake, delivery, rows[delivery.pair], values=request.values)
                 for delivery in held
                 if delivery.pair in rows
             ],
@@ -99,11 +102,11 @@ async def show_brake(app: App, request: ShowBrake) -> HeldChanges:
 
 
 def _describe_change(
-    app: App, brake: StoredBrake, held: HeldDelivery, row: PairRow, *, values: bool
+    app: App, work: WorkingSet, brake: StoredBrake, held: HeldDelivery, row: PairRow, *, values: bool
 ) -> HeldChange:
     """Describe the write that would currently be sent for a held delivery."""
     pair, side = row.pair, Side(held.side)
-    planned = merge(pair, app.context.kind(pair.kind), app.context.clock.now()).writes.get(side)
+    planned = plan_pair(work, row).merged.writes.get(side)
     return HeldChange(
         id=f"{pair.id}.{held.side}",
         pair=pair.id,

@@ -105,6 +105,7 @@ RECORD_STATE_LABELS: Final = Choices(
         "checked": CitizenLabel("Under review"),
         "clinic_only": CitizenLabel("At the clinic only"),
         "coming": CitizenLabel("Queued for sending"),
+        "correcting": CitizenLabel("Being corrected: do not rely on the previous version"),
         "delayed": CitizenLabel("Sending is delayed"),
         "invalid": CitizenLabel("Invalid data, needs correction"),
         "not_final": CitizenLabel("Not sent: the result is not final"),

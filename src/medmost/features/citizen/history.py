@@ -10,8 +10,9 @@ import msgspec
 from medmost.domain.kinds import POLICY
 from medmost.domain.record import Fields, Side
 from medmost.domain.rollout.stages import Stage
-from medmost.domain.states import DeliveryState, DocumentState, Hold, PairState, Presence
+from medmost.domain.states import DeliveryState, DocumentState, PairState, Presence
 from medmost.domain.values.moscow_time import moscow_time
+from medmost.domain.visibility import Reason
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizen.policies import PolicyChoice
 from medmost.features.links.matching import person_of_holder
@@ -21,7 +22,7 @@ from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.patient_links import personal_kinds
-from medmost.sync.pairs.authorization import Access, authorize
+from medmost.sync.pairs.authorization import Access, authorize, visibility_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
 
@@ -45,6 +46,7 @@ _HELD: Final = (
     PairState.QUARANTINED,
     PairState.REFUSED,
 )
+_NOT_COUNTED: Final = (Reason.REASSIGNED, Reason.RESTRICTED, Reason.NO_CONSENT, Reason.LINK_SUSPENDED)
 _BY_PAIR_STATE: Final = {
     PairState.CONFLICT: "checked",
     PairState.AMBIGUOUS: "checked",
@@ -125,13 +127,12 @@ def visible_rows(
         return [], []  # the link has changed since the page was requested
     kinds = personal_kinds(context)
     ids = [id_ for number in sorted(work.group(index)) for id_ in pairs.ids_of_patient(tx, number, kinds)]
-    by_access: dict[Access, list[PairRow]] = {access: [] for access in Access}
+    visible, held = list[PairRow](), list[PairRow]()
     for row in context.load_pairs(tx, ids).values():
-        access = authorize(work, index, row.pair, viewer=viewer)
-        # The remaining copy of a reassigned record is another patient's.
-        if row.pair.hold != Hold.REASSIGNED and not row.pair.emias.restricted:
-            by_access[access].append(row)
-    return by_access[Access.ALLOWED], by_access[Access.HELD]
+        decision = visibility_of(work, row, viewer=viewer)
+        if decision.reasons.isdisjoint(_NOT_COUNTED):
+            (held if decision.is_withheld else visible).append(row)
+    return visible, held
 
 
 def policy_rows(tx: Transaction, context: Context, choice: PolicyChoice) -> list[PairRow]:
@@ -171,7 +172,7 @@ def describe(
                 what=" · ".join(str(fields[name]) for name in summary if fields.get(name)),
                 state=state,
                 sent_at=sent_at,
-                fields=fields,
+                fields={} if row.pair.superseded else fields,
             )
         )
     return sorted(records, key=lambda record: record.when, reverse=True)
@@ -200,6 +201,8 @@ def _delivery_status(
         latest = stored[-1].state if stored else None
         submitted = (DocumentState.SENT, DocumentState.REGISTERED)
         sent_at = max((item.changed_at for item in stored if item.state in submitted), default=None)
+    if pair.superseded:
+        return "correcting", sent_at
     if row.state in _BY_PAIR_STATE:
         return _BY_PAIR_STATE[row.state], sent_at
     if row.state == PairState.IN_SYNC:
@@ -248,7 +251,7 @@ def _missing_reason(
         return MissingReason(kind, cause)
     states = [record.state for record in records if record.kind == kind]
     held = sum(row.pair.kind == kind and row.state in _HELD for row in withheld)
-    if held := held + sum(state in ("checked", "invalid", "refused") for state in states):
+    if held := held + sum(state in ("checked", "correcting", "invalid", "refused") for state in states):
         return MissingReason(kind, "checked", str(held))
     for code, matching in (
         ("signature", ("signature",)),

@@ -30,6 +30,7 @@ from medmost.operations.base import Attention
 from medmost.store import settings
 from medmost.store.records import links
 from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
 from medmost.translation import ngettext
 
 log = structlog.get_logger("medmost.linking")
@@ -167,7 +168,14 @@ def consequences_of(terms: Terms) -> dict[Lang, WithdrawalEffects]:
     except Fatal:
         log.warning("the consent template is invalid; using the built-in withdrawal terms")
         template = builtin_template()
-    return {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
+    effects = {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
+    retractions = _(
+        "canceling or removing records that were already sent, if they are canceled, corrected or found to "
+        "be another person's. No new medical data is sent"
+    )
+    for lang in LANGUAGES:  # not a phrase of the template, because a deployment cannot turn it off
+        effects[lang].continues.append(retractions.text(lang))
+    return effects
 
 
 def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, WithdrawalEffects]) -> None:

@@ -87,6 +87,22 @@ NOTIFICATIONS: Final = {
             "What to do: free up space or move the database."
         ),
     ),
+    "outdated": (
+        NotificationText("a correction is held, {kind} ({count})"),
+        NotificationText(
+            "Since {since}, corrections of delivered records are held: {count} ({code}). Data type: {kind}.\n"
+            "The outdated copies are being withdrawn, but citizens may have read them.\n"
+            "What to do: fix the cause under “Needs review”, and ask the clinic to contact the patients."
+        ),
+    ),
+    "not_withdrawn": (
+        NotificationText("a copy cannot be withdrawn, {kind} ({count})"),
+        NotificationText(
+            "Since {since}, {system} has rejected withdrawals: {count} ({code}). Data type: {kind}.\n"
+            "Citizens still see records that are wrong, outdated or not theirs.\n"
+            "What to do: ask the system's support to withdraw them, then confirm it under “Needs review”."
+        ),
+    ),
     "disputed": (
         NotificationText("a citizen reported another person's record, {kind} ({count})"),
         NotificationText(

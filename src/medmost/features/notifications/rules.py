@@ -56,6 +56,8 @@ _DIGEST_EVENTS: Final = {
     "quarantined": ("patient", "stranger"),
     "reassigned": ("patient", "corrected"),
     "disputed": ("patient", "disputed"),
+    "outdated": ("patient", "outdated"),
+    "not-withdrawn": ("patient", "not_withdrawn"),
     "reading": ("reading", "reading"),
     "checkpoint": ("checkpoint", "checkpoint"),
     "insurance": ("refused", "insurance"),

@@ -34,6 +34,8 @@ EventKind = Literal[
     "quarantined",
     "reassigned",
     "disputed",
+    "outdated",
+    "not-withdrawn",
     "reading",
     "anchor",
     "anchor-ok",

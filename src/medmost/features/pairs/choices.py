@@ -55,3 +55,11 @@ PERSON_ROLE_LABELS: Final = Choices(
         "holder": Label("Holder of the number"),
     }
 )
+DISPLAY_LABELS: Final = Choices(
+    {
+        "current": Label("The citizen should see the current version."),
+        "correcting": Label("The citizen should see only a notice that the record is being corrected."),
+        "cancelled": Label("The citizen should see that the record is canceled."),
+        "nothing": Label("The citizen should not see this record on Gosuslugi."),
+    }
+)

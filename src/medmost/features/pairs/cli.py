@@ -180,6 +180,9 @@ def pairs_release(
         bool,
         typer.Option("--same-person", help="confirm that a corrected card has always described one person"),
     ] = False,
+    withdrawn: Annotated[
+        bool, typer.Option("--withdrawn", help="confirm that the copy was withdrawn by other means")
+    ] = False,
 ) -> None:
     """Release a held record (a duplicate or patient mismatch) after fixing the cause.
 
@@ -188,5 +191,9 @@ def pairs_release(
     if pair is None and (kind is None or key is None):
         raise typer.BadParameter(localized(_("specify KIND and KEY, or --pair")))
     run_and_confirm(
-        config, ReleasePair(kind=kind, key=key, pair=pair, check_only=check, same_person=same_person), json
+        config,
+        ReleasePair(
+            kind=kind, key=key, pair=pair, check_only=check, same_person=same_person, withdrawn=withdrawn
+        ),
+        json,
     )

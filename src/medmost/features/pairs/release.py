@@ -13,6 +13,7 @@ from msgspec import structs
 from medmost.app import App
 from medmost.domain.errors import Fatal
 from medmost.domain.kinds import POLICY
+from medmost.domain.pairing import confirm_delete
 from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.features.assignments import store as assignments
@@ -55,7 +56,9 @@ async def release_pair(app: App, request: ReleasePair) -> Released:
             identity is no longer the one that the user has seen.
     """
     kind, ids = await resolve_pairs(app, request)
-    records = await _fetch_held_records(app, kind.name, ids, accept=not request.check_only)
+    records = await _fetch_held_records(
+        app, kind.name, [] if request.withdrawn else ids, accept=not request.check_only
+    )
 
     def release(tx: Transaction) -> list[ReleasedPair]:
         work = UnitOfWork(tx, app.context, "pair.release", app.context.new_correlation_id())
@@ -111,7 +114,10 @@ def _end_reason(
     work: UnitOfWork, row: PairRow, request: ReleasePair, records: list[MappedObservation]
 ) -> None:
     pair, reason = row.pair, review_reason(row.pair)
-    pair.rejection = None
+    if request.withdrawn:
+        _confirm_withdrawal(work, pair)
+        return
+    pair.rejection = pair.retraction = None
     if pair.disputed:  # only a decision on the citizen's report ends this block
         reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair.id)
         pair.disputed = any(report.blocks_record for report in reports)
@@ -127,6 +133,16 @@ def _end_reason(
         elif pair.kind != POLICY:
             decisions.assign_to_recipient(work, row)
         work.add_journal_note("reason", "same_person" if request.same_person else "identity")
+
+
+def _confirm_withdrawal(work: UnitOfWork, pair: Pair) -> None:
+    """Record that a copy which medmost could not retract has been withdrawn by other means."""
+    if pair.retraction != "failed":
+        raise Fatal("MM-CLI-NOTHELD", _("this record has no copy that awaits withdrawal"))
+    pair.retraction = "confirmed"
+    if pair.emias.presence == Presence.GONE:
+        confirm_delete(pair, Side.GOSUSLUGI, pair.gosuslugi.version)
+    work.add_journal_note("reason", "withdrawn")
 
 
 def _was_read_again(pair: Pair, records: list[MappedObservation]) -> bool:
@@ -156,7 +172,7 @@ async def _fetch_held_records(
     rows = await app.database.read(lambda tx: pairs.by_ids(tx, app.context.cipher, ids))
     records = []
     for row in filter(_needs_review, rows.values()):
-        confirmed = accept and row.pair.hold == Hold.QUARANTINED
+        confirmed = accept and review_reason(row.pair) == Hold.QUARANTINED
         for side, ref in _refs(row.pair) if row.pair.hold in (None, Hold.QUARANTINED, Hold.IDENTITY) else ():
             with request_purpose("interactive"):  # a user is waiting for the result
                 record = await app.systems[side].read(kind, ref)

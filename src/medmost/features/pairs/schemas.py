@@ -274,6 +274,7 @@ class Card(PairCard, kw_only=True):
     open: dict[str, int]
     insurance: InsuranceCheck | None = None
     reasons: list[str] = []  # all review reasons; `hold` is the first
+    display: str = ""  # what the citizen should see of a personal record (`domain.visibility.Display`)
 
 
 @operation("pairs.show", Right.RECORDS)
@@ -345,6 +346,7 @@ class ReleasePair(WriteOperation[Released]):
     key: str | None = None
     check_only: bool = False  # read again, but accept no identity
     same_person: bool = False  # the similar people whom the card has described are one person
+    withdrawn: bool = False  # the copy that medmost could not retract was withdrawn by other means
     seen: str | None = None  # `IdentityReview.seen` of the comparison that the user has confirmed
 
     def exit_code(self, response: Released) -> int:

@@ -12,7 +12,6 @@ from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import POLICY, Kind, Style
-from medmost.domain.merge import merge
 from medmost.domain.record import BOTH, Pair, SideState
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
@@ -51,7 +50,10 @@ from medmost.store.records import deliveries, pairs
 from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.review_reasons import review_reason, review_reasons
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.channels import EXCHANGE
 from medmost.translation import gettext as _
 
@@ -171,6 +173,9 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         codes=coded_value_labels(app, kind_name),
         open={conflict.field: conflict.id for conflict in conflicts if conflict is not None},
         insurance=_insurance(tx, row),
+        display=visibility_of(WorkingSet(tx, app.context), row).display
+        if app.context.kind(kind_name).personal
+        else "",
         reasons=review_reasons(row.pair),
     )
 
@@ -187,7 +192,7 @@ def _insurance(tx: Transaction, row: PairRow) -> InsuranceCheck | None:
 
 def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) -> dict[str, Any]:
     """Return the fields of a `PairCard`: current and baseline values, planned writes and history."""
-    merged = merge(row.pair, app.context.kind(row.pair.kind), app.context.clock.now())
+    merged = plan_pair(WorkingSet(tx, app.context), row).merged
     return {
         "pair": row.pair.id,
         "kind": row.pair.kind,

@@ -17,6 +17,7 @@ from medmost.features.pairs.choices import (
     ATTRIBUTE_LABELS,
     CLINIC_REASON_LABELS,
     DELIVERY_STATE_LABELS,
+    DISPLAY_LABELS,
     PERSON_ROLE_LABELS,
     SENT_BY_LABELS,
     SEX_LABELS,
@@ -136,6 +137,7 @@ async def card(request: WebRequest, ports: Ports, pair: Id) -> Response[str]:
         fingerprint=fingerprint,
         assignments=await assignments_of(ports),
         delivery_state_labels=DELIVERY_STATE_LABELS,
+        display_labels=DISPLAY_LABELS,
         sent_by_labels=SENT_BY_LABELS,
     )
 
@@ -166,6 +168,12 @@ async def accept_identity(request: WebRequest, ports: Ports, pair: Id) -> Redire
     form = await request.form()
     seen, same_person = str(form.get("seen", "")), form.get("answer") == "same"
     return await _release(ports, ReleasePair(pair=pair, seen=seen, same_person=same_person))
+
+
+@post("/pairs/{pair:int}/withdrawn", include_in_schema=False, opt=WORK, status_code=303)
+async def confirm_withdrawal(ports: Ports, pair: Id) -> Redirect:
+    await ports.run(ReleasePair(pair=pair, withdrawn=True))
+    return Redirect(f"/pairs/{pair}", status_code=303)
 
 
 async def _release(ports: ConsolePorts, operation: ReleasePair) -> Redirect:

@@ -857,6 +857,20 @@ linking:
       ru:
         - один номер полиса указан или был указан у двух пациентов либо полис перезаписали данными другого пациента, поэтому полис или записи задержаны
         - '[попросите клинику исправить записи](linking-rules.md#кому-принадлежит-подключение)'
+    MM-CORRECTION-HELD:
+      en:
+        - the correction of a delivered record is held, so its outdated copy is withdrawn
+        - fix the cause shown on the record's page; the corrected record is then sent automatically
+      ru:
+        - исправление отправленной записи задержано, поэтому устаревшая копия отзывается
+        - устраните причину, указанную на странице записи; исправленная запись будет отправлена автоматически
+    MM-NOT-WITHDRAWN:
+      en:
+        - a system rejected the withdrawal of a wrong or outdated copy
+        - ask the system's support to withdraw it, then run `medmost pairs release --withdrawn --pair ID`
+      ru:
+        - система отклонила отзыв ошибочной или устаревшей копии
+        - попросите поддержку системы отозвать её, затем выполните `medmost pairs release --withdrawn --pair ID`
     MM-LINK-POLICY-DROPPED:
       en:
         - a link no longer covers an additional policy, because it may be another patient's

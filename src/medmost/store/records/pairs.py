@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import cache, partial
 from itertools import chain, count
 from types import MappingProxyType
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -68,6 +68,9 @@ class Decisions(msgspec.Struct, rename=_STORED_NAMES, omit_defaults=True):
     filing: Filing | None = None
     owner_unclear: bool = False
     misplaced: bool = False
+    disowned: bool = False
+    superseded: bool = False
+    retraction: Literal["failed", "confirmed"] | None = None
 
 
 _NO_DECISIONS = Decisions()
@@ -183,6 +186,9 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
         filing=decisions.filing,
         owner_unclear=decisions.owner_unclear,
         misplaced=decisions.misplaced,
+        disowned=decisions.disowned,
+        superseded=decisions.superseded,
+        retraction=decisions.retraction,
         closed=state == PairState.CLOSED,
     )
     seen_at = {
@@ -532,6 +538,9 @@ def _encrypt_row(
         filing=pair.filing,
         owner_unclear=pair.owner_unclear,
         misplaced=pair.misplaced,
+        disowned=pair.disowned,
+        superseded=pair.superseded,
+        retraction=pair.retraction,
     )
     has_no_decisions = decisions == _NO_DECISIONS
     return (

@@ -164,6 +164,12 @@ def has_successor(tx: Transaction, pair: int) -> bool:
     return tx.execute(query, (pair,)).fetchone() is not None
 
 
+def ambiguous_policies(tx: Transaction, number: bytes) -> list[int]:
+    """Return the policies with this number that await a decision."""
+    query = f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'ambiguous'"  # noqa: S608  # interpolates only constants
+    return [id_ for (id_,) in tx.execute(query, (number,))]
+
+
 def is_quarantined(tx: Transaction, number: bytes) -> bool:
     """Return whether a policy with this number is quarantined."""
     query = f"SELECT 1 FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'quarantined'"

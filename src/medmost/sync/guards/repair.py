@@ -20,6 +20,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -88,6 +89,8 @@ def repair_pairs(
         row = work.rows.get(task.pair)
         if row is not None and not row.pair.closed and not row.pair.hold and not row.pair.disputed:
             _repair_pair(work, row, task)
+        elif row is not None:
+            replan(work, row)  # an earlier release may have left a copy that must be retracted
     commit(work)
     return {task.pair: _build_result(work, work.rows[task.pair]) for task in tasks if task.pair in work.rows}
 
@@ -127,7 +130,7 @@ def _differing_fields(pair: Pair, fields: Sequence[str]) -> list[str]:
 
 
 def _build_result(work: UnitOfWork, row: PairRow) -> RepairResult:
-    merged = merge(row.pair, work.context.kind(row.pair.kind), work.now)
+    merged = plan_pair(work, row).merged
     due = [side for side in BOTH if work.delivery(row.pair.id, side) is not None]
     writes = {
         side: (str(plan.op), sorted(plan.fields)) for side, plan in merged.writes.items() if side in due

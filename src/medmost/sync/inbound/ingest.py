@@ -17,7 +17,9 @@ from typing import Any, Final, NamedTuple, TypeVar
 from medmost.domain.pairing import apply_version, has_become_valid
 from medmost.domain.reassignment import end_quarantine
 from medmost.domain.record import BOTH, Fields, ListedVersions, Observation, Reading, Sent, Side, SideState
+from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import DeliveryState, Hold, Presence
+from medmost.domain.visibility import Consent
 from medmost.domain.wait_reasons import WaitReason
 from medmost.store.records import cursors, refs
 from medmost.store.records.pairs import PairRow
@@ -33,8 +35,9 @@ from medmost.sync.inbound.lost_deletes import review_possible_own_delete
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
 from medmost.sync.inbound.reassignment import is_correction, reassign_record
 from medmost.sync.inbound.restored_records import reconcile_history
+from medmost.sync.inbound.unstored_versions import update_summary
 from medmost.sync.pairs import slot_waits, swaps
-from medmost.sync.pairs.authorization import authorize
+from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
 from medmost.sync.pairs.numbers.filing import file_record
@@ -288,14 +291,16 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     schema_drift.check_schema_after_write(work, row, record)
     apply_field_holds(work.context, record, row)
     row.pair.requested = row.pair.requested or record.requested
-    readable = authorize(work, record.patient_index or row.patient_index, row.pair).consented
+    readable = consent_of(work, record.patient_index or row.patient_index, row.pair) is Consent.GIVEN
     is_newer = observation.version > state.version
     if work.action == REPAIR:
         reset_if_content_changed(row.pair, record)
     other_patient = patient.refers_to_other_patient(work, row, record)
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
     mixed_up = other_patient and observation.version == state.version
-    if not is_newer and not mixed_up and not _needs_reprocessing(state, record.reading, readable):
+    # A repair also finds the outdated copies of records whose values are not stored.
+    rechecked = work.action == REPAIR and state.is_unread and was_synchronized(row.pair)
+    if not (is_newer or mixed_up or rechecked) and not _needs_reprocessing(state, record.reading, readable):
         if (
             observation.version < state.version
             and not work.may_be_outdated
@@ -332,6 +337,7 @@ def _store_version(
     kind = work.context.kind(record.observation.kind)
     state = row.pair.side(record.observation.side)
     file_record(work, row, record, readable=readable)
+    update_summary(work, row, record, readable=readable)
     if row.patient_index is None:
         work.index_patient(row, record.patient_index)
     old_fields = state.current

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from medmost.domain.pairing import apply_version
 from medmost.domain.states import Presence
+from medmost.domain.visibility import Consent
 from medmost.sync.double_entry import compare
-from medmost.sync.pairs.authorization import authorize
+from medmost.sync.inbound.unstored_versions import update_summary
+from medmost.sync.pairs.authorization import consent_of
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.numbers.filing import file_record
 from medmost.sync.pairs.replan import plan_new_pair
@@ -42,8 +44,9 @@ def ingest_new_record(work: UnitOfWork, record: MappedObservation) -> None:
     work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
     work.index_patient(row, record.patient_index)
     work.index_key(row, record.key_index, live=not kind.key_released(reading.fields))
-    readable = authorize(work, record.patient_index, row.pair).consented
+    readable = consent_of(work, record.patient_index, row.pair) is Consent.GIVEN
     file_record(work, row, record, readable=readable)
+    update_summary(work, row, record, readable=readable)
     apply_version(row.pair, kind, observation, reading if readable else None)
     row.observed_at[observation.side.value] = work.now
     plan_new_pair(work, row, kind, observation.side, readable=readable)

@@ -34,7 +34,5 @@ prompts a claim, so duplicates are harmless, and workers poll the outbox if the 
 
 `send_slots` limits the number of concurrent requests, `schema_check` prevents updates based on an outdated
 schema, and `smev_replies` processes rejections that arrive asynchronously through SMEV. `failed_deliveries`
-turns a delivery that causes an unexpected exception into a dead letter. `previous_holders` delays a record
-that would appear under another patient's policy, and `first_polls` delays a write that depends on records
-which have not been polled yet.
+turns a delivery that causes an unexpected exception into a dead letter.
 """

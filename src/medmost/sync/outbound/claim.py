@@ -16,9 +16,8 @@ from typing import NamedTuple
 from medmost.domain import history
 from medmost.domain.decisions import MAX_UNDO_SECONDS
 from medmost.domain.kinds import Kind, Style
-from medmost.domain.merge import MergeResult, is_rejected_record, merge
+from medmost.domain.merge import MergeResult, is_rejected_record
 from medmost.domain.pairing import record_pending_write
-from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
@@ -40,11 +39,11 @@ from medmost.sync.outbound.create_search import CreateSearch
 from medmost.sync.outbound.first_polls import FirstPolls
 from medmost.sync.outbound.renumbered import current_number_field
 from medmost.sync.outbound.send import OutboundRequest
-from medmost.sync.pairs.authorization import authorize
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.numbers.owners import blocking_policy
-from medmost.sync.pairs.replan import drop_past_creates, replan
+from medmost.sync.pairs.planning import Plan, plan_pair
+from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
 
 CapacityFunction = Callable[[str, Iterable[str]], int]
@@ -270,45 +269,45 @@ def _prepare_request(
     # Derive the fencing token from the clock so that it stays unique after a restore from backup.
     claimed.token = int(work.now * 1e6) + row.row_version
     pair, kind = row.pair, work.context.kind(row.pair.kind)
-    allowed = authorize(work, row.patient_index, pair).consented
-    if not allowed and side_to_delete(pair, kind) is not side:
+    plan = plan_pair(work, row)
+    merged = plan.merged
+    if not plan.permits_requests(pair, side):
         work.drop_delivery(pair.id, side)
         replan(work, row)
         return None
-    reason = _wait_for_policy(work, row, side) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
+    reason = (
+        _wait_for_policy(work, row, side, plan) if stages[kind.name].writes(row.bucket) else WaitReason.STAGE
+    )
     if reason is not None or polls.has_outdated_source(row):
         _postpone(work, claimed, STAGE_RECHECK_SECONDS, reason or WaitReason.FIRST_READING)
         return None
     if pair.side(side).sent is not None:
-        return _prepare_read_back(work, row, claimed, side)
+        return _prepare_read_back(work, row, claimed, side, plan)
     if 0 < (undo_seconds := pair.undo_until - work.now) <= MAX_UNDO_SECONDS:
         _postpone(work, claimed, undo_seconds, WaitReason.UNDO)
         return None
-    merged = merge(pair, kind, work.now)
-    drop_past_creates(work.context, pair, merged, work.now)
     if side not in merged.writes:
         work.drop_delivery(pair.id, side)
         replan(work, row)
         return None
     if merged.writes[side].op == "delete" and _revoke_exemption(work, claimed):
         return None
-    if must_wait(work.context, kind.name, side, merged.writes[side].op):
+    if not plan.retracts and must_wait(work.context, kind.name, side, merged.writes[side].op):
         _postpone(work, claimed, STAGE_RECHECK_SECONDS, WaitReason.HELD_FIELD)
         return None
-    # A matching record may already exist on this side and not have been polled yet.
-    if merged.writes[side].op == "create" and not polls.has_read_target(kind.name):
+    if polls.may_miss_counterpart(pair, merged.writes[side].op, retracts=plan.retracts):
         _postpone(work, claimed, FIRST_POLL_RECHECK_SECONDS, WaitReason.FIRST_READING)
         return None
     is_safe_create = merged.writes[side].op == "create" and not search.is_needed(row)
-    request = _prepare_write(work, row, claimed, side, merged)
+    request = (_prepare_retraction if plan.retracts else _prepare_write)(work, row, claimed, side, merged)
     if request is not None and is_safe_create and not request.is_retry:
         request.search_first = False
     return request
 
 
-def _wait_for_policy(work: UnitOfWork, row: PairRow, side: Side) -> str | None:
+def _wait_for_policy(work: UnitOfWork, row: PairRow, side: Side, plan: Plan) -> str | None:
     """Return a wait reason if the record would appear under another patient's policy."""
-    if row.pair.hold or row.pair.side(side.other).presence != Presence.HERE:
+    if plan.is_blocked or row.pair.side(side.other).presence != Presence.HERE:
         return None  # the delivery can only read the record back or retract it
     id_ = blocking_policy(work, row, side)
     return None if id_ is None else f"{WaitReason.PREVIOUS_HOLDER}:{id_}"
@@ -328,7 +327,9 @@ def _revoke_exemption(work: UnitOfWork, claimed: Delivery) -> bool:
     return True
 
 
-def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side) -> OutboundRequest:
+def _prepare_read_back(
+    work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side, plan: Plan
+) -> OutboundRequest:
     """Prepare the read-back that follows an unconfirmed write (rule: look-before-repeat).
 
     After the read-back, a create may be resent unchanged, unless its source record has since reached a final
@@ -349,7 +350,8 @@ def _prepare_read_back(work: UnitOfWork, row: PairRow, claimed: Delivery, side: 
     finalized = finalized or (row.expires_at is not None and row.expires_at <= work.now)
     read_only = held or deleted or finalized or sent.op != "create" or other.presence != Presence.HERE
     expired = work.now >= sent.until
-    read_only = read_only or pair.disputed or other.restricted
+    read_only = read_only or (plan.visibility is not None and plan.visibility.is_withheld)
+    sent.for_retraction = sent.for_retraction or plan.retracts
     if not read_only:
         sent.until = work.now + work.context.lease
         sent.at = int(work.now) if sent.at else 0
@@ -410,6 +412,33 @@ def _prepare_write(
     return _build_request(
         work, row, claimed, side, sent, unconfirmed=False, read_only=False, deadline_passed=False, base=base
     )
+
+
+def _prepare_retraction(
+    work: UnitOfWork, row: PairRow, claimed: Delivery, side: Side, merged: MergeResult
+) -> OutboundRequest | None:
+    """Build and record a retraction. The record may not be stored, so an update is built from a new read."""
+    pair, planned, state = row.pair, merged.writes[side], row.pair.side(side)
+    sent = record_pending_write(
+        pair,
+        side,
+        op=planned.op,
+        fields=planned.fields,
+        doc=None,
+        key=f"{work.context.cipher.origin_id(pair.id, state.incarnation)}-{side.value[0]}{claimed.token}",
+        origin=None,
+        until=work.now + work.context.lease,
+    )
+    sent.for_retraction, sent.at, sent.source = True, int(work.now), dict(planned.fields)
+    # The tombstone must not count as a user's deletion if it arrives late (rule: own-delete-is-nobodys).
+    state.must_recreate = planned.op == "delete" and pair.side(side.other).presence == Presence.HERE
+    work.dirty.add(pair.id)
+    request = _build_request(
+        work, row, claimed, side, sent, unconfirmed=False, read_only=False, deadline_passed=False
+    )
+    if planned.op == "put":
+        request.amend = partial(work.context.mappings[pair.kind].write, side, planned.fields)
+    return request
 
 
 def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from medmost.domain.reassignment import side_to_delete
-from medmost.domain.record import Side
+from medmost.domain.record import Pair, Side
 from medmost.domain.states import Presence
 from medmost.store.records import cursors
 from medmost.store.records.pairs import PairRow
@@ -23,9 +23,11 @@ class FirstPolls:
     def __init__(self, work: UnitOfWork, side: Side, recovered_at: float | None) -> None:
         self._work, self._side, self._recovered_at = work, side, recovered_at
 
-    def has_read_target(self, kind: str) -> bool:
-        """Return whether the target system has completed a polling cycle of this kind."""
-        return self._finish_times.get((self._side.value, kind)) is not None
+    def may_miss_counterpart(self, pair: Pair, op: str, *, retracts: bool) -> bool:
+        """Return whether a create or the rejection of a booking relies on a list that is still unread."""
+        rejects_booking = retracts and pair.emias.presence == Presence.NEVER
+        side = Side.EMIAS if rejects_booking else self._side
+        return (op == "create" or rejects_booking) and self._finish_times.get((side.value, pair.kind)) is None
 
     def has_outdated_source(self, row: PairRow) -> bool:
         """Return whether the source record was stored before a recovery and has not been polled since."""

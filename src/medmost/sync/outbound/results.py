@@ -14,6 +14,7 @@ import msgspec
 from medmost.domain import decisions, pairing
 from medmost.domain.errors import Refused, Transient
 from medmost.domain.kinds import ANY_REJECTION
+from medmost.domain.merge import PlannedWrite
 from medmost.domain.placeholders import RECORD_FAILED
 from medmost.domain.record import Observation, Sent, Side
 from medmost.domain.states import DeliveryState, Hold, Presence, SendResult
@@ -35,6 +36,7 @@ from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.slot_waits import refresh_affected_slots
 from medmost.sync.pairs.unit_of_work import UnitOfWork, set_correlation
@@ -50,8 +52,9 @@ from medmost.sync.pairs.waits import (
 )
 from medmost.systems.contract import Accepted, Unready
 
-# Wait for about four minutes if another pair's record uses the natural key.
+NOT_WITHDRAWN = "MM-NOT-WITHDRAWN"
 NOT_FOUND = "not_found"
+# Wait for about four minutes if another pair's record uses the natural key.
 MAX_DUPLICATE_KEY_ATTEMPTS, DUPLICATE_KEY_CODE = 10, "MM-TWIN"
 UNREADABLE_RECHECK_SECONDS = 600.0  # seconds; a new version of the record ends the wait immediately
 BOOKING_PARENT_RETRY_SECONDS = 120.0  # the parent may be rejected too, which does not end the wait
@@ -158,6 +161,8 @@ def _handle_success(
         pairing.confirm_delete(row.pair, side, observation.version)
         if row.pair.side(side).ref is None:  # the record will be created again
             work.store_previous_tombstone(observation)
+    elif request.amend is not None:
+        _confirm_retraction(work, row, request, observed)
     elif observed.reading is None:  # the record was deleted concurrently
         row.pair.side(side).sent = None
         ingest_record(work, observed)
@@ -177,6 +182,26 @@ def _handle_success(
     refresh_affected_slots(
         work, work.context.kind(request.kind), side, previous_fields, row.pair.side(side).current
     )
+    replan(work, row)
+
+
+def _confirm_retraction(
+    work: UnitOfWork, row: PairRow, request: OutboundRequest, observed: MappedObservation
+) -> None:
+    """Ingest the response like any other version, because its values may not be stored."""
+    side, sent = request.side, row.pair.side(request.side).sent
+    assert sent is not None
+    written = PlannedWrite("put", dict(sent.fields))
+    ingest_record(work, observed)
+    if not observed.observation.read_back and plan_pair(work, row).merged.writes.get(side) == written:
+        _fail_retraction(work, row, side)  # the system accepted the write but ignored it
+
+
+def _fail_retraction(work: UnitOfWork, row: PairRow, side: Side) -> None:
+    """Ask an operator to have a copy withdrawn by other means."""
+    row.pair.retraction, row.pair.side(side).sent = "failed", None
+    work.emit_event("not-withdrawn", side.value, row.pair.kind, NOT_WITHDRAWN)
+    work.drop_delivery(row.pair.id, side)
     replan(work, row)
 
 
@@ -382,6 +407,9 @@ def _handle_missing_target(
     row.pair.side(request.side).sent = None
     if wait_with_backoff(work, row, delivery, WaitReason.MISSING, MAX_TEMPORARY_ATTEMPTS):
         return
+    if plan_pair(work, row).retracts:
+        _fail_retraction(work, row, request.side)
+        return
     work.drop_delivery(row.pair.id, request.side)
     row.pair.rejection = f"{request.side.value} {NOT_FOUND}"
     work.emit_event("refused", request.side.value, request.kind, NOT_FOUND)
@@ -511,6 +539,9 @@ def _handle_rejection(
     assert sent is not None
     if request.unconfirmed:  # the earlier unconfirmed write may still be applied, with its old values
         pairing.record_late_values(pair.side(side), sent.fields)
+    if sent.for_retraction:
+        _fail_retraction(work, row, side)
+        return
     # The source was corrected in the meantime, and the rejection does not apply to the new values.
     if decisions.source_has_changed(pair, side.other, sent):
         work.drop_delivery(pair.id, side)

@@ -51,6 +51,7 @@ class OutboundRequest(msgspec.Struct, kw_only=True):
     read_first: bool = False  # the record must be read before an update or delete
     modified_ms: int | None = None  # the modification time of the expected version
     names_other_patient: Callable[[Doc], bool] | None = None
+    amend: Callable[[Doc], Doc] | None = None  # builds `doc` from the record as the system returns it
 
 
 class Outcome(msgspec.Struct, kw_only=True):
@@ -122,6 +123,8 @@ async def _send(
         with request_purpose(purpose or ("retry" if request.is_retry else "sync")):
             if request.op == "create":
                 return await _create(request, system, classify, now)
+            if request.amend is not None:
+                return await _amend(request, system, now)
             return await _update_or_delete(request, system, now, schema_check)
     except Transient as error:
         return Outcome(request=request, result=SendResult.WAIT, error=error)
@@ -175,6 +178,21 @@ async def _find_existing(
                 return Outcome(request=request, result=SendResult.SEEN, observation=record)
             has_duplicate = has_duplicate or match_type == "duplicate"
     return Outcome(request=request, result=SendResult.DUPLICATE_KEY) if has_duplicate else None
+
+
+async def _amend(request: OutboundRequest, system: System, now: Callable[[], float]) -> Outcome:
+    """Read a record and update it, without storing its contents."""
+    assert request.ref is not None
+    assert request.amend is not None
+    current = await system.read(request.kind, request.ref)
+    if current is None:
+        return Outcome(request=request, result=SendResult.NOTHING)
+    if current.doc is None or current.version != request.expected or _is_unexpected(request, current):
+        return _checked_outcome(request, SendResult.SEEN, current)
+    if now() >= request.lease_until:
+        return Outcome(request=request, result=SendResult.LATE)
+    request.base, request.doc = current.doc, request.amend(current.doc)
+    return await _update_or_delete(request, system, now, None)
 
 
 async def _update_or_delete(

@@ -1,8 +1,8 @@
 """The single check of whether a patient's record may be sent or shown now (rule: linked-only).
 
-Deliveries, РЭМД files, the booking endpoint, the citizen's pages and the citizen's export all call
-`authorize`. It relies on the state of the link, which `sync.pairs.link_review` updates in the transaction
-that changes a policy.
+Deliveries, РЭМД files, the booking endpoint, the console and the citizen's pages all reach
+`domain.visibility` through this module. It relies on the state of the link, which `sync.pairs.link_review`
+updates in the transaction that changes a policy.
 """
 
 from __future__ import annotations
@@ -13,9 +13,11 @@ from typing import TYPE_CHECKING
 from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension
 from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person
 from medmost.domain.record import BOTH, Pair
-from medmost.domain.states import Hold, Presence
-from medmost.store.records import links, patients
+from medmost.domain.states import Presence
+from medmost.domain.visibility import Consent, Visibility, visibility
+from medmost.store.records import patients
 from medmost.store.records.links import StoredLink
+from medmost.store.records.pairs import PairRow
 
 if TYPE_CHECKING:
     from medmost.sync.pairs.working_set import WorkingSet
@@ -26,13 +28,8 @@ class Access(Enum):
 
     ALLOWED = auto()
     HELD = auto()  # the patient has consented, but this record awaits a review
-    SUSPENDED = auto()  # the link awaits a review: stored records are retained, but no new ones are stored
-    NO_CONSENT = auto()  # stored records must be deleted
-
-    @property
-    def consented(self) -> bool:
-        """Whether the engine may store the record and plan its deliveries. A hold stops those separately."""
-        return self is Access.ALLOWED or self is Access.HELD
+    SUSPENDED = auto()
+    NO_CONSENT = auto()
 
 
 def authorize(
@@ -55,19 +52,38 @@ def authorize(
     """
     if pair is not None and viewer is not None and pair.kind == "policy":
         return Access.ALLOWED if _is_policy_of(pair, viewer) else Access.HELD
-    if pair is not None and not work.context.mappings[pair.kind].kind.personal:
+    consent = consent_of(work, patient, pair, requested=requested, viewer=viewer)
+    if consent is not Consent.GIVEN:
+        return Access.SUSPENDED if consent is Consent.SUSPENDED else Access.NO_CONSENT
+    if pair is None or not (kind := work.context.mappings[pair.kind].kind).personal:
         return Access.ALLOWED
+    return Access.HELD if visibility(pair, kind, consent).is_withheld else Access.ALLOWED
+
+
+def visibility_of(work: WorkingSet, row: PairRow, *, viewer: Person | None = None) -> Visibility:
+    """Return what the citizen should see of a personal record. See `authorize` for `viewer`."""
+    pair, context = row.pair, work.context
+    is_old = pair.kind in context.horizons and context.is_past(pair.kind, pair.emias.current or {}, work.now)
+    consent = consent_of(work, row.patient_index, pair, viewer=viewer)
+    return visibility(pair, context.mappings[pair.kind].kind, consent, beyond_horizon=is_old)
+
+
+def consent_of(
+    work: WorkingSet,
+    patient: bytes | None,
+    pair: Pair | None = None,
+    *,
+    requested: bool = False,
+    viewer: Person | None = None,
+) -> Consent:
+    """Return whether a patient's record may be stored and planned. The arguments are those of `authorize`."""
+    if pair is not None and not work.context.mappings[pair.kind].kind.personal:
+        return Consent.GIVEN
     if viewer is None and (requested or (pair is not None and pair.requested)):
         numbers = () if patient is None else work.group(patient)
         quarantined = any(patients.is_quarantined(work.tx, number) for number in numbers)
-        access = Access.SUSPENDED if quarantined else Access.ALLOWED
-    else:
-        access = _access_by_link(work, patient, viewer)
-    if access is Access.ALLOWED and pair is not None and pair.hold not in (None, Hold.REASSIGNED):
-        return Access.HELD
-    if access is Access.ALLOWED and pair is not None and (pair.disputed or pair.emias.restricted):
-        return Access.HELD
-    return access
+        return Consent.SUSPENDED if quarantined else Consent.GIVEN
+    return _consent_by_link(work, patient, viewer)
 
 
 def _is_policy_of(policy: Pair, viewer: Person) -> bool:
@@ -85,20 +101,20 @@ def _is_policy_of(policy: Pair, viewer: Person) -> bool:
     )
 
 
-def _access_by_link(work: WorkingSet, patient: bytes | None, viewer: Person | None) -> Access:
+def _consent_by_link(work: WorkingSet, patient: bytes | None, viewer: Person | None) -> Consent:
     status = work.link_status(patient)
     if status is None or status.suspension in AGE_SUSPENSIONS:
-        return Access.NO_CONSENT
+        return Consent.MISSING
     # A birthday takes effect at midnight, before the daily review has recorded it.
     if status.age_limited is not None and expiry_of(status.age_limited, work.context.ages, work.now):
-        return Access.NO_CONSENT
+        return Consent.MISSING
     if status.suspension is not None:
-        return Access.SUSPENDED
+        return Consent.SUSPENDED
     if viewer is not None:
-        link = links.by_id(work.tx, work.context.cipher, status.id)
+        link = work.link(patient)
         if link and link.holder and compare_with_consenter(link.holder, viewer).answer != "same":
-            return Access.SUSPENDED
-    return Access.ALLOWED
+            return Consent.SUSPENDED
+    return Consent.GIVEN
 
 
 def expiry_of(link: StoredLink, limits: AgeLimits, now: float) -> Suspension | None:

@@ -12,20 +12,25 @@ from collections.abc import Iterator
 from medmost.domain.horizon import parse_time
 from medmost.domain.identity import may_be_different_patients
 from medmost.domain.kinds import POLICY, Kind
-from medmost.domain.merge import MergeResult, merge, plan_create, update_baselines
+from medmost.domain.merge import MergeResult, plan_create, update_baselines
 from medmost.domain.pairing import field_visible_again, recreate_side
-from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
+from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
+from medmost.domain.summaries import summary_of
+from medmost.domain.visibility import Consent, Reason
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS
+from medmost.store.channels import citizen_reports
+from medmost.store.channels.citizen_reports import ReportState
 from medmost.store.controls import trials
 from medmost.store.records.conflicts import DetectedConflict
 from medmost.store.records.pairs import PairRow
-from medmost.sync.pairs.authorization import Access, authorize
-from medmost.sync.pairs.context import Context, side_letter
+from medmost.sync.pairs.context import side_letter
 from medmost.sync.pairs.numbers.owners import is_misplaced, is_owner_unclear
+from medmost.sync.pairs.planning import Plan, drop_past_creates, plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
+CORRECTION_HELD = "MM-CORRECTION-HELD"
 NUMBER_REUSED = "MM-LINK-NUMBER-REUSED"
 
 
@@ -49,20 +54,20 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     copy = pair.gosuslugi
     if copy.must_recreate and copy.presence == Presence.GONE and copy.sent is None:
         recreate_side(pair, Side.GOSUSLUGI)  # medmost's own delete arrived late, so it must not propagate
-    merged = merge(pair, kind, work.now)
-    drop_past_creates(work.context, pair, merged, work.now)
+    plan = plan_pair(work, row)
+    merged, allowed = plan.merged, plan.consent is Consent.GIVEN
     update_baselines(pair, merged)
     if merged.finished:
         _close(work, row)
         return
-    access = authorize(work, row.patient_index, pair)
-    allowed = access.consented
-    if access is Access.NO_CONSENT:
-        _erase_bodies(pair)
-    _update_conflicts(work, pair, merged if allowed else MergeResult())
+    _track_retraction(work, row, plan)
+    if plan.consent is Consent.MISSING:
+        _erase_bodies(pair, work.context.mappings[pair.kind].kind)
+    _update_conflicts(work, pair, merged)
     for side in BOTH:
-        permitted = allowed or side_to_delete(pair, kind) is side
-        _update_delivery(work, row, side, planned=permitted and side in merged.writes, permitted=permitted)
+        _update_delivery(
+            work, row, side, planned=side in merged.writes, permitted=plan.permits_requests(pair, side)
+        )
     previous_state, row.state = row.state, next(_applicable_states(work, row, merged, allowed))
     if (pair.owner_unclear or pair.misplaced) and previous_state != row.state == PairState.AMBIGUOUS:
         report_shared_number(work)
@@ -75,7 +80,7 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
     The caller must ensure that the pair cannot match any other pair. `readable` specifies whether the
     record's body may be stored.
     """
-    if kind.personal and work.numbers.history(row.patient_index):
+    if kind.personal and (work.numbers.history(row.patient_index) or row.pair.side(side).summary):
         replan(work, row)
         return
     fields, merged = row.pair.side(side).current, MergeResult()
@@ -88,20 +93,6 @@ def plan_new_pair(work: UnitOfWork, row: PairRow, kind: Kind, side: Side, *, rea
         work.add_delivery(row, target)
     row.state = next(_applicable_states(work, row, merged, readable))
     row.behind = "".join(map(side_letter, merged.writes))
-
-
-def drop_past_creates(context: Context, pair: Pair, merged: MergeResult, now: float) -> None:
-    """Remove the planned create of a past slot or of a record beyond the history horizon.
-
-    A copy that medmost deleted in order to create it again is still restored, unless it is a slot.
-    """
-    for side in BOTH:
-        write = merged.writes.get(side)
-        if write is None or write.op != "create" or not context.is_past(pair.kind, write.fields, now):
-            continue
-        state = pair.side(side)
-        if context.kind(pair.kind).expires or not state.incarnation:
-            del merged.writes[side]
 
 
 def identifying_fields(pair: Pair) -> Fields | None:
@@ -118,8 +109,12 @@ def identifying_fields(pair: Pair) -> Fields | None:
 
 
 def _update_owner(work: UnitOfWork, row: PairRow) -> bool:
-    """Derive a record's identity reasons from the history of its number. Return whether they have changed."""
+    """Derive a record's identity reasons from its reports and its number. Return whether they changed."""
     pair, unclear, misplaced = row.pair, False, False
+    pair.disowned = pair.disputed and any(
+        report.blocks_record and report.state is ReportState.CONFIRMED
+        for report in citizen_reports.of_pair(work.tx, work.context.cipher, pair.id)
+    )
     if Hold.REASSIGNED not in pair.holds and work.numbers.history(row.patient_index):
         misplaced = is_misplaced(work, row)
         unclear = (pair.requested or work.linked(row.patient_index)) and is_owner_unclear(work, row)
@@ -127,6 +122,19 @@ def _update_owner(work: UnitOfWork, row: PairRow) -> bool:
         return False
     pair.owner_unclear, pair.misplaced = unclear, misplaced
     return True
+
+
+def _track_retraction(work: UnitOfWork, row: PairRow, plan: Plan) -> None:
+    """Update the flags that outlast a retraction, and report a correction that has just been held."""
+    pair = row.pair
+    is_outdated = plan.visibility is not None and Reason.OUTDATED in plan.visibility.reasons
+    if is_outdated and plan.retracts and not pair.superseded:
+        work.count_for_brakes(Side.EMIAS, pair.kind, delete=True)  # a format change can affect every record
+        if plan.consent is not Consent.MISSING:
+            work.emit_event("outdated", Side.GOSUSLUGI.value, pair.kind, CORRECTION_HELD)
+    pair.superseded = is_outdated and (plan.retracts or pair.superseded)
+    if not plan.retracts:
+        pair.retraction = None
 
 
 def report_shared_number(work: UnitOfWork) -> None:
@@ -312,11 +320,19 @@ def _close(work: UnitOfWork, row: PairRow) -> None:
         work.end_conflict(row.pair.id, field)
 
 
-def _erase_bodies(pair: Pair) -> None:
-    """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes."""
+def _erase_bodies(pair: Pair, kind: Kind) -> None:
+    """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes.
+
+    If medmost has made a copy, the summaries remain too, so that the copy can still be retracted.
+    """
+    has_copy = was_synchronized(pair)
     for side in BOTH:
         state = pair.side(side)
-        state.doc = state.current = state.baseline = state.sent = None
+        if has_copy:
+            state.summary = summary_of(kind, state)
+        if state.sent is not None and not (state.sent.for_retraction and state.sent.doc is None):
+            state.sent = None
+        state.doc = state.current = state.baseline = None
         state.late_values, state.problems, state.omitted_fields, state.dropped_fields = {}, (), (), ()
     pair.review_fields, pair.pending_decisions, pair.rejection = [], {}, None
 
@@ -359,7 +375,9 @@ def _applicable_states(
     pair = row.pair
     if pair.hold == Hold.QUARANTINED:
         yield PairState.QUARANTINED
-    if pair.misplaced:
+    if pair.retraction == "failed":
+        yield PairState.REFUSED
+    if pair.misplaced and pair.retraction is None:
         yield PairState.AMBIGUOUS
     if not allowed:  # nothing is propagated, so no manual decision is required
         yield PairState.NO_CONSENT
@@ -371,7 +389,7 @@ def _applicable_states(
         yield PairState.WITHHELD
     if pair.gosuslugi.problems or pair.emias.problems:
         yield PairState.INVALID
-    if pair.rejection is not None:
+    if pair.rejection is not None and pair.retraction is None:
         yield PairState.REFUSED
     if merged.conflicts and not merged.writes:
         yield PairState.CONFLICT

@@ -20,6 +20,11 @@ class ReviewReason(NamedTuple):
 
 
 REVIEW_REASONS: Final = {
+    "not_withdrawn": ReviewReason(
+        Label("a wrong or outdated copy is still on display, and medmost cannot withdraw it"),
+        ("check", "confirm_withdrawal"),
+        urgent=True,
+    ),
     "quarantined": ReviewReason(Label("another patient's data returned"), ("check", "accept"), urgent=True),
     "misplaced": ReviewReason(
         Label("Gosuslugi shows the record to a person who may not be its owner"),
@@ -30,6 +35,12 @@ REVIEW_REASONS: Final = {
     "surplus": ReviewReason(Label("a system returns one record twice")),
     "duplicate": ReviewReason(Label("two records with the same key")),
     "reassigned": ReviewReason(Label("the record belonged to another patient and is being removed")),
+    "disowned": ReviewReason(
+        Label("confirmed as another person's record: the clinic must move or delete it")
+    ),
+    "correction_held": ReviewReason(
+        Label("a correction is held, so the outdated copy is withdrawn"), urgent=True
+    ),
     "disputed": ReviewReason(
         Label("the citizen reported that this is not their record: decide under “Citizen reports”")
     ),
@@ -45,9 +56,12 @@ HOLD_LABELS: Final = Choices({code: reason.label for code, reason in REVIEW_REAS
 def review_reasons(pair: Pair) -> list[str]:
     """Return the codes of all reasons that apply to the pair itself, the most urgent first."""
     derived = {
-        "misplaced": pair.misplaced,
+        "not_withdrawn": pair.retraction == "failed",
+        "misplaced": pair.misplaced and pair.retraction != "confirmed",
+        "disowned": pair.disowned,
+        "correction_held": pair.superseded,
         "identity": pair.owner_unclear,
-        "disputed": pair.disputed,
+        "disputed": pair.disputed and not pair.disowned,
         "new_policy": pair.may_follow is not None,
     }
     return [code for code in REVIEW_REASONS if code in pair.holds or derived.get(code)]

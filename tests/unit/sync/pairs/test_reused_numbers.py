@@ -7,7 +7,6 @@ from datetime import datetime, timedelta
 from functools import partial
 
 import pytest
-from medmost.sync.pairs.numbers.late_records import CATCH_UP_SECONDS
 from msgspec.structs import replace
 
 from medmost.domain.consent import Suspension

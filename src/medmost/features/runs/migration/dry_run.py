@@ -30,7 +30,7 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
-from medmost.sync.pairs.replan import drop_past_creates
+from medmost.sync.pairs.planning import drop_past_creates
 from medmost.systems.contract import System
 
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")

@@ -1,0 +1,73 @@
+"""Summaries of records, which show that a copy is outdated without storing any clinical value.
+
+The values of a record are not stored if it is invalid, or if its patient's link is suspended or has ended.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Final
+
+import msgspec
+
+from medmost.domain.horizon import starts_at
+from medmost.domain.kinds import Field, Kind
+from medmost.domain.record import Fields, Reading, SideState, Summary
+from medmost.domain.states import Presence
+
+STATUS, CANCELLED = "status", "cancelled"
+DIGEST_BYTES: Final = 6
+
+
+def summary_of(kind: Kind, state: SideState) -> Summary | None:
+    """Return the summary of a side's current version, or None if nothing is known about its content."""
+    if state.presence != Presence.HERE:
+        return None
+    if state.current is not None:
+        return summarize(kind, state, state.version, Reading(state.current))
+    return state.summary if state.summary is not None and state.summary.version == state.version else None
+
+
+def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> Summary:
+    """Summarize a version of a side's record. The valid fields of an invalid version count."""
+    fields, previous = reading.fields, state.summary
+    invalid = {problem.field: problem.reason for problem in reading.problems}
+    delivered, was_cancelled = previous.delivered_digest if previous else None, False
+    if state.baseline:
+        delivered, was_cancelled = _digest(kind, state.baseline), _is_cancelled(kind, state.baseline)
+    is_booked = STATUS not in invalid and kind.has_initial_status(fields)
+    return Summary(
+        version=version,
+        digest=_digest(kind, fields | {name: invalid[name] for name in invalid if fields.get(name) is None}),
+        is_cancelled=_is_cancelled(kind, fields),
+        booked_until=starts_at(kind, fields) if is_booked else None,
+        delivered_digest=delivered,
+        was_cancelled=was_cancelled or bool(previous and (previous.is_cancelled or previous.was_cancelled)),
+    )
+
+
+def is_cancelled(kind: Kind, state: SideState) -> bool:
+    """Return whether a side's current version is known to be canceled or rejected."""
+    if state.current is not None:
+        return _is_cancelled(kind, state.current)
+    summary = summary_of(kind, state)
+    return summary is not None and summary.is_cancelled
+
+
+def _is_cancelled(kind: Kind, fields: Fields) -> bool:
+    return fields.get(STATUS) == CANCELLED or kind.key_released(fields)
+
+
+def _digest(kind: Kind, fields: Fields) -> bytes:
+    values = {
+        field.name: field.comparable(fields.get(field.name)) for field in kind.fields if _matters(kind, field)
+    }
+    present = {name: value for name, value in values.items() if value not in (None, [])}
+    return sha256(msgspec.json.encode(present, order="sorted")).digest()[:DIGEST_BYTES]
+
+
+def _matters(kind: Kind, field: Field) -> bool:
+    """Return whether an old value would mislead: a finding, or an appointment's time, place or doctor."""
+    if kind.source is None:
+        return field.name in kind.key and field.name != kind.patient
+    return field.is_clinical and field.only is None and field.name not in kind.parents

@@ -1,0 +1,113 @@
+"""Decides what the citizen should see of a record (rule: retractions-pass). The functions are pure.
+
+`domain.retractions` compares the decision with the copy at Gosuslugi.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, StrEnum, auto
+from typing import Final, NamedTuple
+
+from medmost.domain.kinds import Kind
+from medmost.domain.record import Pair, Side
+from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import is_cancelled, summary_of
+
+
+class Consent(Enum):
+    GIVEN = auto()
+    SUSPENDED = auto()  # the link awaits a review: stored records are retained, but no new ones are stored
+    MISSING = auto()  # stored records must be deleted
+
+
+class Display(StrEnum):
+    CURRENT = auto()
+    CORRECTING = auto()  # a notice that the record is being corrected, without its values
+    CANCELLED = auto()
+    NOTHING = auto()
+
+
+class Reason(StrEnum):
+    """A reason why the citizen does not simply see the current version on Gosuslugi."""
+
+    DELETED = auto()
+    REASSIGNED = auto()
+    NOT_THEIRS = auto()
+    MISPLACED = auto()
+    RESTRICTED = auto()
+    CANCELLED = auto()
+    OUTDATED = auto()
+    NO_CONSENT = auto()
+    LINK_SUSPENDED = auto()
+    REVIEW = auto()
+    INVALID = auto()
+    REJECTED = auto()
+    HORIZON = auto()
+    CHANNEL = auto()
+
+
+FORBIDDING: Final = frozenset({Reason.NOT_THEIRS, Reason.MISPLACED, Reason.RESTRICTED})
+"""The reasons because of which a record that the clinic still has must not be displayed at all."""
+WITHHOLDING: Final = FORBIDDING | {Reason.NO_CONSENT, Reason.LINK_SUSPENDED, Reason.REVIEW}
+"""The reasons because of which medmost discloses nothing, not even on its own pages."""
+BLOCKING: Final = WITHHOLDING | {Reason.INVALID, Reason.REJECTED}
+"""The reasons that stop ordinary deliveries. Only retractions pass."""
+
+
+class Visibility(NamedTuple):
+    display: Display
+    reasons: frozenset[Reason]
+
+    @property
+    def is_blocked(self) -> bool:
+        return not self.reasons.isdisjoint(BLOCKING)
+
+    @property
+    def is_withheld(self) -> bool:
+        return not self.reasons.isdisjoint(WITHHOLDING)
+
+
+def visibility(pair: Pair, kind: Kind, consent: Consent, *, beyond_horizon: bool = False) -> Visibility:
+    """Return what the citizen should see of a personal record, and why.
+
+    A block stops new data. A copy that was delivered before stays on display for as long as it is true.
+    """
+    source, copy = pair.emias, pair.gosuslugi
+    has_copy = copy.presence == Presence.HERE
+    conditions = (
+        (Reason.DELETED, source.presence == Presence.GONE),
+        (Reason.REASSIGNED, Hold.REASSIGNED in pair.holds),
+        (Reason.NOT_THEIRS, pair.disowned),
+        (Reason.MISPLACED, pair.misplaced),
+        (Reason.RESTRICTED, source.restricted),
+        (Reason.CANCELLED, is_cancelled(kind, source)),
+        (Reason.NO_CONSENT, consent is Consent.MISSING),
+        (Reason.LINK_SUSPENDED, consent is Consent.SUSPENDED),
+        (Reason.REVIEW, pair.hold not in (None, Hold.REASSIGNED) or pair.disputed),
+        (Reason.INVALID, source.problems or copy.problems),
+        (Reason.REJECTED, pair.rejection is not None),
+        (Reason.HORIZON, beyond_horizon and not has_copy and not copy.incarnation),
+        (
+            Reason.CHANNEL,
+            not has_copy and (Side.GOSUSLUGI in kind.asks or Side.GOSUSLUGI not in kind.creates),
+        ),
+    )
+    reasons = frozenset(reason for reason, applies in conditions if applies)
+    blocked = not reasons.isdisjoint(BLOCKING)
+    if reasons & {*FORBIDDING, Reason.DELETED, Reason.REASSIGNED, Reason.HORIZON, Reason.CHANNEL}:
+        return Visibility(Display.NOTHING, reasons)
+    if Reason.CANCELLED in reasons and (has_copy or not blocked):
+        return Visibility(Display.CANCELLED, reasons)
+    if blocked and (_is_outdated(pair, kind) if has_copy else pair.superseded):
+        return Visibility(Display.CORRECTING, reasons | {Reason.OUTDATED})
+    return Visibility(Display.NOTHING if blocked and not has_copy else Display.CURRENT, reasons)
+
+
+def _is_outdated(pair: Pair, kind: Kind) -> bool:
+    """Return whether the clinic has changed the clinical content since the copy received it."""
+    source, copy = summary_of(kind, pair.emias), summary_of(kind, pair.gosuslugi)
+    if source is None or (copy is not None and (copy.digest == source.digest or copy.is_cancelled)):
+        return False
+    if source.delivered_digest is None:
+        return copy is not None
+    return source.digest != source.delivered_digest

@@ -1,0 +1,36 @@
+"""Keeps the summary of a version whose values are not stored, if a retraction may depend on it."""
+
+from __future__ import annotations
+
+from medmost.domain.horizon import starts_at
+from medmost.domain.record import Side
+from medmost.domain.retractions import was_synchronized
+from medmost.domain.states import Presence
+from medmost.domain.summaries import summarize
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.planning import awaits_link
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *, readable: bool) -> None:
+    """Set or clear the summary of a side before a version is applied to it."""
+    observation, reading = record.observation, record.reading
+    kind, state = work.context.mappings[row.pair.kind].kind, row.pair.side(observation.side)
+    if not kind.personal or observation.version < state.version:
+        return
+    if reading is None or (readable and not reading.problems):
+        state.summary = None
+        return
+    is_booking = (
+        observation.side is Side.GOSUSLUGI
+        and row.pair.emias.presence == Presence.NEVER
+        and (starts_at(kind, reading.fields) or 0) > work.now
+    )
+    number = record.patient_index
+    if (
+        observation.origin
+        or was_synchronized(row.pair)
+        or (is_booking and (work.linked(number) or awaits_link(work, number)))
+    ):
+        state.summary = summarize(kind, state, observation.version, reading)

@@ -1,0 +1,106 @@
+"""Computes the writes that a pair needs now: the merge result or, if the record is blocked, a retraction."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from medmost.domain.consent import Suspension
+from medmost.domain.merge import MergeResult, PlannedWrite, merge
+from medmost.domain.reassignment import side_to_delete
+from medmost.domain.record import BOTH, Pair, Side
+from medmost.domain.retractions import plan_retractions, rejection_of_booking
+from medmost.domain.states import Hold, Presence
+from medmost.domain.visibility import Consent, Reason, Visibility
+from medmost.store.records import patients
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.authorization import consent_of, visibility_of
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.working_set import WorkingSet
+
+
+class Plan(NamedTuple):
+    """The merge result with only the permitted writes and conflicts.
+
+    Attributes:
+        visibility: None for a record without a patient.
+        retracts: The copy needs a retraction. It is the only write, unless a system has rejected it.
+    """
+
+    merged: MergeResult
+    consent: Consent = Consent.GIVEN
+    visibility: Visibility | None = None
+    retracts: bool = False
+
+    @property
+    def is_blocked(self) -> bool:
+        return self.visibility is not None and self.visibility.is_blocked
+
+    def permits_requests(self, pair: Pair, side: Side) -> bool:
+        """Return whether a write or the read-back of an unconfirmed write may be sent to `side`."""
+        sent = pair.side(side).sent
+        return (
+            self.consent is Consent.GIVEN or side in self.merged.writes or bool(sent and sent.for_retraction)
+        )
+
+
+def plan_pair(work: WorkingSet, row: PairRow) -> Plan:
+    """Plan a pair without modifying it."""
+    pair, kind = row.pair, work.context.kind(row.pair.kind)
+    merged = merge(pair, kind, work.now)
+    drop_past_creates(work.context, pair, merged, work.now)
+    if not kind.personal:
+        return Plan(merged)
+    consent, visible = consent_of(work, row.patient_index, pair), visibility_of(work, row)
+    if not visible.is_blocked:
+        return Plan(merged, consent, visible)
+    if side_to_delete(pair, kind) is None:
+        kind = work.context.mappings[pair.kind].kind  # summaries also cover the fields that are on hold
+        merged.writes = plan_retractions(pair, kind, visible) or _reject_booking(work, row, visible)
+    retracts, merged.conflicts, merged.decided = bool(merged.writes), {}, []
+    if pair.retraction is not None:
+        merged.writes = {}
+    return Plan(merged, consent, visible, retracts)
+
+
+def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict[Side, PlannedWrite]:
+    """Reject a portal booking that cannot reach the clinic until an operator has identified its patient."""
+    pair = row.pair
+    fields = rejection_of_booking(pair, work.context.mappings[pair.kind].kind, work.now)
+    if fields is None or Hold.QUARANTINED in pair.holds:
+        return {}
+    if Reason.NO_CONSENT in visible.reasons:
+        needs_operator = awaits_link(work, row.patient_index)
+    elif Reason.LINK_SUSPENDED in visible.reasons:
+        status = work.link_status(row.patient_index)
+        needs_operator = status is None or status.suspension != Suspension.UNCHECKED
+    else:
+        needs_operator = pair.hold == Hold.IDENTITY or pair.misplaced
+    # A held booking is not matched with the clinic's own record of the same appointment.
+    keys = [row.key_index] if needs_operator and row.key_index else []
+    work.preload_keys(pair.kind, keys)
+    if not keys or any(
+        other.pair.emias.presence == Presence.HERE and (other.key_live or other.pair.hold)
+        for other in work.with_key(pair.kind, row.key_index)
+    ):
+        return {}
+    return {Side.GOSUSLUGI: PlannedWrite("put", fields)}
+
+
+def awaits_link(work: WorkingSet, number: bytes | None) -> bool:
+    """Return whether an operator has yet to decide if a policy is a linked patient's new one."""
+    ids = patients.ambiguous_policies(work.tx, number) if number else []
+    return any(row.pair.may_follow is not None for row in work.open_pairs(ids))
+
+
+def drop_past_creates(context: Context, pair: Pair, merged: MergeResult, now: float) -> None:
+    """Remove the planned create of a past slot or of a record beyond the history horizon.
+
+    A copy that medmost deleted in order to create it again is still restored, unless it is a slot.
+    """
+    for side in BOTH:
+        write = merged.writes.get(side)
+        if write is None or write.op != "create" or not context.is_past(pair.kind, write.fields, now):
+            continue
+        state = pair.side(side)
+        if context.kind(pair.kind).expires or not state.incarnation:
+            del merged.writes[side]

@@ -1,0 +1,183 @@
+"""A block stops new data, but never leaves a wrong or outdated copy on display."""
+
+from __future__ import annotations
+
+import pytest
+
+from medmost.domain.record import BOTH, Side
+from medmost.features.citizen import history, reports
+from medmost.features.citizen.schemas import DecideReport
+from medmost.features.pairs.schemas import ListPairs
+from medmost.features.pairs.service import list_pairs
+from medmost.store.channels.citizen_reports import Topic
+from medmost.store.controls import brakes, stages
+from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.pairs.link_review import report_death
+from support.memory.clinic import ANNA, FIRST, SECOND
+from support.memory.patients import records, result, visit, visits
+
+G, E = BOTH
+BLOCKS = ["invalid", "suspended", "revoked"]
+
+
+async def block(clinic, cause):
+    """Block Anna's records. Return the members that make the next version of a result invalid, if any."""
+    env = clinic.env
+    if cause == "suspended":
+        await env.database.write(lambda tx: report_death(tx, env.context, 1))
+    elif cause == "revoked":
+        await env.database.write(lambda tx: close_link(tx, env.context, 1, "citizen"))
+    return {"labRemark": "гемолиз"} if cause == "invalid" else {}
+
+
+async def change_result(clinic, **members):
+    clinic.env.emias.edit("result", *clinic.env.emias.refs("result"), **members)
+    await clinic.wait_minutes(2)
+
+
+def shown(clinic):
+    return records(clinic.env, G, "result")
+
+
+async def event_codes(clinic):
+    return await clinic.env.database.read(
+        lambda tx: {code for (code,) in tx.execute("SELECT code FROM event")}
+    )
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_cancellation_passes_without_new_clinical_data(clinic, card, cause):
+    (before,) = shown(clinic)
+    await change_result(clinic, status="CANCELLED", conclusion="новое", **await block(clinic, cause))
+    assert shown(clinic) == [before | {"status": "cancelled"}]
+    assert len(clinic.env.gosuslugi.written("result")) == 2
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_deletion_passes(clinic, card, cause):
+    await change_result(clinic, **await block(clinic, cause))
+    assert shown(clinic), "nothing clinical has changed"
+    clinic.env.emias.remove("result", *clinic.env.emias.refs("result"))
+    await clinic.sync()
+    assert (shown(clinic), await clinic.env.states("result")) == ([], {})
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_held_correction_withdraws_the_copy_until_it_can_be_delivered(clinic, card, cause):
+    env = clinic.env
+    await change_result(clinic, conclusion="исправлено", **await block(clinic, cause))
+    assert shown(clinic) == []
+    assert ("MM-CORRECTION-HELD" in await event_codes(clinic)) is (cause != "revoked")
+    if cause == "invalid":
+        choice = await clinic.choice(ANNA, FIRST)
+        (notice,) = await env.database.read(
+            lambda tx: history.describe(tx, env.context, history.visible_rows(tx, env.context, choice)[0])
+        )
+        assert (notice.state, notice.fields) == ("correcting", {})
+        env.emias.put("result", result(FIRST, "old", conclusion="исправлено"), *env.emias.refs("result"))
+        await clinic.sync()
+    else:
+        await (clinic.confirm() if cause == "suspended" else clinic.link(FIRST, proven=True))
+    assert [fields["conclusion"] for fields in shown(clinic)] == ["исправлено"]
+
+
+async def test_pause_also_stops_a_retraction(clinic, card):
+    await clinic.env.database.write(lambda tx: stages.set_paused(tx, "result", True))
+    await change_result(clinic, status="?")
+    assert shown(clinic)
+    await clinic.env.database.write(lambda tx: stages.set_paused(tx, "result", False))
+    await clinic.sync()
+    assert not shown(clinic)
+
+
+async def test_format_change_that_would_withdraw_many_copies_stops_sending(clinic, card):
+    env = clinic.env
+    refs = [
+        env.emias.put("result", result(FIRST, str(n))) for n in range(env.context.limits.deletes.least + 1)
+    ]
+    await clinic.wait_minutes(5)
+    for ref in refs:
+        env.emias.edit("result", ref, conclusion="исправлено", labRemark="новое поле")
+    await clinic.wait_minutes(1)
+    assert [stop.code for stop in await env.database.read(brakes.active)] == ["MM-BRAKE-DELETES"]
+    assert len(shown(clinic)) == len(refs) + 1
+
+
+@pytest.mark.parametrize("cause", BLOCKS)
+async def test_rejected_retraction_is_listed_until_an_operator_confirms_it(clinic, card, cause):
+    clinic.env.gosuslugi.reject_writes("result", "forbidden")
+    await change_result(clinic, status="CANCELLED", **await block(clinic, cause))
+    await clinic.release("result", "refused", check_only=True)
+    assert [line.hold for line in await list_pairs(clinic.app, ListPairs())] == ["not_withdrawn"]
+    assert "MM-NOT-WITHDRAWN" in await event_codes(clinic)
+    await clinic.release("result", "refused", withdrawn=True)
+    assert "refused" not in await clinic.env.states("result")
+
+
+async def test_confirmed_strangers_record_is_removed_and_returns_if_that_was_a_mistake(clinic, card):
+    env, choice = clinic.env, await clinic.choice(ANNA, FIRST)
+    (line,) = await list_pairs(clinic.app, ListPairs(kind="result", state="level"))
+    id_ = await env.database.write(
+        lambda tx: reports.submit(
+            tx, env.context, choice, author="1", pair=line.pair, topic=Topic.NOT_MINE, text=""
+        )
+    )
+    for confirmed in (True, False):
+        await reports.decide_report(clinic.app, DecideReport(id=id_, confirmed=confirmed, reply="ответ"))
+        assert clinic.has_sent("old") is not confirmed
+
+
+# ---------------------------------------------------------------- appointments
+async def book(clinic, side):
+    clinic.env.systems[side].put("visit", visit(side, FIRST, 9))
+    await clinic.sync()
+
+
+async def change_visit(clinic, side, *arguments):
+    system = clinic.env.systems[side]
+    system.put("visit", visit(side, FIRST, *arguments), *system.refs("visit"))
+    await clinic.wait_minutes(2)
+
+
+@pytest.mark.parametrize("cause", BLOCKS[1:])
+@pytest.mark.parametrize("side", BOTH)
+async def test_cancellation_of_an_appointment_reaches_its_copy(clinic, card, side, cause):
+    await book(clinic, side)
+    await block(clinic, cause)
+    await change_visit(clinic, side, 9, "cancelled")
+    assert visits(clinic.env, side.other) == [(FIRST, 9, "cancelled")]
+
+
+@pytest.mark.parametrize("cause", BLOCKS[1:])
+async def test_cancellation_that_the_clinic_takes_back_is_not_repeated(clinic, card, cause):
+    await book(clinic, G)
+    await block(clinic, cause)
+    await change_visit(clinic, E, 9, "cancelled")
+    await change_visit(clinic, E, 9)
+    assert visits(clinic.env, E) == [(FIRST, 9, "booked")]
+
+
+@pytest.mark.parametrize(("side", "meanwhile", "hour"), [(G, [(FIRST, 9, "booked")], 9), (E, [], 10)])
+async def test_portal_never_shows_a_time_that_the_clinic_does_not_have(clinic, card, side, meanwhile, hour):
+    await book(clinic, G)
+    await block(clinic, "suspended")
+    await change_visit(clinic, side, 10)
+    assert visits(clinic.env, G) == meanwhile
+    await clinic.confirm()
+    assert visits(clinic.env, G) == visits(clinic.env, E) == [(FIRST, hour, "booked")]
+
+
+@pytest.mark.parametrize(
+    ("cause", "status"), [("suspended", "rejected"), ("new policy", "rejected"), ("revoked", "booked")]
+)
+async def test_booking_that_awaits_an_identity_review_is_rejected_with_a_reason(clinic, card, cause, status):
+    await block(clinic, cause)
+    if cause == "new policy":
+        await clinic.register(SECOND, ANNA | {"snils": None})
+    clinic.env.gosuslugi.put("visit", visit(Side.GOSUSLUGI, SECOND if cause == "new policy" else FIRST, 9))
+    await clinic.sync()
+    if cause == "suspended":
+        await clinic.confirm()
+    (booking,) = records(clinic.env, G, "visit")
+    assert (booking["status"], visits(clinic.env, E)) == (status, [])
+    assert ("поликлиник" in (booking["cancel_reason"] or "")) is (status == "rejected")

@@ -122,7 +122,7 @@ def separate(tx: Transaction, pair: int) -> None:
 
 def policies_by_number(tx: Transaction, numbers: Iterable[bytes]) -> dict[bytes, list[int]]:
     """Return the policies that are indexed by each of these numbers, including closed ones."""
-    query = f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY}"  # noqa: S608  # interpolates only constants
+    query = f"SELECT patient_index, id FROM pair WHERE patient_index IN (?…) AND {IS_POLICY}"
     policies: dict[bytes, list[int]] = {}
     for number, pair in query_in(tx, query, (), sorted(set(numbers))):
         policies.setdefault(number, []).append(pair)
@@ -166,7 +166,7 @@ def has_successor(tx: Transaction, pair: int) -> bool:
 
 def ambiguous_policies(tx: Transaction, number: bytes) -> list[int]:
     """Return the policies with this number that await a decision."""
-    query = f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'ambiguous'"  # noqa: S608  # interpolates only constants
+    query = f"SELECT id FROM pair WHERE patient_index = ? AND {IS_POLICY} AND state || '' = 'ambiguous'"
     return [id_ for (id_,) in tx.execute(query, (number,))]
 
 

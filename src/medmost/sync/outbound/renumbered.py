@@ -21,7 +21,7 @@ def current_number_field(work: UnitOfWork, row: PairRow, side: Side, written: Fi
     context, kind = work.context, work.context.kind(row.pair.kind)
     if kind.patient is None or row.patient_index is None:
         return {}
-    holders = patients.current_holders(work.tx, work.group(row.patient_index))
+    holders = patients.policies_by_number(work.tx, work.group(row.patient_index))
     ids = sorted(id_ for policies in holders.values() for id_ in policies)
     work.load(ids)
     policies = [

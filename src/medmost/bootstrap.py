@@ -195,7 +195,11 @@ def _build_context(
             documents=config.keep.documents,
         ),
         horizons=horizons_of(config.horizon, mappings),
-        ages=AgeLimits(config.legal.own_consent_age, config.legal.representation_end_age),
+        ages=AgeLimits(
+            config.legal.own_consent_age,
+            config.legal.representation_end_age,
+            config.legal.representative_access,
+        ),
         overlaps={side: getattr(config.systems, side.value).overlap for side in Side},
         entry_grace_seconds=config.gate.grace,
         ignored_entry_fields=frozenset(config.gate.set_aside),

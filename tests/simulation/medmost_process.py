@@ -32,12 +32,16 @@ from medmost.app import TokenStore
 from medmost.bootstrap import LEASE_IN_DEADLINES
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.patient_key_file import PatientKeyFile
+from medmost.domain.consent import moscow_date
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.domain.record import BOTH, Side, SideState
 from medmost.features.conflicts.schemas import ResolveConflict
 from medmost.features.conflicts.service import resolve_conflict
 from medmost.features.erasure.schemas import ErasePerson
 from medmost.features.erasure.service import erase_person
+from medmost.features.links.bulk_import import add_links
+from medmost.features.links.row_validation import ConsentRow, read_row
+from medmost.features.links.schemas import ImportLinks
 from medmost.features.mappings.drift import end_drift
 from medmost.features.mappings.schemas import EndDrift
 from medmost.mapping import load_mappings
@@ -288,16 +292,29 @@ class Process:
 
         self.start_task(receive())
 
+    def _listed_consent(self, patient: str) -> ConsentRow:
+        """Return the patient's row in the clinic's list of paper consents, which never changes."""
+        row = {"oid": f"1{patient}", "policy_number": patient, "consent": {"text": "бланк № 17"}}
+        return read_row(1, row, moscow_date(self.context.clock.now()))
+
+    async def _repeat_import(self, ended: list[links.StoredLink]) -> None:
+        """Import the rows of these links again. The effect log is not updated, because this is no consent."""
+        app: Any = SimpleNamespace(context=self.context)
+        rows = [self._listed_consent(link.account[1:]) for link in ended]
+        await self.database.write(lambda tx: add_links(tx, app, rows, ImportLinks([], again=True)))
+
     def link(self, patient: str) -> None:
+        request = self._listed_consent(patient).link_request
+
         async def run() -> None:
             def add(tx: sqlite3.Connection) -> int | None:
                 link_id = links.add(
                     tx,
                     CIPHER,
-                    account=f"oid {patient}",
+                    account=request.account,
                     policy_number=patient,
-                    consent={},
-                    consent_hash="",
+                    consent=request.consent,
+                    consent_hash=request.consent_hash,
                     at=self.context.clock.now(),
                 )
                 if link_id is not None:
@@ -323,6 +340,7 @@ class Process:
             for link in await self.database.read(lambda tx: links.list_all(tx, CIPHER)):
                 if link.policy_number == patient and link.state == "active":
                     await self.database.write(lambda tx, id_=link.id: close(tx, id_))  # type: ignore[misc]  # default argument
+                    await self._repeat_import([link])
 
         self.start_task(run())
 
@@ -336,6 +354,8 @@ class Process:
         app: Any = SimpleNamespace(context=self.context, database=self.database, config=config)
 
         async def run() -> None:
+            index = links.patient_index(CIPHER, patient)
+            ended = await self.database.read(lambda tx: links.all_for_patients(tx, CIPHER, [index]))
             try:
                 erased = await erase_person(app, ErasePerson(patient, actor="officer"))
             except MedmostError as error:
@@ -343,6 +363,7 @@ class Process:
                     raise
                 return
             Path(erased.act).unlink()
+            await self._repeat_import([link for link in ended if "text" in link.consent][:1])
 
         self.start_task(run())
 

@@ -23,6 +23,7 @@ from medmost.features.conflicts import service as conflict_service
 from medmost.store import erasure
 from medmost.store.history import journal
 from medmost.store.records import deliveries, links
+from medmost.store.records.ended_consents import ConsentHistory
 from medmost.sync.inbound import webhooks
 from medmost.sync.outbound import send
 from medmost.systems.adapter.system import DeclarativeSystem
@@ -242,6 +243,11 @@ def account_linked_repeatedly(patch: Patch) -> None:
         return link_id
 
     wrap(patch, links, "add", faulty)
+
+
+@violates("no-consent", "visits")
+def repeated_import_undoes_withdrawal(patch: Patch) -> None:
+    patch(ConsentHistory, "is_outdated", lambda *_: False)
 
 
 @violates("not-erased")

@@ -249,6 +249,7 @@ class LegalSettings(_Section, frozen=True, kw_only=True):
     # A younger patient needs a representative.
     own_consent_age: Annotated[int, msgspec.Meta(ge=0, le=25)] = 15
     representation_end_age: Annotated[int, msgspec.Meta(ge=1, le=25)] = 18  # a representative's consent ends
+    representative_access: bool = False  # a representative retains access after the minor's own consent
 
 
 class NotificationSettings(_Section, frozen=True, kw_only=True):

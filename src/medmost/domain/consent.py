@@ -11,6 +11,9 @@ from medmost.domain.states import DescribedEnum
 from medmost.domain.values.moscow_time import MOSCOW
 from medmost.translation import gettext as _
 
+SIGNING_DAY, LAST_DAY = "signing_day", "last_day"
+"""The keys under which a paper consent stores its dates, as YYYY-MM-DD."""
+
 
 class Suspension(DescribedEnum):
     """The reason why nothing is sent or shown under a link that has not been revoked."""
@@ -37,6 +40,7 @@ class Suspension(DescribedEnum):
         "underage",
         _("a child gave the consent, so a legal representative's consent is required"),
     )
+    EXPIRED = ("expired", _("the consent has expired, so a new consent is required"))
     UNVERIFIED = (
         "unverified",
         _("the policy number identified several people before the upgrade, and any may have consented"),
@@ -47,7 +51,7 @@ class Suspension(DescribedEnum):
     )
 
 
-AGE_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE})
+AGE_SUSPENSIONS = frozenset({Suspension.REPRESENTATION_ENDED, Suspension.UNDERAGE, Suspension.EXPIRED})
 """Suspensions in which there is no valid consent. A new consent or a confirmed birth date ends them."""
 
 
@@ -56,11 +60,23 @@ class AgeLimits(msgspec.Struct, frozen=True):
 
     own_consent: int = 15
     representation_ends: int = 18
+    representative_access: bool = False
+    """A representative can still see and withdraw a link after the minor has given their own consent."""
+
+
+def moscow_date(at: float) -> date:
+    """Return the date in Moscow at a Unix timestamp."""
+    return datetime.fromtimestamp(at, MOSCOW).date()
+
+
+def has_expired(consent: dict[str, Any], now: float) -> bool:
+    """Return whether the last day of a consent has passed."""
+    return LAST_DAY in consent and str(consent[LAST_DAY]) < moscow_date(now).isoformat()
 
 
 def age(birth_date: str, at: float) -> int:
     """Return the completed years at a Unix timestamp, by the date in Moscow."""
-    born, day = date.fromisoformat(birth_date), datetime.fromtimestamp(at, MOSCOW).date()
+    born, day = date.fromisoformat(birth_date), moscow_date(at)
     return day.year - born.year - ((day.month, day.day) < (born.month, born.day))
 
 

@@ -34,11 +34,16 @@ class CommitStamp(NamedTuple):
 
 
 class WithdrawalEntry(msgspec.Struct, frozen=True, tag="withdrawal"):
-    """A revoked link. Link IDs can be reused after a rollback, so all three fields identify it."""
+    """A revoked link. Link IDs can be reused after a rollback, so the first three fields identify it.
+
+    `consent_marks` (see `store.records.ended_consents`) apply even if the rollback loses the link itself.
+    """
 
     link: int
     consent_hash: str
     created_at: float
+    at: float = 0.0
+    consent_marks: tuple[str, ...] = ()
 
 
 class ErasureEntry(msgspec.Struct, frozen=True, tag="erasure"):
@@ -48,6 +53,7 @@ class ErasureEntry(msgspec.Struct, frozen=True, tag="erasure"):
     at: float
     actor: str
     marks: list[str]
+    consent_marks: tuple[str, ...] = ()
 
 
 class DisputeEntry(msgspec.Struct, frozen=True, tag="dispute"):

@@ -132,6 +132,14 @@ def full_date(text: str) -> date | None:
     return dates[0] if len(dates) == 1 else None
 
 
+def document_date(text: str, *, serial: bool = False) -> date | None:
+    """Parse a date on a current document, where a two-digit year is in this century. Return None if invalid.
+
+    `serial` also accepts a spreadsheet serial date.
+    """
+    return max(_candidate_dates(text, date(2099, 12, 31), serial=serial), default=None)
+
+
 def _candidate_dates(text: str, today: date, *, serial: bool = True) -> list[date]:
     clean = _MIDNIGHT.sub("", plain_number(text).lower())
     clean = _YEAR_SUFFIX.sub("", clean.translate(_DATE_PUNCTUATION).strip())

@@ -1,14 +1,16 @@
-"""Checks that the consent is complete and that existing consents name every recipient."""
+"""Checks that the consent is complete, and that existing consents are in effect and name every recipient."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from medmost.crypto.cipher import Cipher
 from medmost.domain.errors import Fatal
 from medmost.features.checks.schemas import CheckFinding, Severity
 from medmost.features.citizen.consent import is_version_reused
 from medmost.features.links.consent_template import load_template
 from medmost.features.links.consent_terms import SERVICES, UNNAMED_RECIPIENT, Terms, find_gaps
+from medmost.features.links.earlier_consents import recreated_links
 from medmost.store.transaction import Transaction
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -16,6 +18,22 @@ from medmost.translation import gettext as _
 
 def check_consents(tx: Transaction, terms: Terms) -> list[CheckFinding]:
     return [*_check_template(tx, terms), *_check_recipients(tx, terms), *_check_legal_bases(terms)]
+
+
+def check_recreated_links(tx: Transaction, cipher: Cipher) -> list[CheckFinding]:
+    """Report the links with which an import by an earlier release undid a withdrawal or an erasure."""
+    ids = recreated_links(tx, cipher)
+    if not ids:
+        return []
+    message = _("links that an import recreated after a withdrawal or an erasure: {count} (IDs: {ids})")
+    todo = _(
+        "run medmost link revoke for each link; if the patient has consented again, then run medmost link add"
+    )
+    return [
+        _finding(
+            "MM-LINK-RECREATED", message.format(count=len(ids), ids=", ".join(map(str, ids))), todo, "problem"
+        )
+    ]
 
 
 def _check_template(tx: Transaction, terms: Terms) -> Iterator[CheckFinding]:

@@ -9,7 +9,7 @@ from medmost.app import App
 from medmost.config import Config
 from medmost.config.system_files import systems_of
 from medmost.features.checks.connectivity import check
-from medmost.features.checks.consents import check_consents
+from medmost.features.checks.consents import check_consents, check_recreated_links
 from medmost.features.checks.federal_services import check_services
 from medmost.features.checks.schemas import CheckedSystems, CheckFinding, CheckSystems
 from medmost.features.checks.standbys import check_standbys
@@ -58,6 +58,7 @@ async def check_systems(app: App, _request: CheckSystems, progress: Progress) ->
     report.findings += await check_standbys(app)
     terms = terms_of(app.config, app.context.mappings)
     report.findings += await app.database.read(partial(check_consents, terms=terms))
+    report.findings += await app.database.read(partial(check_recreated_links, cipher=app.context.cipher))
     if not app.config.legal.operator:
         report.findings.append(
             CheckFinding.create(

@@ -10,7 +10,9 @@ POLICY_STATE_LABELS: Final = Choices(
     {
         "adult": CitizenLabel("the patient's own consent is required"),
         "ended": CitizenLabel("the representative's consent has ended"),
+        "expired": CitizenLabel("the consent has expired"),
         "free": CitizenLabel("not linked"),
+        "own_consent": CitizenLabel("managed by the patient"),
         "linked": CitizenLabel("linked"),
         "other": CitizenLabel("another policy of this person is linked"),
         "suspended": CitizenLabel("sending is suspended"),
@@ -27,6 +29,10 @@ POLICY_HELP_LABELS: Final = Choices(
             "stopped. To resume it, the patient must log in with their own Gosuslugi account and "
             "consent."
         ),
+        "expired": CitizenLabel(
+            "The consent has expired, so sending has stopped. To resume it, consent again."
+        ),
+        "own_consent": CitizenLabel("This person manages their consent from their own Gosuslugi account."),
         "free": CitizenLabel("The policy is not linked, so no medical records are shown here."),
         "other": CitizenLabel(
             "Only one policy per person can be linked at a time. To link this one, unlink the other first."

@@ -31,7 +31,8 @@ class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
     other: bool = False  # the holder has linked a different policy
     of_age: bool = True  # the holder's age permits this account to consent
     obstacle: str = ""
-    """Why nothing is sent, or why this account cannot consent: `suspended`, `ended`, `too_young`, `adult`."""
+    """Why nothing is sent, or why this account cannot consent: a key of `POLICY_HELP_LABELS`."""
+    represented: bool = False  # a representative gave the link's consent
 
 
 def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[PolicyChoice]:
@@ -40,12 +41,11 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
     work = WorkingSet(tx, context)
     for holder in holders:
         account_link = next(iter(links.of_accounts(tx, context.cipher, [holder.oid])), None)
-        if (
-            account_link is not None
-            and _is_adult_child(work, holder)
-            and not expiry_of(account_link, context.ages, work.now)
-        ):
-            account_link = None  # a former representative has no access to an adult's own link
+        barrier = consent_barrier(work, holder)
+        represented = account_link is not None and not _is_own_consent(work, account_link, holder)
+        if holder.child and barrier and account_link is not None:
+            ended = represented and expiry_of(account_link, context.ages, work.now)
+            account_link = account_link if ended else None  # the patient's own link is private
         listed = set[bytes]()
         for policy in holder.policies or _linked_policy(holder, account_link):
             number = _current_number(work, policy.number, account_link)
@@ -71,20 +71,29 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
                     and link is None
                     and account_link.suspension is None
                     and not can_extend_account_link(tx, context, holder.oid, number),
-                    of_age=may_consent(work, holder),
-                    obstacle=_obstacle(work, holder, number, link),
+                    of_age=not barrier,
+                    obstacle=barrier if link is None else _obstacle(work, holder, number, link),
+                    represented=link is not None and represented,
                 )
             )
     return choices
 
 
-def may_consent(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
-    """Return whether the age of a policy holder permits the logged-in account to consent."""
+def consent_barrier(work: WorkingSet, holder: EsiaPolicyHolder) -> str:
+    """Return why the logged-in account cannot consent for a policy holder, or an empty string."""
     if holder.birth_date is None:
-        return True  # the identity check rejects an account without a birth date
-    if holder.child:
-        return not _is_adult_child(work, holder)
-    return age(holder.birth_date, work.now) >= work.context.ages.own_consent
+        return ""  # the identity check rejects an account without a birth date
+    years, limits = age(holder.birth_date, work.now), work.context.ages
+    if not holder.child:
+        return "too_young" if years < limits.own_consent else ""
+    if years >= limits.representation_ends:
+        return "adult"
+    if limits.representative_access:
+        return ""
+    # A withdrawn consent counts too, so that a parent cannot undo the withdrawal.
+    history = links.all_for_account(work.tx, work.context.cipher, holder.oid)
+    latest = next((link for link in reversed(history) if link.state in ("active", "revoked")), None)
+    return "own_consent" if latest is not None and _is_own_consent(work, latest, holder) else ""
 
 
 def accessible_holders(
@@ -92,18 +101,26 @@ def accessible_holders(
 ) -> list[EsiaPolicyHolder]:
     """Return the citizen and those of their children whom they still represent."""
     work = WorkingSet(tx, context)
-    return [holder for holder in holders if not _is_adult_child(work, holder)]
+    return [holder for holder in holders if not (holder.child and consent_barrier(work, holder))]
 
 
-def can_renew(link: StoredLink, holder: EsiaPolicyHolder) -> bool:
-    """Return whether this account can replace a link's consent without changing its age limit."""
-    online = link.consent.get("by") == "esia"
-    return holder.child == (bool(link.consent.get("representative")) if online else link.age_limited)
+def can_renew(choice: PolicyChoice) -> bool:
+    """Return whether this account can replace the link's consent. A parent cannot replace the child's own."""
+    return choice.link is not None and choice.of_age and (choice.represented or not choice.holder.child)
 
 
-def _is_adult_child(work: WorkingSet, holder: EsiaPolicyHolder) -> bool:
-    born = holder.birth_date
-    return holder.child and born is not None and age(born, work.now) >= work.context.ages.representation_ends
+def replaces_representative(choice: PolicyChoice) -> bool:
+    """Return whether a consent from this account would be the patient's own instead of a representative's."""
+    return can_renew(choice) and choice.represented and not choice.holder.child
+
+
+def _is_own_consent(work: WorkingSet, link: StoredLink, holder: EsiaPolicyHolder) -> bool:
+    """Return whether the patient gave the consent and was old enough. A minor's paper is a parent's."""
+    online, limits = link.consent.get("by") == "esia", work.context.ages
+    if online and link.consent.get("representative"):
+        return False
+    min_age = limits.own_consent if online else limits.representation_ends
+    return holder.birth_date is None or age(holder.birth_date, link.consented_at) >= min_age
 
 
 def _linked_policy(holder: EsiaPolicyHolder, account_link: StoredLink | None) -> tuple[Policy, ...]:
@@ -126,11 +143,14 @@ def _current_number(work: WorkingSet, number: str, account_link: StoredLink | No
     return number if work.same_patient(current, listed) else account_link.policy_number
 
 
-def _obstacle(work: WorkingSet, holder: EsiaPolicyHolder, number: str, link: StoredLink | None) -> str:
-    if link is None:
-        return "" if may_consent(work, holder) else "adult" if holder.child else "too_young"
+def _obstacle(work: WorkingSet, holder: EsiaPolicyHolder, number: str, link: StoredLink) -> str:
     index = links.patient_index(work.context.cipher, number)
     if authorize(work, index, viewer=person_of_holder(holder, number)) is Access.ALLOWED:
         return ""
-    reasons = {Suspension.REPRESENTATION_ENDED: "ended", Suspension.UNDERAGE: "too_young", None: "suspended"}
+    reasons = {
+        Suspension.REPRESENTATION_ENDED: "ended",
+        Suspension.UNDERAGE: "too_young",
+        Suspension.EXPIRED: "expired",
+        None: "suspended",
+    }
     return reasons[expiry_of(link, work.context.ages, work.now)]

@@ -22,7 +22,7 @@ from medmost.features.citizen.choices import (
 )
 from medmost.features.citizen.export import CLINIC_FIELDS, PolicyCopy
 from medmost.features.citizen.history import PolicyHistory, SentRecord
-from medmost.features.citizen.policies import PolicyChoice, can_renew
+from medmost.features.citizen.policies import PolicyChoice, can_renew, replaces_representative
 from medmost.features.citizen.receipts import Receipt
 from medmost.features.citizen.reports import OwnReport
 from medmost.features.links.consent_terms import SERVICES, Terms, WithdrawalEffects, unnamed_recipients
@@ -52,6 +52,7 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     paper: bool  # the consent was given online, so it can be printed
     unnamed: str  # the current recipients that the consent does not name
     updatable: bool  # this account can accept the current text in place of the link's consent
+    replaces_representative: bool
 
 
 def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[ChoiceView]:
@@ -64,13 +65,14 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
             child=choice.holder.child,
             state=_state(choice),
             withdrawable=choice.link is not None,
-            renewable=choice.of_age and choice.obstacle in ("ended", "too_young"),
+            renewable=choice.of_age and choice.obstacle in ("ended", "too_young", "expired"),
             since=moscow_time(choice.link.created_at, lang) if choice.link else "",
             paper=bool(choice.link and choice.link.consent.get("by") == "esia"),
             unnamed=", ".join(SERVICES[name] for name in unnamed_recipients(terms, choice.link))
             if choice.link
             else "",
-            updatable=choice.link is not None and choice.of_age and can_renew(choice.link, choice.holder),
+            updatable=can_renew(choice),
+            replaces_representative=replaces_representative(choice),
         )
         for choice in choices
     ]

@@ -17,7 +17,13 @@ from medmost.features.citizen import consent, export, history, reports
 from medmost.features.citizen.choices import POLICY_HELP_LABELS
 from medmost.features.citizen.consent import ConsentDocument
 from medmost.features.citizen.export import PolicyCopy
-from medmost.features.citizen.policies import PolicyChoice, can_renew, choices_of
+from medmost.features.citizen.policies import (
+    PolicyChoice,
+    can_renew,
+    choices_of,
+    consent_barrier,
+    replaces_representative,
+)
 from medmost.features.citizen.receipts import Receipt, receipts_of
 from medmost.features.citizen.reports import OwnReport
 from medmost.features.citizen.sessions import CitizenSession, CitizenSessions
@@ -32,6 +38,7 @@ from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.engine.engine import Engine
 from medmost.sync.engine.recovery import withdraw_durably
 from medmost.sync.inbound.patient_links import read_backlog
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.gosuslugi.login import EsiaLogin, login_error, unverified_account_error
 from medmost.systems.gosuslugi.policy_holders import EsiaPolicyHolder
 from medmost.translation import Message
@@ -211,7 +218,9 @@ class CitizenService:
         if not _equal(document.sha256, digest):
             raise rejection("MM-LINK-CONSENT", _("the text of the consent has changed: please read it again"))
         if not choice.of_age:
-            state = "adult" if choice.holder.child else "too_young"
+            state = await self._database.read(
+                lambda tx: consent_barrier(WorkingSet(tx, self._context), choice.holder)
+            )
             raise rejection(
                 "MM-LINK-AGE", Message(POLICY_HELP_LABELS["ru"][state], POLICY_HELP_LABELS["en"][state])
             )
@@ -313,12 +322,15 @@ class CitizenService:
         read: ConsentDocument,
         representative: str | None,
     ) -> None:
-        """Replace an outdated consent without interrupting the link. The previous consent is retained."""
+        """Replace an outdated or a representative's consent, which is retained. The link stays in effect."""
         lock_exclusive(tx)
-        now, link = self.now(), links.by_id(tx, self._context.cipher, link_id)
-        if link is None or link.state != "active" or not can_renew(link, choice.holder):
+        current = choices_of(tx, self._context, [choice.holder])  # the link may have changed meanwhile
+        linked = next((item for item in current if item.link and item.link.id == link_id), None)
+        if linked is None or linked.link is None or not can_renew(linked):
             return
-        if link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link):
+        now, link = self.now(), linked.link
+        up_to_date = link.consent.get("version") == read.version and not unnamed_recipients(self.terms, link)
+        if up_to_date and not replaces_representative(linked):
             return
         consented = consent.record_consent(
             tx, read, datetime.fromtimestamp(now, UTC), representative=representative

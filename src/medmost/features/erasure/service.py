@@ -26,7 +26,7 @@ from medmost.files.access import inherit_owner, make_directory, reason
 from medmost.mapping import cache
 from medmost.store import erasure
 from medmost.store.history import journal
-from medmost.store.records import links, pairs
+from medmost.store.records import ended_consents, links, pairs
 from medmost.store.recovery_files import ErasureEntry
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
@@ -163,12 +163,15 @@ def _erase(
     cipher, now = app.context.cipher, app.context.clock.now()
     patients = numbers_of_patient(tx, app.context, certificate.policy)
     ids = list(erasure.pairs_of(tx, patients))
+    consent_marks = ended_consents.erasure_marks(tx, cipher, patients)
+    ended_consents.add(tx, consent_marks, now)
     marks = erasure.erase(tx, cipher, patients, certificate.id, now, actor)
     app.context.pending_pairs.pop(ids)  # also remove the pairs from memory
     cache.clear_caches()
     entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}
     journal.append(tx, app.context.writer, now, entry, ids)
-    return journal.newest(tx, act="person.erase", limit=1)[0], ErasureEntry(certificate.id, now, actor, marks)
+    logged = ErasureEntry(certificate.id, now, actor, marks, tuple(consent_marks))
+    return journal.newest(tx, act="person.erase", limit=1)[0], logged
 
 
 def _write(file: Path, text: str, how: int) -> None:

@@ -10,6 +10,7 @@ from litestar import MediaType, Response, get, post
 from litestar.params import JSONBody, QueryParameter
 from litestar.response import Stream
 
+from medmost.features.links.row_dates import ListedWithdrawals
 from medmost.features.links.schemas import STATES, ImportLinks, Link, Linked, ListLinks
 from medmost.operations.base import Short
 from medmost.web.params import LIST_PAGE_SIZE, Ports
@@ -30,6 +31,9 @@ class PaperLink(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     policy_number: Short
     birth_date: Short | None = None
     consent: dict[str, Any] = {}
+    signed_on: Short | None = None
+    expires_on: Short | None = None
+    withdrawn_on: Short | None = None
 
 
 class PaperLinks(msgspec.Struct, forbid_unknown_fields=True):
@@ -89,4 +93,8 @@ async def _all_links(ports: ConsolePorts, query: ListLinks, part: list[Link]) ->
 
 @post("/api/v1/links", status_code=200, **route_options(ImportLinks, "links"))
 async def link(ports: Ports, data: JSONBody[PaperLinks]) -> Linked:
-    return await ports.run(ImportLinks(msgspec.to_builtins(data.rows)))
+    rows = [msgspec.to_builtins(row) | {"row": number} for number, row in enumerate(data.rows, 1)]
+    withdrawals = ListedWithdrawals()
+    for row in rows:
+        withdrawals.collect(row)
+    return await ports.run(ImportLinks([withdrawals.apply(row) for row in rows]))

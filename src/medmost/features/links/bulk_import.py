@@ -10,19 +10,25 @@ import msgspec
 from msgspec import UNSET
 
 from medmost.app import App
+from medmost.domain.consent_papers import EXPLICIT
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.record import BOTH
 from medmost.domain.values import parse
 from medmost.features.common.service import append_journal_entry
 from medmost.features.links.create import TAKEN, LinkRequest, is_superseded, open_link, rejection
+from medmost.features.links.earlier_consents import existing_links, screen, withdrawn_error
+from medmost.features.links.row_dates import NOT_IN_EFFECT, account_of
 from medmost.features.links.row_validation import ConsentRow, known_policies, read_row, today, verify_row
 from medmost.features.links.schemas import ImportLinks, Linked, RefusedRow
 from medmost.features.links.service import masked
 from medmost.operations.progress import Progress
 from medmost.store.history import journal
-from medmost.store.records import links, patients
-from medmost.store.transaction import Transaction
+from medmost.store.records import ended_consents, links, patients
+from medmost.store.records.ended_consents import ConsentHistory
+from medmost.store.transaction import Transaction, lock_exclusive
 from medmost.sync.inbound.patient_links import read_backlog
+from medmost.sync.pairs.link_review import review_links
+from medmost.translation import gettext as _
 
 LINK_BATCH = 200
 MAX_CONCURRENT_CHECKS = 8
@@ -55,6 +61,13 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
     for start in range(0, len(rows), LINK_BATCH):
         part = rows[start : start + LINK_BATCH]
         valid, rejected = _read(app, part, start)
+        ended = {
+            number: rows[number - 1] for number, error in rejected.items() if error.code == NOT_IN_EFFECT
+        }
+        if ended:
+            rejected |= await app.database.read(
+                partial(_name_active_links, app=app, rows=ended, errors=rejected)
+            )
         valid, errors = await _verify(app, valid, again=request.again)
         rejected |= errors
         if request.wait:
@@ -64,15 +77,19 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
                 if rejected[row_number].means == "wait"
             }
             waiting = [row for row in valid if row.row_number in unchecked]
-            if waiting and not request.dry_run:
-                await app.database.write(partial(_store_waiting, app=app, rows=waiting, actor=request.actor))
+            if waiting:
+                run = app.database.read if request.dry_run else app.database.write
+                outdated = await run(partial(_store_waiting, app=app, rows=waiting, request=request))
+                rejected |= outdated
+                for row_number in outdated:
+                    del unchecked[row_number]
         valid = [row for row in valid if row.row_number not in rejected and row.row_number not in unchecked]
         if request.dry_run:
             outcome = await app.database.read(
                 partial(_simulate, app=app, rows=valid, total=total, request=request)
             )
         else:
-            outcome = await app.database.write(partial(_add_links, app=app, rows=valid, request=request))
+            outcome = await app.database.write(partial(add_links, app=app, rows=valid, request=request))
         total.linked += outcome.linked
         total.present += outcome.present
         total.rejected |= dict(sorted((rejected | outcome.rejected).items()))
@@ -111,13 +128,11 @@ async def link_waiting(app: App) -> int:
             for link in waiting
         ]
         rows, errors = await _verify(app, rows, again=False)
-        link_requests = {row.row_number: row.link_request for row in rows}
+        verified = {row.row_number: row for row in rows}
         resolved = [link for link in waiting if link.id not in errors or errors[link.id].means != "wait"]
         if resolved:
             outcome = await app.database.write(
-                partial(
-                    _resolve_waiting, app=app, waiting=resolved, link_requests=link_requests, errors=errors
-                )
+                partial(_resolve_waiting, app=app, waiting=resolved, rows=verified, errors=errors)
             )
             linked += len(outcome.linked)
             await _read_backlog(app, outcome.patients)
@@ -135,9 +150,15 @@ def _request_for(link: links.StoredLink) -> LinkRequest:
     )
 
 
-def _store_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str) -> None:
+def _store_waiting(
+    tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks
+) -> dict[int, Refused]:
+    """Store rows until EMIAS can verify them, except in a dry run. Return the errors of outdated rows."""
+    screened = screen(tx, app.context.cipher, rows, again=False, explicit=request.explicit)
+    if request.dry_run or not screened.new:
+        return screened.rejected
     now, link_ids = app.context.clock.now(), []
-    for row in rows:
+    for row in screened.new:
         link_request = row.link_request
         link_ids.append(
             links.add_waiting(
@@ -151,23 +172,25 @@ def _store_waiting(tx: Transaction, app: App, rows: list[ConsentRow], actor: str
                 at=now,
             )
         )
-    journal.append(tx, app.context.writer, now, {"act": "link.waits", "links": link_ids, "actor": actor}, [])
+    append_journal_entry(tx, app, {"act": "link.waits", "links": link_ids, "actor": request.actor})
+    return screened.rejected
 
 
 def _resolve_waiting(
     tx: Transaction,
     app: App,
     waiting: list[links.StoredLink],
-    link_requests: dict[int, LinkRequest],
+    rows: dict[int, ConsentRow],
     errors: dict[int, Refused],
 ) -> ImportResult:
     """Activate the links that EMIAS has confirmed, and store the rejection reason for the others."""
     outcome, cipher, now = ImportResult(), app.context.cipher, app.context.clock.now()
+    lock_exclusive(tx)
     for link in waiting:
         present = links.by_id(tx, cipher, link.id)
         if present is None or present.state != "waiting":
             continue  # the consent has since been withdrawn
-        error = errors.get(link.id) or _open_waiting(tx, app, link_requests[link.id], outcome)
+        error = errors.get(link.id) or _open_waiting(tx, app, rows[link.id], link.created_at, outcome)
         if error is not None:
             outcome.rejected[link.id] = error
         reason = None if error is None else {"code": error.code, "ru": error.ru, "en": error.en}
@@ -183,14 +206,34 @@ def _resolve_waiting(
 
 
 def _open_waiting(
-    tx: Transaction, app: App, link_request: LinkRequest, outcome: ImportResult
+    tx: Transaction, app: App, row: ConsentRow, entered_at: float, outcome: ImportResult
 ) -> Refused | None:
     """Create the link. Return the error if that fails, unless the same link already exists."""
+    history = ConsentHistory(tx, app.context.cipher, [row.paper])
+    ended_meanwhile = (history.ended_at(row.paper) or 0.0) > entered_at
+    if ended_meanwhile or (EXPLICIT not in row.paper.consent and history.is_outdated(row.paper)):
+        return withdrawn_error()
+    error = _open(tx, app, row, outcome)
+    return None if error is None or existing_links(tx, app.context.cipher, [row]) else error
+
+
+def _open(tx: Transaction, app: App, row: ConsentRow, outcome: ImportResult) -> Refused | None:
+    """Create a link and add it to `outcome`, or return the error.
+
+    If the patient already has a link, record the paper, so that it does not count as new after a withdrawal.
+    """
+    cipher, request = app.context.cipher, row.link_request
+    marks = ended_consents.paper_marks(cipher, row.paper)
     try:
-        outcome.linked.append(open_link(tx, app.context, link_request).id)
+        opened = open_link(tx, app.context, request)
     except Refused as error:
-        return None if _link_exists(tx, app, link_request) else error
-    outcome.patients.append(links.patient_index(app.context.cipher, link_request.policy_number))
+        if error.code == TAKEN[0]:
+            ended_consents.add(tx, marks, app.context.clock.now())
+        return error
+    if opened.extended:
+        ended_consents.add(tx, marks, app.context.clock.now())
+    outcome.linked.append(opened.id)
+    outcome.patients.append(links.patient_index(cipher, request.policy_number))
     return None
 
 
@@ -214,6 +257,20 @@ def _read(app: App, rows: list[dict[str, Any]], before: int) -> tuple[list[Conse
         except Refused as error:
             rejected[row_number] = error
     return valid, rejected
+
+
+def _name_active_links(
+    tx: Transaction, app: App, rows: dict[int, dict[str, Any]], errors: dict[int, Refused]
+) -> dict[int, Refused]:
+    """Extend the errors of rows without a valid consent if the account is linked. An import never revokes."""
+    active = links.of_accounts(tx, app.context.cipher, map(account_of, rows.values()))
+    ids = {link.account: link.id for link in active if link.suspension is None}
+    message = _("{error}. Link {id} of this account is still active: revoke it if its consent has ended")
+    return {
+        number: rejection(NOT_IN_EFFECT, message.format(error=errors[number], id=id_), errors[number].field)
+        for number, row in rows.items()
+        if (id_ := ids.get(account_of(row)))
+    }
 
 
 def _rejected_row(row_number: int, row: dict[str, Any], error: Refused) -> RefusedRow:
@@ -240,9 +297,8 @@ async def _verify(
     """
     new = rows
     if again:
-        new = await app.database.read(
-            lambda tx: [row for row in rows if not _link_exists(tx, app, row.link_request)]
-        )
+        existing = await app.database.read(lambda tx: existing_links(tx, app.context.cipher, rows))
+        new = [row for row in rows if row.row_number not in existing]
     undated = [row.link_request.policy_number for row in new if row.birth_date is None]
     known = await app.database.read(lambda tx: known_policies(tx, app, undated))
     unverified = [
@@ -259,21 +315,34 @@ async def _verify(
         row_number: result for row_number, result in results.items() if isinstance(result, ConsentRow)
     }
     errors = {row_number: result for row_number, result in results.items() if isinstance(result, Refused)}
+    for row in new:
+        if row.row_number not in results:
+            verified[row.row_number] = msgspec.structs.replace(
+                row, birth_date=known[row.link_request.policy_number]
+            )
     return [verified.get(row.row_number, row) for row in rows], errors
 
 
-def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> ImportResult:
-    outcome = ImportResult()
-    for row in rows:
-        patient = links.patient_index(app.context.cipher, row.link_request.policy_number)
-        if request.again and _link_exists(tx, app, row.link_request):
+def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks) -> ImportResult:
+    """Link a batch of verified rows, except those whose consent has ended."""
+    lock_exclusive(tx)  # a withdrawal must not commit between the screening and the new links
+    cipher = app.context.cipher
+    screened = screen(tx, cipher, rows, again=request.again, explicit=request.explicit)
+    outcome = ImportResult(
+        patients=[links.patient_index(cipher, row.link_request.policy_number) for row in screened.present],
+        present=len(screened.present),
+        rejected=screened.rejected,
+    )
+    if screened.redated:
+        links.save(tx, cipher, list(screened.redated.values()))
+        review_links(tx, app.context, screened.redated)
+        append_journal_entry(
+            tx, app, {"act": "link.renew", "links": sorted(screened.redated), "actor": request.actor}
+        )
+    for row in screened.new:
+        if request.again and existing_links(tx, cipher, [row]):  # the batch contains the row twice
             outcome.present += 1
-            outcome.patients.append(patient)
-            continue
-        try:
-            outcome.linked.append(open_link(tx, app.context, row.link_request).id)
-            outcome.patients.append(patient)
-        except Refused as error:
+        elif error := _open(tx, app, row, outcome):
             outcome.rejected[row.row_number] = error
     if outcome.linked:
         entry = {"act": "link.add", "links": outcome.linked, "actor": request.actor}
@@ -284,9 +353,10 @@ def _add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Impor
 def _simulate(
     tx: Transaction, app: App, rows: list[ConsentRow], total: ImportResult, request: ImportLinks
 ) -> ImportResult:
-    """Simulate `_add_links`. The result is recorded in `total.foreseen` because it affects later rows."""
-    outcome = ImportResult()
-    for row in rows:
+    """Simulate `add_links`. The result is recorded in `total.foreseen` because it affects later rows."""
+    screened = screen(tx, app.context.cipher, rows, again=request.again, explicit=request.explicit)
+    outcome = ImportResult(present=len(screened.present), rejected=screened.rejected)
+    for row in screened.new:
         link_request, cipher = row.link_request, app.context.cipher
         group = patients.group(tx, links.patient_index(cipher, link_request.policy_number))
         before = total.foreseen.get(link_request.account)
@@ -297,7 +367,7 @@ def _simulate(
         taken = group & total.policies or not all(
             is_superseded(tx, app.context, link, link_request) for link in current
         )
-        if request.again and (before == link_request or _link_exists(tx, app, link_request)):
+        if request.again and before == link_request:
             outcome.present += 1
         elif before or taken:
             outcome.rejected[row.row_number] = rejection(*TAKEN)
@@ -305,15 +375,3 @@ def _simulate(
             total.foreseen[link_request.account] = link_request
             total.policies |= group
     return outcome
-
-
-def _link_exists(tx: Transaction, app: App, link_request: LinkRequest) -> bool:
-    """Return whether an active link with the same account, policy and consent exists."""
-    cipher = app.context.cipher
-    found = links.of_patients(
-        tx, cipher, patients.group(tx, links.patient_index(cipher, link_request.policy_number))
-    )
-    return any(
-        (link.account, link.consent_hash) == (link_request.account, link_request.consent_hash)
-        for link in found
-    )

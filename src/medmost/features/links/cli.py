@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
@@ -70,7 +70,8 @@ def import_(
 ) -> None:
     """Link the policies listed in a CSV or XLSX file.
 
-    The columns are oid, policy_number, consent and optionally birth_date. Exit with 1 if a row is rejected.
+    The columns are oid, policy_number, consent and optionally birth_date, signed_on, expires_on,
+    withdrawn_on and status. Exit with 1 if a row is rejected.
     """
     from medmost.features.links.consent_file import read_consents
     from medmost.features.links.consent_wording import count_wordings
@@ -92,7 +93,7 @@ def import_(
         )
     _link(
         config,
-        consents.rows,
+        map(consents.withdrawals.apply, consents.rows),
         rejected_rows=consents.rejected_rows,
         json=json,
         again=True,
@@ -159,7 +160,7 @@ def revoke(
 
 def _link(
     config: Path | None,
-    rows: Sequence[dict[str, Any]],
+    rows: Iterable[dict[str, Any]],
     *,
     rejected_rows: list[dict[str, Any]] | None = None,
     json: bool = False,
@@ -173,13 +174,15 @@ def _link(
         "present": 0,
         "refused": rejected_rows or [],
         "later": None,
-        "rounded": bool(rows),
+        "rounded": True,
         **(report or {}),
     }
     code = 1 if rejected_rows else 0
     for number, part in enumerate(_parts(rows)):
         try:
-            request = ImportLinks(rows=part, again=again, deliver=True, dry_run=dry_run, wait=True)
+            request = ImportLinks(
+                rows=part, again=again, deliver=True, dry_run=dry_run, wait=True, explicit=not again
+            )
             exit_code, result = perform(config, request)
         except typer.Exit as stopped:
             if number == 0:
@@ -206,7 +209,7 @@ def _is_same_stream() -> bool:
         return False
 
 
-def _parts(rows: Sequence[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
+def _parts(rows: Iterable[dict[str, Any]]) -> Iterator[list[dict[str, Any]]]:
     """Split the rows into as few parts as the size limit allows. An empty list yields one empty part."""
     part: list[dict[str, Any]] = []
     size = 0

@@ -14,7 +14,8 @@ import msgspec
 import orjson
 
 from medmost.domain.errors import Fatal
-from medmost.features.links.consent_wording import is_denial
+from medmost.features.links.consent_wording import is_denial, is_withdrawal
+from medmost.features.links.row_dates import ListedWithdrawals
 from medmost.files.access import reason
 from medmost.files.spreadsheets import SheetRow, Table, TableError, plain_name, stream_table, table_of
 from medmost.translation import Message
@@ -48,7 +49,27 @@ _NAMES: Final = {
         "рождение",
         "дата рождения пациента", "дата рождения гражданина",
     ),
+    "signed_on": (
+        "signed on", "signed at", "date signed", "signed date", "signing date", "date of signing",
+        "consent date", "date of consent", "дата согласия", "дата подписания", "дата подписания согласия",
+        "дата подписи", "дата получения согласия", "дата оформления согласия", "согласие от",
+    ),
+    "expires_on": (
+        "expires on", "expires at", "expires", "expiry", "expiry date", "expiration date", "valid until",
+        "valid to", "действует до", "действует по", "действительно до", "согласие действует до",
+        "срок действия", "срок действия до", "срок действия согласия", "срок согласия", "окончание действия",
+        "дата окончания", "дата окончания согласия", "дата окончания действия",
+        "дата окончания действия согласия", "дата окончания срока действия", "дата истечения", "истекает",
+    ),
+    "withdrawn_on": (
+        "withdrawn on", "withdrawn at", "withdrawn", "withdrawal date", "date of withdrawal", "revoked",
+        "revoked on", "revoked at", "revocation date", "дата отзыва", "дата отзыва согласия", "отозвано",
+        "отзыв", "отзыв согласия", "согласие отозвано", "отметка об отзыве", "дата отказа",
+        "дата аннулирования",
+    ),
+    "status": ("status", "consent status", "статус", "статус согласия", "состояние", "состояние согласия"),
 }  # fmt: skip
+_VALIDITY_COLUMNS: Final = ("signed_on", "expires_on", "withdrawn_on", "status")
 _BORN: Final = re.compile(r"рожд[её]н|родил|^др|^д\.? ?р\b|birth|born|dob")
 _OTHER_BORN: Final = re.compile(r"мест|город|страна|свидетельств|place|city|country|certificate")
 _COLUMNS: Final = {plain_name(name): column for column, names in _NAMES.items() for name in names}
@@ -116,6 +137,8 @@ class ConsentList(msgspec.Struct, frozen=True):
     short: list[int]
     skipped: list[dict[str, str]] = []
     """Sheets that were not read: `sheet`, and the reason in `ru` and `en`."""
+    withdrawals: ListedWithdrawals = msgspec.field(default_factory=ListedWithdrawals)
+    """The withdrawals in the whole file, including those in hidden rows and on a sheet of withdrawals."""
 
 
 def read_consents(file: Path) -> ConsentList:
@@ -125,7 +148,7 @@ def read_consents(file: Path) -> ConsentList:
     except OSError as error:
         raise unreadable(file, error) from error
     except TableError as error:
-        columns = ", ".join(_NAMES)
+        columns = ", ".join(name for name in _NAMES if name not in _VALIDITY_COLUMNS)
         raise Fatal(
             "MM-CLI-FILE",
             _("{file}: {error}; expected columns: {columns}").format(file=file, error=error, columns=columns),
@@ -134,15 +157,23 @@ def read_consents(file: Path) -> ConsentList:
 
 def _consents_in(file: Path, table: Table) -> ConsentList:
     consents = ConsentList(rows=PackedRows(), rejected_rows=[], unknown=[], short=[])
-    for readable in _tables(table, consents.skipped):
+    tables = _tables(table, consents.skipped)
+    denied = [other for other in tables if len(tables) > 1 and is_denial(other.sheet)]
+    for readable in (other for other in tables if other not in denied):
         _reject_misspelled(file, readable)
         consents.unknown.extend(name for name in readable.unknown if name not in consents.unknown)
         _add_rows(consents, readable, {"sheet": readable.sheet} if table.other_sheets else {})
+    after_last = len(consents.rows) + len(consents.rejected_rows) + 1
+    for other in denied:
+        consents.skipped.append({"sheet": other.sheet, **_DENIED.as_dict()})
+        for line in other.lines:
+            row = {"row": after_last, "line": line.number, "sheet": other.sheet} | _row(other, line)
+            consents.withdrawals.collect(row, withdrawn=is_withdrawal(other.sheet))
     return consents
 
 
 def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
-    """Return the tables of all sheets that list consents, and add the other sheets to `skipped`."""
+    """Return the tables of all sheets with the required columns, and add the other sheets to `skipped`."""
     tables = [first]
     for sheet in first.other_sheets:
         if sheet.hidden:
@@ -154,20 +185,15 @@ def _tables(first: Table, skipped: list[dict[str, str]]) -> list[Table]:
             # The column names in the message would be cells of an arbitrary sheet.
             reason = Message.of(error).map(lambda text: text.partition(" (")[0])
             skipped.append({"sheet": sheet.name, **reason.as_dict()})
-    if len(tables) == 1:
-        return tables
-    skipped += [
-        {"sheet": table.sheet, "ru": _DENIED[0], "en": _DENIED[1]}
-        for table in tables
-        if is_denial(table.sheet)
-    ]
-    return [table for table in tables if not is_denial(table.sheet)]
+    return tables
 
 
 def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> None:
     for line, following in pairwise(chain(table.lines, [None])):
         assert line is not None
         position = {"row": len(consents.rows) + len(consents.rejected_rows) + 1, "line": line.number, **sheet}
+        row = position | _row(table, line)
+        consents.withdrawals.collect(row)
         if line.hidden:
             consents.rejected_rows.append(position | _rejected(table, line, _HIDDEN))
             continue
@@ -176,7 +202,7 @@ def _add_rows(consents: ConsentList, table: Table, sheet: dict[str, str]) -> Non
                 consents.rejected_rows.append(position | _cell_count_error(table, line))
                 continue
             consents.short.append(line.number)
-        consents.rows.append(position | _row(table, line))
+        consents.rows.append(row)
 
 
 def _is_complete_short_row(table: Table, line: SheetRow, following: SheetRow | None) -> bool:
@@ -194,21 +220,30 @@ def _column(header: str) -> str | None:
 
 
 def _reject_misspelled(file: Path, table: Table) -> None:
-    """Reject a misspelled header. Ignoring the column would silently skip the birth date check."""
-    missing = {name for name in _NAMES if name not in table.columns}
-    names = [name for name, column in _COLUMNS.items() if column in missing]
+    """Reject a misspelled header. Ignoring the column would silently skip a check."""
+    missing = [name for name in _NAMES if name not in table.columns]
     for header in table.unknown:
-        close = get_close_matches(plain_name(header), names, 1, 0.8)
-        born = "birth_date" in missing and _is_birth_date_header(header)
-        if close or born:
-            name, line = "birth_date" if born else _COLUMNS[close[0]], table.head.number
+        if name := _resembled_column(header, missing):
             raise Fatal(
                 "MM-CLI-FILE",
                 _(
                     '{file}: line {line}: the column "{header}" looks like {name}: rename it to {name} or '
                     "remove it"
-                ).format(file=file, line=line, header=header, name=name),
+                ).format(file=file, line=table.head.number, header=header, name=name),
             )
+
+
+def _resembled_column(header: str, missing: list[str]) -> str | None:
+    """Return the missing column that an unknown header probably means, or None."""
+    if "birth_date" in missing and _is_birth_date_header(header):
+        return "birth_date"
+    if "withdrawn_on" in missing and is_withdrawal(header):
+        return "withdrawn_on"
+    for name in missing:
+        cutoff = 0.9 if name in _VALIDITY_COLUMNS else 0.8  # the headers of unrelated dates are similar too
+        if get_close_matches(plain_name(header), map(plain_name, _NAMES[name]), 1, cutoff):
+            return name
+    return None
 
 
 def _is_birth_date_header(header: str) -> bool:
@@ -223,6 +258,7 @@ def _row(table: Table, line: SheetRow) -> dict[str, Any]:
         "policy_number": table.cell(line, "policy_number").strip(),
         "birth_date": table.cell(line, "birth_date").strip(),
         "consent": {"text": table.cell(line, "consent").strip()},
+        **{name: table.cell(line, name).strip() for name in _VALIDITY_COLUMNS if name in table.columns},
     }
 
 

@@ -12,10 +12,11 @@ import unicodedata
 from collections import Counter
 from collections.abc import Iterable
 from datetime import date
+from functools import lru_cache
 from typing import Any, Final
 
+from medmost.domain.consent_papers import TEXT_KEYS, stated_dates, wording
 from medmost.domain.identity import name_key
-from medmost.domain.values import parse
 from medmost.files.spreadsheets import is_error_value
 
 
@@ -76,9 +77,16 @@ _LONG_TEXT_WORDS: Final = 15
 _TICKS: Final = frozenset("+✓✔☑✅")
 _CROSSES: Final = frozenset("✗✘✕✖❌❎⛔🚫☐?")
 _WORD: Final = re.compile(r"[^\W_]+")
-_PERIOD: Final = re.compile(r"\b(с|from|до|по|until) (\d{1,2}[./]\d{1,2}[./]\d{4}|\d{4}-\d\d-\d\d)")
+_WITHDRAWN: Final = _any_of(
+    r"отозв\w*|отзыв\w*|отказ\w*|аннулир\w*|отмен\w*|расторг\w+|прекращ\w+|передумал\w*",
+    r"withdr[ae]w\w*|revo[kc]\w*|refus\w*|cancel\w*|rescind\w*|otkaz\w*|otozv\w*",
+)
+_NO_DATE: Final = re.compile(
+    r"[\W_0]*|нет|no|none|null|false|ложь|н/[дп]|n/a|не (?:отозван|отзывал|ограничен|указан)\w*|бессрочн\w+"
+    r"|без (?:срока|ограничени).*|до (?:\w+ )?отзыва.*"
+    r"|unlimited|indefinite\w*|never|until (?:withdrawn|revoked)"
+)
 _EMPTY_FILE: Final = hashlib.sha256(b"").hexdigest()
-_TEXT_KEYS: Final = ("text", "paper")
 _FLAG_KEYS: Final = ("given", "agreed", "signed", "consent")
 
 
@@ -87,7 +95,7 @@ def is_consent(consent: dict[str, Any]) -> bool:
     if consent.get("sha256") == _EMPTY_FILE or any(consent.get(key) is False for key in _FLAG_KEYS):
         return False
     parts = {key: str(value) for key, value in consent.items() if value}
-    if any(is_denial(text) if key in _TEXT_KEYS else _has_denial_word(text) for key, text in parts.items()):
+    if any(is_denial(text) if key in TEXT_KEYS else _has_denial_word(text) for key, text in parts.items()):
         return False
     return any(_has_content(text) and not is_denial(text) for text in parts.values())
 
@@ -107,16 +115,20 @@ def is_denial(text: str) -> bool:
 
 def is_outside_its_period(consent: dict[str, Any], today: date) -> bool:
     """Return whether the text says that the consent starts after `today` or has ended before it."""
-    for word, text in _PERIOD.findall(wording(consent).casefold()):
-        day = parse.full_date(text)
-        if day is not None and (day > today if word in ("с", "from") else day < today):
-            return True
-    return False
+    stated = stated_dates(wording(consent))
+    return not (stated.first_day or today) <= today <= (stated.last_day or today)
 
 
-def wording(consent: dict[str, Any]) -> str:
-    """Return the text of a consent as an operator entered it, on one line."""
-    return " ".join(" ".join(str(consent.get(key) or "") for key in _TEXT_KEYS).split())
+@lru_cache(1024)
+def is_withdrawal(text: str) -> bool:
+    """Return whether a text says that the patient withdrew or refused, not only that a consent is missing."""
+    return _WITHDRAWN.search(_plain(text)) is not None
+
+
+def states_no_date(cell: str) -> bool:
+    """Return whether a date cell is empty or says that there is no such date, as with «бессрочно»."""
+    plain = " ".join(cell.casefold().split()).rstrip(".")
+    return _NO_DATE.fullmatch(plain) is not None and (_TICKS | {"#", "?"}).isdisjoint(plain)
 
 
 def count_wordings(consents: Iterable[dict[str, Any]], today: date) -> list[dict[str, Any]]:

@@ -55,6 +55,8 @@ class NewLink(msgspec.Struct, frozen=True):
 
     id: int
     ended: list[int]
+    extended: bool = False
+    """The account's existing link covers the policy now, and retains its own consent."""
 
 
 def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> NewLink:
@@ -75,7 +77,7 @@ def open_link(tx: Transaction, context: Context, link_request: LinkRequest) -> N
         tx, context, link_request.account, link_request.policy_number, proven=link_request.proven
     )
     if present is not None:
-        return NewLink(present, [])
+        return NewLink(present, [], extended=True)
     ended += _revoke_previous_accounts(tx, context, link_request, now) if link_request.proven else []
     id_ = links.add(
         tx,
@@ -161,7 +163,7 @@ def is_superseded(
     """Return whether a new consent replaces a suspended link of the same account.
 
     A citizen who has just been verified replaces a link whose identity is in doubt. A paper consent replaces
-    only one that the patient's age has invalidated, and only if it is a different paper.
+    only one that its term or the patient's age has invalidated, and only if it is a different paper.
     """
     suspension = expiry_of(link, context.ages, context.clock.now()) or link.suspension
     if link.account != link_request.account or suspension is None:

@@ -3,24 +3,26 @@
 from __future__ import annotations
 
 import hashlib
-from datetime import UTC, date, datetime
+from datetime import date
 from typing import Any
 
 import msgspec
 import orjson
 
 from medmost.app import App
+from medmost.domain.consent import moscow_date
 from medmost.domain.errors import MedmostError, Refused, Unusable
 from medmost.domain.identity import person_of
 from medmost.domain.kinds import POLICY
 from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.domain.values import parse
-from medmost.features.links.consent_wording import is_outside_its_period
 from medmost.features.links.create import LinkRequest, rejection, validate_link_request
 from medmost.features.links.matching import policy_at
+from medmost.features.links.row_dates import account_of, cell, consent_in_effect
 from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
+from medmost.store.records.ended_consents import Paper
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
 from medmost.translation import join, verbatim
@@ -32,7 +34,13 @@ class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
     row_number: int
     link_request: LinkRequest
     birth_date: str | None
-    """The birth date as YYYY-MM-DD, if the row has one."""
+    """The birth date as YYYY-MM-DD, if the row has one or its policy is stored."""
+
+    @property
+    def paper(self) -> Paper:
+        request = self.link_request
+        born = request.holder.birth_date if request.holder else self.birth_date
+        return Paper(request.account, request.policy_number, born, request.consent)
 
 
 def read_row(row_number: int, row: dict[str, Any], today: date) -> ConsentRow:
@@ -42,22 +50,17 @@ def read_row(row_number: int, row: dict[str, Any], today: date) -> ConsentRow:
     """
     consent = dict(row.get("consent") or {})
     request = LinkRequest(
-        account="".join(parse.plain_number(_text(row, "oid")).split()),
-        policy_number=_policy_number(_text(row, "policy_number")),
+        account=account_of(row),
+        policy_number=_policy_number(cell(row, "policy_number")),
         consent=consent,
         consent_hash=hashlib.sha256(orjson.dumps(consent, option=orjson.OPT_SORT_KEYS)).hexdigest(),
     )
     validate_link_request(request)
-    if is_outside_its_period(consent, today):
-        raise rejection("MM-LINK-CONSENT", _("the consent has expired or has not started yet"), "consent")
+    # The hash omits the date columns, so a list to which they are added still matches its links.
+    request = msgspec.structs.replace(request, consent=consent_in_effect(row, today))
     return ConsentRow(
-        row_number=row_number, link_request=request, birth_date=_birth_date(_text(row, "birth_date"), today)
+        row_number=row_number, link_request=request, birth_date=_birth_date(cell(row, "birth_date"), today)
     )
-
-
-def _text(row: dict[str, Any], name: str) -> str:
-    value = row.get(name)
-    return "" if value is None else str(value).strip()
 
 
 def _policy_number(text: str) -> str:
@@ -93,20 +96,18 @@ def _birth_date(text: str, today: date) -> str | None:
 
 
 def today(app: App) -> date:
-    return datetime.fromtimestamp(app.context.clock.now(), UTC).date()
+    return moscow_date(app.context.clock.now())
 
 
-def known_policies(tx: Transaction, app: App, numbers: list[str]) -> set[str]:
-    """Return the numbers that have a stored policy which still exists in EMIAS."""
-    known = set()
+def known_policies(tx: Transaction, app: App, numbers: list[str]) -> dict[str, str | None]:
+    """Return the holder's birth date for each number that has a stored policy which still exists in EMIAS."""
+    known = {}
     for number in numbers:
         group = patients.group(tx, links.patient_index(app.context.cipher, number))
         ids = [id_ for patient in sorted(group) for id_ in pairs.ids_of_patient(tx, patient, (POLICY,))]
-        if any(
-            row.pair.emias.presence == Presence.HERE
-            for row in pairs.by_ids(tx, app.context.cipher, ids).values()
-        ):
-            known.add(number)
+        for row in pairs.by_ids(tx, app.context.cipher, ids).values():
+            if row.pair.emias.presence == Presence.HERE:
+                known[number] = person_of(row.pair.emias.current or {}).birth_date
     return known
 
 

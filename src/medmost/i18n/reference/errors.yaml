@@ -664,10 +664,24 @@ linking:
     MM-LINK-TAKEN:
       en:
         - The policy or account is already linked.
-        - Run `medmost link revoke` first.
+        - Run `medmost link revoke`, and then `medmost link add`.
       ru:
         - Полис или учётная запись уже подключены.
-        - Сначала выполните `medmost link revoke`.
+        - Выполните `medmost link revoke`, затем `medmost link add`.
+    MM-LINK-WITHDRAWN:
+      en:
+        - The patient withdrew or was erased, and the imported consent is not newer.
+        - Remove the row, enter the number and date of a new consent, or run `medmost link add`.
+      ru:
+        - Пациент отозвал согласие или его данные уничтожены, а согласие в списке не новее.
+        - Удалите строку, укажите номер и дату нового согласия или выполните `medmost link add`.
+    MM-LINK-RECREATED:
+      en:
+        - An import by an earlier release recreated a link after a withdrawal or an erasure.
+        - Run `medmost link revoke`. If the patient has consented again, then run `medmost link add`.
+      ru:
+        - Импорт в прежней версии восстановил подключение после отзыва согласия или уничтожения данных.
+        - Выполните `medmost link revoke`. Если пациент дал новое согласие, затем выполните `medmost link add`.
     MM-LINK-STATE:
       en:
         - Unknown link state.
@@ -768,10 +782,10 @@ linking:
         - '[приостановленные подключения](linking-rules.md#приостановленные-подключения)'
     MM-LINK-AGE:
       en:
-        - the patient is too young to consent, or too old for a representative's consent
+        - the consent has expired, or the patient is too young to consent or too old for a representative's consent
         - '[obtain the right person''s consent](linking-rules.md#age-and-death)'
       ru:
-        - пациент слишком мал для собственного согласия или слишком взрослый для согласия представителя
+        - срок согласия истёк либо пациент слишком мал для собственного согласия или слишком взрослый для согласия представителя
         - '[получите нужное согласие](linking-rules.md#возраст-и-смерть)'
     MM-LINK-BASIS:
       en:

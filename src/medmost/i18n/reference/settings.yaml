@@ -164,6 +164,9 @@ legal.own_consent_age:
 legal.representation_end_age:
   en: The age at which a representative's consent ends; your lawyer must confirm it
   ru: Возраст, с которого не действует согласие представителя; его должен подтвердить юрист
+legal.representative_access:
+  en: Whether a representative can still see the records and withdraw the consent of a minor who has given their own consent; your lawyer must confirm it
+  ru: Может ли представитель видеть записи и отзывать согласие несовершеннолетнего, который дал его сам; значение должен подтвердить юрист
 legal.policy_basis:
   en: The legal basis for transferring policies. The consent and the withdrawal receipt quote it
   ru: Правовое основание передачи полисов. Приводится в согласии и в подтверждении его отзыва

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from datetime import datetime
 from typing import Any, NamedTuple
 
 import msgspec
 import orjson
 
 from medmost.crypto.cipher import Cipher
-from medmost.domain.consent import Suspension
+from medmost.domain.consent import LAST_DAY, Suspension
 from medmost.domain.identity import Person
 from medmost.store.records import cursors, erased_records
 from medmost.store.records import patients as patient_store
@@ -42,6 +43,13 @@ class StoredLink(msgspec.Struct, kw_only=True):
     age_limited: bool = False
     death_dismissed: bool = False
     """An operator has confirmed that a report of the patient's death is wrong."""
+
+    @property
+    def consented_at(self) -> float:
+        """The time of the current consent, which is later than `created_at` if it replaced another."""
+        if self.consent.get("by") == "esia" and {"previous", "at"} <= self.consent.keys():
+            return datetime.fromisoformat(self.consent["at"]).timestamp()
+        return self.created_at
 
 
 class LinkStatus(NamedTuple):
@@ -146,6 +154,7 @@ def add(
         policy_index=policy,
         account_index=account_index,
         state="active",
+        age_limited=int(LAST_DAY in consent),
         body=_encrypt_body(cipher, policy, body),
         consent_hash=consent_hash,
         created_at=at,
@@ -319,6 +328,19 @@ def all_for_account(tx: Transaction, cipher: Cipher, account: str) -> list[Store
     return _read(tx, cipher, "WHERE account_index = ? ORDER BY id", cipher.blind("account", account))
 
 
+def revoked(
+    tx: Transaction, cipher: Cipher, accounts: Iterable[str], numbers: Iterable[str]
+) -> list[StoredLink]:
+    """Return the revoked links that have one of these accounts or policy numbers."""
+    clause = "WHERE state = 'revoked' AND {} IN (?…)"
+    indexes = {
+        "account_index": [cipher.blind("account", account) for account in accounts],
+        "policy_index": [patient_index(cipher, number) for number in numbers],
+    }
+    found = (_read(tx, cipher, clause.format(column), among=among) for column, among in indexes.items())
+    return list({link.id: link for part in found for link in part}.values())
+
+
 def of_accounts(tx: Transaction, cipher: Cipher, accounts: Iterable[str]) -> list[StoredLink]:
     """Return the active links of the given accounts."""
     indexes = [cipher.blind("account", account) for account in accounts]
@@ -423,7 +445,7 @@ def ids_unreviewed(tx: Transaction, limit: int) -> list[int]:
 
 
 def age_limited(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredLink]:
-    """Return the next active links that were given for a minor."""
+    """Return the next active links that were given for a minor or for a limited term."""
     return _read(
         tx, cipher, "WHERE id > ? AND age_limited = 1 AND state = 'active' ORDER BY id LIMIT ?", after, limit
     )

@@ -102,6 +102,13 @@ erased_mark = Table(
     Column("mark", String, primary_key=True),
 )
 
+consent_mark = Table(
+    "consent_mark",  # see store.records.ended_consents
+    metadata,
+    Column("mark", String, primary_key=True),
+    Column("at", Float, nullable=False),
+)
+
 erased_record = Table(
     "erased_record",  # see store.records.erased_records
     metadata,

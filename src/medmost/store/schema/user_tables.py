@@ -21,7 +21,7 @@ link = Table(
     # The policy that the consent was given for. 0: not read yet. NULL: the link awaits its first review.
     Column("policy_pair", INT64),
     Column("suspension", String, nullable=False, server_default=""),  # domain.consent.Suspension
-    Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: the consent is for a minor
+    Column("age_limited", INT64, nullable=False, server_default="0"),  # 1: for a minor or a limited term
     # The services that an online consent names, separated by spaces. NULL for a consent on paper.
     Column("recipients", String),
     Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn

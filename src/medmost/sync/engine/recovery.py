@@ -16,7 +16,7 @@ from medmost.domain.brakes import BrakeVerdict
 from medmost.store import erasure, key_ring, rollback, settings, switchover
 from medmost.store.database import Database
 from medmost.store.history import journal
-from medmost.store.records import deliveries, refs
+from medmost.store.records import deliveries, ended_consents, links, refs
 from medmost.store.recovery_files import (
     DisputeEntry,
     Entry,
@@ -113,11 +113,17 @@ def _replay(tx: Transaction, context: Context, entries: Sequence[Entry]) -> list
     for entry in entries:
         if isinstance(entry, ErasureEntry) and entry.id not in applied:
             _erase_again(tx, context, entry)
+        if isinstance(entry, ErasureEntry | WithdrawalEntry):
+            ended_consents.add(tx, entry.consent_marks, entry.at)
     _dispute_again(tx, context, [entry for entry in entries if isinstance(entry, DisputeEntry)])
-    withdrawn = {entry for entry in entries if isinstance(entry, WithdrawalEntry)}
+    withdrawn = {
+        (entry.link, entry.consent_hash, entry.created_at)
+        for entry in entries
+        if isinstance(entry, WithdrawalEntry)
+    }
     query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
-    rows = query_in(tx, query, (), sorted({entry.link for entry in withdrawn}))
-    ids = sorted(row[0] for row in rows if WithdrawalEntry(*row) in withdrawn)
+    rows = query_in(tx, query, (), sorted({key[0] for key in withdrawn}))
+    ids = sorted(row[0] for row in rows if tuple(row) in withdrawn)
     return [id_ for id_ in ids if close_link(tx, context, id_, "restore")]
 
 
@@ -180,11 +186,12 @@ async def withdraw_durably(
     """
 
     def revoke(tx: Transaction) -> WithdrawalEntry | None:
-        if not close_link(tx, context, link_id, actor):
+        link = links.by_id(tx, context.cipher, link_id)
+        if link is None or not close_link(tx, context, link_id, actor):
             return None
         store_receipt(tx)
-        query = "SELECT id, consent_hash, created_at FROM link WHERE id = ?"
-        return WithdrawalEntry(*tx.execute(query, (link_id,)).fetchone())
+        marks = tuple(sorted(ended_consents.link_marks(context.cipher, link)))
+        return WithdrawalEntry(link.id, link.consent_hash, link.created_at, context.clock.now(), marks)
 
     withdrawal = await database.write(revoke)
     if withdrawal is not None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING
 
-from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension
+from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension, has_expired
 from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.states import Presence
@@ -118,8 +118,12 @@ def _consent_by_link(work: WorkingSet, patient: bytes | None, viewer: Person | N
 
 
 def expiry_of(link: StoredLink, limits: AgeLimits, now: float) -> Suspension | None:
-    """Return why the patient's age invalidates the consent of a link, or None."""
+    """Return why its term or the patient's age invalidates the consent of a link, or None."""
+    if has_expired(link.consent, now):
+        return Suspension.EXPIRED
     if link.holder is None or link.holder.birth_date is None:
         return None
     born = link.holder.birth_date
-    return age_suspension(link.consent, age(born, link.created_at), age(link.birth_date or born, now), limits)
+    return age_suspension(
+        link.consent, age(born, link.consented_at), age(link.birth_date or born, now), limits
+    )

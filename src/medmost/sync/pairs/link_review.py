@@ -15,7 +15,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from medmost.domain.consent import AGE_SUSPENSIONS, Suspension, age
+from medmost.domain.consent import AGE_SUSPENSIONS, LAST_DAY, Suspension, age
 from medmost.domain.identity import (
     Person,
     Same,
@@ -372,4 +372,4 @@ class LinkReview:
             [born, *(person.birth_date for person in people if person and person.birth_date)]
         )
         minor = age(born, link.created_at) < max(limits.own_consent, limits.representation_ends)
-        link.age_limited = minor or bool(link.consent.get("representative"))
+        link.age_limited = minor or bool(link.consent.get("representative")) or LAST_DAY in link.consent

@@ -151,7 +151,10 @@ def test_a_false_flag_or_status_overrides_the_paper_number() -> None:
 def test_a_consent_counts_only_within_its_period(text: str, valid: bool) -> None:
     row = {"oid": "1", "policy_number": "7756410834123459", "consent": {"text": text}}
     with nullcontext() if valid else pytest.raises(Refused, match="expired or has not started"):
-        assert read_row(1, row, date(2026, 12, 1)).link_request.consent == {"text": text}
+        assert read_row(1, row, date(2026, 12, 1)).link_request.consent == {
+            "text": text,
+            "last_day": "2027-03-01",
+        }
 
 
 def test_wordings_are_counted() -> None:

@@ -1,0 +1,124 @@
+"""Comparison of imported rows with the patients' current and ended consents (rule: withdrawal-stays)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from medmost.crypto.cipher import Cipher
+from medmost.domain.consent import LAST_DAY, SIGNING_DAY
+from medmost.domain.consent_papers import EXPLICIT
+from medmost.domain.errors import Refused
+from medmost.features.links.row_dates import NOT_IN_EFFECT
+from medmost.features.links.row_validation import ConsentRow
+from medmost.store.records import links, patients
+from medmost.store.records.ended_consents import ConsentHistory, Paper
+from medmost.store.records.links import StoredLink
+from medmost.store.transaction import Transaction
+from medmost.translation import gettext as _
+
+_NO_LAST_DAY: Final = "9999-12-31"
+_SCAN_BATCH: Final = 10_000
+
+
+class Screened(msgspec.Struct):
+    """A batch of rows, divided by their relation to earlier consents."""
+
+    new: list[ConsentRow] = []
+    present: list[ConsentRow] = []
+    redated: dict[int, StoredLink] = {}
+    """The links of present rows that have new dates and must be saved, by ID."""
+    rejected: dict[int, Refused] = {}
+
+
+def withdrawn_error() -> Refused:
+    return Refused(
+        "MM-LINK-WITHDRAWN",
+        _(
+            "the patient's consent was withdrawn or their data was erased, and this consent is not newer: "
+            "enter the number and date of a new consent, or use medmost link add"
+        ),
+        field="consent",
+    )
+
+
+def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) -> dict[int, StoredLink]:
+    """Return the active link with the same account, policy and consent as each row, by row number."""
+    active = links.of_accounts(tx, cipher, [row.link_request.account for row in rows])
+    by_consent, found = {(link.account, link.consent_hash): link for link in active}, {}
+    for row in rows:
+        request = row.link_request
+        if link := by_consent.get((request.account, request.consent_hash)):
+            linked, listed = (links.patient_index(cipher, item.policy_number) for item in (link, request))
+            if linked == listed or linked in patients.group(tx, listed):
+                found[row.row_number] = link
+    return found
+
+
+def screen(
+    tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again: bool, explicit: bool
+) -> Screened:
+    """Decide which rows may create a link, without changing anything. See `ImportLinks` for the options."""
+    result, existing = Screened(), existing_links(tx, cipher, rows) if again else {}
+    history = ConsentHistory(tx, cipher, [row.paper for row in rows if row.row_number not in existing])
+    for row in rows:
+        request = row.link_request
+        if link := existing.get(row.row_number):
+            try:
+                consent = _with_listed_dates(link.consent, request.consent)
+            except Refused as error:
+                result.rejected[row.row_number] = error
+                continue
+            result.present.append(row)
+            if consent != link.consent:
+                link.consent, link.age_limited = consent, link.age_limited or LAST_DAY in consent
+                result.redated[link.id] = link
+        elif not history.is_outdated(row.paper):
+            result.new.append(row)
+        elif explicit:
+            request = replace(request, consent=request.consent | {EXPLICIT: True})
+            result.new.append(replace(row, link_request=request))
+        else:
+            result.rejected[row.row_number] = withdrawn_error()
+    return result
+
+
+def _with_listed_dates(stored: dict[str, Any], listed: dict[str, Any]) -> dict[str, Any]:
+    """Return a link's consent with the dates of a repeated row. Only a newer signature extends its term."""
+    signed, signed_before = listed.get(SIGNING_DAY, ""), stored.get(SIGNING_DAY, "")
+    if stored.get("by") == "esia" or "" < signed < signed_before:
+        return stored  # a newer consent has replaced the listed one
+    if signed <= signed_before and listed.get(LAST_DAY, "") > stored.get(LAST_DAY, _NO_LAST_DAY):
+        message = _("only a consent with a later date of signing can extend the term of a link")
+        raise Refused(NOT_IN_EFFECT, message, field="signed_on")
+    return listed if "" < signed_before < signed else stored | listed
+
+
+def recreated_links(tx: Transaction, cipher: Cipher) -> list[int]:
+    """Return the active links that an import created from a consent which had already ended."""
+    query = (
+        "SELECT later.id FROM link AS ended JOIN link AS later ON later.{0} = ended.{0} "
+        "WHERE ended.state = 'revoked' AND later.state = 'active'"
+    )
+    ids = {id_ for column in ("account_index", "policy_index") for (id_,) in tx.execute(query.format(column))}
+    query = (
+        "SELECT id, policy_index FROM link WHERE id > ? AND state = 'active' "
+        "AND created_at > (SELECT MIN(at) FROM erasure) ORDER BY id LIMIT ?"
+    )
+    after = 0
+    while cipher.has_erasures and (batch := tx.execute(query, (after, _SCAN_BATCH)).fetchall()):
+        ids.update(id_ for id_, patient in batch if cipher.was_erased(patient))
+        after = batch[-1][0]
+    found = []
+    for id_ in sorted(ids):
+        link = links.by_id(tx, cipher, id_)
+        # `medmost link add` stores the name of a file.
+        if link is None or link.consent.get("by") == "esia" or link.consent.keys() & {"file", EXPLICIT}:
+            continue
+        paper = Paper.of(link)
+        if ConsentHistory(tx, cipher, [paper], before=link.created_at).is_outdated(paper):
+            found.append(id_)
+    return found

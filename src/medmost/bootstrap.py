@@ -180,6 +180,7 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
 def _build_context(
     config: Config, mappings: dict[str, KindMapping], database: Database, clock: StoreClock
 ) -> Context:
+    systems = systems_of(config)
     return Context(
         mappings=mappings,
         cipher=cipher_of(config),
@@ -205,7 +206,10 @@ def _build_context(
         ignored_entry_fields=frozenset(config.gate.set_aside),
         writer=database.writer,
         booking_enabled=config.systems.gosuslugi.channels.get("visit") == "fer",
-        own_members={side: own_members(system.record) for side, system in systems_of(config).items()},
+        normalized_kinds=frozenset(
+            mappings.keys() & {"result", "vaccination"} if systems[Side.EMIAS].fhir else ()
+        ),
+        own_members={side: own_members(system.record) for side, system in systems.items()},
     )
 
 

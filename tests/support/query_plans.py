@@ -62,6 +62,7 @@ def growing_tables(now: float) -> dict[str, Callable[[int], dict[str, Any]]]:
         "booking": lambda _: {},
         "offer": lambda _: {"kind": "slot"},
         "record_clinic": lambda _: {},
+        "record_gap": lambda _: {"kind": "result", "parent": ""},
         "inbox": lambda _: {"side": "emias"},
         "journal": lambda n: {
             "writer": "history",

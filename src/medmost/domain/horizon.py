@@ -29,7 +29,7 @@ class Horizon(msgspec.Struct, frozen=True):
         """Return the record's latest date in days since 1970 (UTC), or None if it has no valid date."""
         values = [record.get(name) for name in self.fields]
         values += [row.get(name) for rows, name in self.row_fields for row in record.get(rows) or ()]
-        times = [time for value in values if (time := parse_time(value)) is not None]
+        times = [time for value in values if (time := _latest_time(value)) is not None]
         return int(max(times) // DAY_SECONDS) if times else None
 
     def first_day(self, now: float) -> int:
@@ -52,6 +52,12 @@ def end_of_life(kind: Kind, horizon: Horizon | None, record: Fields) -> float | 
 def starts_at(kind: Kind, record: Fields) -> float | None:
     """Return the Unix time of an appointment, or None if the record has none."""
     return parse_time(record.get(kind.start_field)) if kind.start_field else None
+
+
+def _latest_time(value: Any) -> float | None:
+    """Like `parse_time`, but count a date without a day as the end of its year."""
+    is_partial = isinstance(value, str) and len(value) in (len("2019"), len("2019-05"))
+    return parse_time(f"{value[:4]}-12-31" if is_partial else value)
 
 
 def parse_time(value: Any) -> float | None:

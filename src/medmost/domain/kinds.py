@@ -60,6 +60,7 @@ class Field(msgspec.Struct, frozen=True, kw_only=True):
     # Names of the values that can be numbers or text: this field itself or fields of its rows.
     amounts: tuple[str, ...] = ()
     is_clinical: bool = True  # False for identifying, contact and administrative data
+    omissible: bool = False  # the record is delivered without an unusable value
 
     def same(self, value: Any, other: Any) -> bool:
         """Return whether two values are equivalent, ignoring trailing zeros in numeric amounts."""
@@ -96,6 +97,8 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
     title_en: str
     fields: tuple[Field, ...]
     key: tuple[str, ...]
+    optional_key: tuple[str, ...] = ()  # the key fields that may be empty
+    key_fallback: tuple[str, ...] = ()  # the fields that extend the key if one of those is empty
     source: Side | None = None  # the authoritative side of a one-way kind
     creates: tuple[Side, ...] = (Side.GOSUSLUGI, Side.EMIAS)  # sides where medmost may create records
     asks: tuple[Side, ...] = ()  # sides that request records on demand and receive no other creates
@@ -167,12 +170,21 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return next(field for field in self.fields if field.name == name)
 
     def key_of(self, fields: Fields) -> str | None:
-        """Return the natural key as a string, or None if any part of it is missing."""
+        """Return the natural key as a string, or None if a required part is missing."""
         if len(self.key) == 1:
             value = fields.get(self.key[0])
             return None if value is None or value == "" else str(value)
         parts = [fields.get(name) for name in self.key]
-        return None if None in parts or "" in parts else "\x1f".join(map(str, parts))
+        if None in parts or "" in parts:
+            if any(fields.get(name) in (None, "") for name in self.key if name not in self.optional_key):
+                return None
+            parts = ["" if fields.get(name) is None else fields[name] for name in self.key_fields(fields)]
+        return "\x1f".join(map(str, parts))
+
+    def key_fields(self, fields: Fields) -> tuple[str, ...]:
+        """Return the names of the fields that identify this record."""
+        is_complete = all(fields.get(name) is not None for name in self.optional_key)
+        return self.key if is_complete else (*self.key, *self.key_fallback)
 
     def slot_key_of(self, fields: Fields) -> str | None:
         """Return the natural key without the patient field.

@@ -18,7 +18,7 @@ from medmost.domain import history
 from medmost.domain.horizon import starts_at
 from medmost.domain.kinds import Field, Kind, Owner, Style
 from medmost.domain.reassignment import side_to_delete
-from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
+from medmost.domain.record import BOTH, UNKNOWN_PARENT, Fields, Pair, Side, SideState
 from medmost.domain.states import Hold, Presence
 from medmost.domain.values.normalize import same_ignoring_case_and_spaces
 
@@ -185,7 +185,11 @@ def plan_create(pair: Pair, kind: Kind, target: Side, result: MergeResult) -> No
     elif target not in kind.creates or kind.source is target:
         result.foreign = True
     else:
-        result.writes[target] = PlannedWrite("create", dict(source.current))
+        fields = dict(source.current)
+        for gap in source.gaps:
+            if gap.reason == UNKNOWN_PARENT:
+                del fields[gap.field]
+        result.writes[target] = PlannedWrite("create", fields)
 
 
 def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now: float) -> None:
@@ -276,10 +280,32 @@ def _merge_unequal(
     elif kind.personal and name == kind.patient and _has_no_baseline(pair, name):
         result.in_sync.append(name)  # a pair has one patient, so both numbers are theirs
     elif not _merge_wanted(pair, name, result):
-        _merge_change(pair, kind, field, result)
+        if not _merge_gap(pair, kind, field, result):
+            _merge_change(pair, kind, field, result)
         for side, review in kind.review.items():
             if name in review.fields and result.cancel_write(side.other, name):
                 result.conflicts[name] = (g_value, e_value)
+
+
+def _merge_gap(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> bool:
+    """Merge a field whose value is omitted on one side, or return False (rule: gap-changes-nothing).
+
+    Only the field's source, or a new edit by its owner, replaces such a value. A value that the clinic has
+    removed is not omitted.
+    """
+    name = field.name
+    for side in BOTH:
+        gap, other = pair.side(side).gap_in(name), pair.side(side.other)
+        if gap is None or (gap.reason == "missing" and side is (field.source or kind.source or Side.EMIAS)):
+            continue
+        value = (other.current or {}).get(name)
+        is_edited = name in (other.baseline or {}) and changed(other, name)
+        is_source = (field.source or kind.source) is side.other or gap.reason == "missing"
+        replaces = is_source or (is_edited and field.owner.value == side.other.value)
+        if replaces and value is not None and (changed(other, name) or changed(pair.side(side), name)):
+            result.add_write(side, name, value)
+        return True
+    return False
 
 
 def _is_pending_on_both_sides(pair: Pair, name: str) -> bool:
@@ -333,7 +359,9 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
             result.decided.append(
                 AutoResolution(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
             )
-    elif field.style is Style.FORWARD and _reversed_by_owner(pair, field, (g_changed, e_changed)):
+    elif field.style is Style.FORWARD and (owner := _sole_editing_owner(field, g_changed, e_changed)):
+        result.add_write(owner.other, name, g_value if g_changed else e_value)
+    elif field.style is Style.FORWARD and _reversed_without_owner(pair, field, (g_changed, e_changed)):
         result.conflicts[name] = (g_value, e_value)
     elif field.style is Style.FORWARD:
         _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
@@ -345,11 +373,19 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
         result.add_write(Side.GOSUSLUGI, name, e_value)
 
 
-def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> bool:
-    """Return whether the only change is that the owner moved the status backward.
+def _sole_editing_owner(field: Field, g_changed: bool, e_changed: bool) -> Side | None:
+    """Return the owner of a status if only the owner has changed it.
 
-    An example is a cancellation that the clinic takes back. Sending the more advanced status again would
-    undo that correction.
+    Such a change is followed in any direction, for example if a patient arrives after a no-show was recorded.
+    """
+    side = Side.GOSUSLUGI if g_changed else Side.EMIAS
+    return side if g_changed != e_changed and field.owner.value == side.value else None
+
+
+def _reversed_without_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> bool:
+    """Return whether the only change is that a status that no system owns moved backward.
+
+    Sending the more advanced status again would undo that correction.
     """
     side = Side.GOSUSLUGI if changes[0] else Side.EMIAS
     if all(changes) or field.owner.value == side.other.value:

@@ -13,7 +13,9 @@ from medmost.domain.states import Hold, Presence
 
 def same_key_except_patient(kind: Kind, known: Fields, incoming: Fields) -> bool:
     """Return whether two versions have the same natural key, ignoring the patient field."""
-    return all(known.get(name) == incoming.get(name) for name in kind.key if name != kind.patient)
+    return all(
+        known.get(name) == incoming.get(name) for name in kind.key_fields(known) if name != kind.patient
+    )
 
 
 def detach_record(pair: Pair, side: Side, *, copied: bool) -> None:

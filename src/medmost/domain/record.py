@@ -91,6 +91,10 @@ class Problem(msgspec.Struct, frozen=True):
     allowed: str = ""
 
 
+UNKNOWN_PARENT = "unknown_parent"
+"""The reason of a gap in a reference to a record that the other system does not have."""
+
+
 class Reading(msgspec.Struct, frozen=True, gc=False):
     """The result of mapping a wire document: its canonical fields or its validation errors."""
 
@@ -226,6 +230,9 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     @doc.setter
     def doc(self, doc: Doc | None) -> None:
         self.packed_doc = packed(doc)
+
+    def gap_in(self, name: str) -> Problem | None:
+        return next((gap for gap in self.gaps if gap.field == name), None)
 
     @property
     def has_doc(self) -> bool:

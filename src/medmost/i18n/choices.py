@@ -18,6 +18,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "refused": Label("rejected by the system"),
         "foreign": Label("not in the source system"),
         "no_consent": Label("no consent"),
+        "gap": Label("with a gap"),
         "withheld": Label("withheld from the patient"),
         "closed": Label("closed"),
         "insurance": Label("ФЕРЗЛ differs"),
@@ -169,6 +170,10 @@ ADVICE_LABELS: Final = Choices(
             "recipients."
         ),
         "dead": Label("Not delivered within 72 hours. Retry or discard the delivery."),
+        "gap": Label(
+            "These records are sent without a missing or unusable value. The clinic can correct it."
+        ),
+        "withheld": Label("These records are restricted, or a doctor must communicate them in person."),
         "drift": Label("The format of a field has changed. Check the mapping."),
         "duplicate": Label("Two records have the same key. Remove one."),
         "insurance": Label(

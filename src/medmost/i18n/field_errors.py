@@ -27,6 +27,7 @@ FIELD_ERROR_LABELS: Final = Choices(
         "too_large": Label("the record is too large"),
         "type": Label("wrong type"),
         "unknown_code": Label("unknown code"),
+        "unknown_parent": Label("refers to a record that the other system does not have"),
         "unmapped": Label("the field is not mapped"),
     }
 )

@@ -41,7 +41,7 @@ def fail_closed(read: Callable[[Doc], Reading], rule: KindRule, side: Side) -> C
             _check(doc, part, part.keys, "", problems)
         if not problems:
             return reading
-        return Reading(reading.fields, (*problems[:MAX_PROBLEMS], *reading.problems))
+        return Reading(reading.fields, (*problems[:MAX_PROBLEMS], *reading.problems), reading.gaps)
 
     return read_strictly
 

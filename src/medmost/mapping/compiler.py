@@ -24,9 +24,20 @@ from medmost.domain.values.normalize import amount
 from medmost.domain.values.parse import full_date
 from medmost.mapping.clinical_parts import fail_closed
 from medmost.mapping.codegen import FieldPlan, reader_source, writer_source
-from medmost.mapping.formats import LENSES, TIME_CANONS, Lens, dictionary, unchanged, with_empty, with_text
+from medmost.mapping.formats import (
+    LENSES,
+    TIME_CANONS,
+    Lens,
+    dictionary,
+    unchanged,
+    with_empty,
+    with_partial_dates,
+    with_text,
+)
+from medmost.mapping.gaps import is_omissible, with_gaps
 from medmost.mapping.language import Constant, FieldRule, KindRule, Place, RowField
 from medmost.mapping.lists import LastRowField, ListPlan, append_rows, read_list, replace_list
+from medmost.mapping.remarks import with_remarks
 from medmost.mapping.restrictions import with_restrictions
 from medmost.mapping.value_errors import BadValue, missing, no_record
 from medmost.translation import Message
@@ -81,7 +92,7 @@ class KindMapping:
 
     def _holding(self, compiled: Reader, rule: KindRule, side: Side) -> Reader:
         """Return a reader that reports a placeholder, or a document that causes an exception, as invalid."""
-        read = fail_closed(compiled, rule, side)
+        read = fail_closed(with_gaps(with_remarks(compiled, rule, side), rule, side), rule, side)
 
         def read_or_hold(doc: Doc) -> Reading:
             try:
@@ -183,6 +194,14 @@ def kind_of(rule: KindRule) -> Kind:
         titles=_titles(rule),
         fields=tuple(_field_of(field, rule) for field in rule.fields),
         key=rule.key,
+        optional_key=tuple(
+            field.name for field in rule.fields if field.name in rule.key and not field.required
+        ),
+        key_fallback=tuple(
+            field.name
+            for field in rule.fields
+            if field.name in rule.key_fallback and field.gosuslugi and field.emias
+        ),
         source=rule.source,
         creates=rule.creates,
         personal=rule.personal,
@@ -234,6 +253,7 @@ def _field_of(rule: FieldRule, kind: KindRule) -> Field:
         source=rule.source,
         amounts=_amounts(rule),
         is_clinical=rule.data in (None, "health"),
+        omissible=is_omissible(rule),
     )
 
 
@@ -256,13 +276,19 @@ def lens_of(field: RowField, side: Side) -> Lens | None:
     if field.codes:
         wire = {code: rule.wire(side) for code, rule in field.codes.items()}
         return dictionary(wire, _("dictionary code"))
-    return _format_of(location.form, field.words, field.empty) if location.form is not None else None
+    return (
+        _format_of(location.form, field.words, field.empty, field.partial_dates)
+        if location.form is not None
+        else None
+    )
 
 
 @cache
-def _format_of(form: str, words: bool | None, empty: str | None) -> Lens:
+def _format_of(form: str, words: bool | None, empty: str | None, partial_dates: bool | None) -> Lens:
     """Return a named format with a field's options applied. Fields that use it share its cache."""
     lens = LENSES[form]
+    if partial_dates and lens.canon == "date":
+        lens = with_partial_dates(lens, dotted=form == "date DD.MM.YYYY")
     if words:
         lens = with_text(lens)
     return lens if empty is None else with_empty(lens, empty)
@@ -295,7 +321,9 @@ def _compile(
         parts.append(part)
         for other, copy in enumerate(location.copies):
             namespace[f"write_{index}_{other}"] = (
-                lens.write if copy.form is None else _format_of(copy.form, field.words, field.empty).write
+                lens.write
+                if copy.form is None
+                else _format_of(copy.form, field.words, field.empty, field.partial_dates).write
             )
     absent = [field.name for field in fields if field.location(side) is None]
     is_record = key is not None

@@ -28,8 +28,9 @@ Write = Callable[[Any], Any]
 MAX_MAGNITUDE = 10**15
 """The limit for integers. Larger values lose precision in a JSON parser that uses doubles."""
 _NUMBER = re.compile(r"-?[0-9]{1,15}(?:[.,][0-9]{1,12})?")
+_PARTIAL_DATE = re.compile(r"(19|20)[0-9]{2}(-(0[1-9]|1[0-2]))?")
 _INTEGER = re.compile(r"-?[0-9]{1,15}")
-_WRITTEN = re.compile(r"-?(?:0|[1-9][0-9]{0,14})(?:[.,][0-9]{1,12})?")
+_WRITTEN = re.compile(r"-?(?:0|[1-9][0-9]{0,14})(?:[.,][0-9]{1,30})?")
 """A number in ordinary notation. A value with leading zeros is a code or a typo."""
 
 
@@ -213,6 +214,22 @@ def with_text(lens: Lens) -> Lens:
     return msgspec.structs.replace(
         lens, read=read, write=write, description=_("{format} or free text").format(format=lens.description)
     )
+
+
+def with_partial_dates(lens: Lens, *, dotted: bool) -> Lens:
+    """Extend a date format to accept a year or a month: 2019 and 2019-05, or 05.2019 if `dotted` is true."""
+
+    def read(wire: Any) -> Any:
+        text = str(wire).strip()
+        text = "-".join(reversed(text.split("."))) if dotted else text
+        return text if _PARTIAL_DATE.fullmatch(text) else lens.read(wire)
+
+    def write(value: str) -> Any:
+        if not _PARTIAL_DATE.fullmatch(value):
+            return lens.write(value)
+        return ".".join(reversed(value.split("-"))) if dotted else value
+
+    return msgspec.structs.replace(lens, read=read, write=write)
 
 
 def with_empty(lens: Lens, sign: str) -> Lens:

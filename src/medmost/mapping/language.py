@@ -108,6 +108,8 @@ class RowField(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     empty: NonEmptyString | None = None  # the placeholder for a missing value, for systems that require one
     codes: dict[str, CodeRule] = {}
     crosswalk: str | None = None  # the name of a code table (mapping.crosswalk), instead of `codes`
+    remarks: dict[str, NonEmptyString] = {}  # source value -> the text that `remarks_in` receives
+    partial_dates: Literal[True] | None = None  # a year, or a year and a month, is also a valid date
     withhold: tuple[NonEmptyString, ...] = ()  # values that keep the record from the patient
     example: Any = None  # the canonical value in the kind's sample
     examples: tuple[Example, ...] = ()
@@ -124,6 +126,10 @@ class FieldRule(RowField, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     # Only for two-way fields, where the default is manual resolution. A one-way field is owned by its source.
     owner: Owner | None = None
+    on_invalid: Literal["hold", "omit"] | None = None  # by default, an invalid value holds the record
+    on_missing: Literal["report"] | None = None  # the absence of an optional value is reported as a gap
+    required_unless: str | None = None  # the value is optional only if this other field has one
+    remarks_in: str | None = None  # for a list: the text field that receives the `remarks` of its rows
     style: Style = Style.REPLACE
     order: dict[str, tuple[str, ...]] = {}
     leader: str | None = None
@@ -166,6 +172,7 @@ class KindRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     title: Title
     fhir: NonEmptyString
     key: tuple[str, ...]
+    key_fallback: tuple[str, ...] = ()  # added to the key of a record in which an optional key field is empty
     fields: tuple[FieldRule, ...]
     source: Side | None = None
     creates: tuple[Side, ...] = (Side.GOSUSLUGI, Side.EMIAS)

@@ -162,7 +162,21 @@ def _merge_field(base: Any, over: Any) -> Any:
     removed = isinstance(over, dict) and any(over.get(side, "") is None for side in BOTH)
     if removed and "owner" not in over:
         field.pop("owner", None)
+    if isinstance(over, dict) and (over.get("codes") or over.get("crosswalk")):
+        # The overlay's own dictionary takes precedence over the inherited placeholder and remarks.
+        if "empty" not in over:
+            field.pop("empty", None)
+        if "remarks" in field and "remarks" not in over:
+            redefined = _leaves(over.get("codes")) - _leaves(base.get("codes"))
+            field["remarks"] = {
+                code: text for code, text in field["remarks"].items() if code not in redefined
+            }
     return field
+
+
+def _leaves(value: Any) -> set[str]:
+    members = list(value.values()) if isinstance(value, dict) else value
+    return set().union(*map(_leaves, members)) if isinstance(members, list) else {str(value)}
 
 
 def _name(member: Any) -> str | None:

@@ -16,6 +16,7 @@ from medmost.operations.results import RuleChange
 
 WORDING = frozenset({"title", "example", "examples", "sample", "fhir", "data", "nsi", "reason"})
 """Keywords that do not affect the values that are read or written."""
+_CONNECTOR_REMARKS = "extension[url=urn:medmost:remarks].valueString"
 
 
 def meaning(rule: KindRule) -> dict[str, Any]:
@@ -53,9 +54,7 @@ def widens(old: dict[str, Any], new: dict[str, Any]) -> bool:
     """
     old, new = _bare(old), _bare(new)
     known = _fields(old)
-    fields = [
-        field for field in new.get("fields", ()) if field["name"] in known or not _is_local_optional(field)
-    ]
+    fields = [field for field in new.get("fields", ()) if field["name"] in known or not _is_inert(field)]
     return all(_only_accepts_more(change) for change in changes(old, new | {"fields": fields}))
 
 
@@ -65,8 +64,10 @@ def changes_restrictions(old: dict[str, Any], new: dict[str, Any]) -> bool:
     return any(change.word == "withhold" and change.field in known for change in changes(old, new))
 
 
-def _is_local_optional(field: dict[str, Any]) -> bool:
-    return ("gosuslugi" in field) != ("emias" in field) and not field.get("required")
+def _is_inert(field: dict[str, Any]) -> bool:
+    """Return whether a new field cannot change a stored record's copy."""
+    is_derived = field.get("emias", {}).get("at") == _CONNECTOR_REMARKS  # no stored document has it yet
+    return (is_derived or ("gosuslugi" in field) != ("emias" in field)) and not field.get("required")
 
 
 def _only_accepts_more(change: RuleChange) -> bool:
@@ -82,7 +83,9 @@ def _only_accepts_more(change: RuleChange) -> bool:
         return set(change.was or ()) <= set(change.now or ())
     if change.word.startswith("codes."):
         return _reads_more(change)
-    return (change.word, change.was, change.now) in _WIDER or (change.word, change.was) == ("empty", None)
+    return (change.word, change.was, change.now) in _WIDER or (
+        change.was is None and change.word in _ADDITIONS
+    )
 
 
 def _reads_more(change: RuleChange) -> bool:
@@ -93,6 +96,19 @@ def _reads_more(change: RuleChange) -> bool:
 
 
 _WIDER = (("required", True, False), ("words", None, True))
+_ADDITIONS = frozenset(
+    {
+        "empty",
+        "key_fallback",
+        "on_invalid",
+        "on_missing",
+        "partial_dates",
+        "remarks",
+        "remarks_in",
+        "required_unless",
+    }
+)
+"""Keywords that can be added without approval. Records that are in sync are not remapped for them."""
 
 
 def _keyword_changes(

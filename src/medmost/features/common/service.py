@@ -76,7 +76,7 @@ def parse_record_key(kind: Kind, text: str) -> str:
     The parts of the key are separated by `|`. A policy number is accepted in any supported format.
     """
     parts = [part.strip() for part in text.split("|")]
-    if "policy_number" in kind.key and len(parts) == len(kind.key):
+    if "policy_number" in kind.key and len(parts) >= len(kind.key):
         position = kind.key.index("policy_number")
         parts[position] = parse.policy_number(parts[position]) or parts[position]
     return "\x1f".join(parts)

@@ -66,7 +66,8 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ("KindRule", "collection"): _("The name of the collection in URLs"),
     ("KindRule", "title"): _("The display name in Russian and English"),
     ("KindRule", "fhir"): _("The FHIR R4 resources, separated by commas"),
-    ("KindRule", "key"): _("The fields of the natural key. Both systems must require them"),
+    ("KindRule", "key"): _("The fields of the natural key. Each needs `required` or `on_missing`"),
+    ("KindRule", "key_fallback"): _("The fields that extend the key if an optional key field is empty"),
     ("KindRule", "fields"): _("The list of fields"),
     ("KindRule", "source"): _("The authoritative system. If omitted, both systems can change records"),
     ("KindRule", "creates"): _("The systems in which medmost creates records"),
@@ -125,6 +126,18 @@ MEANINGS: dict[tuple[str, str], Message] = {
     ),
     ("FieldRule", "withhold"): _(
         "The values at which the record is withheld from the patient and its copy is withdrawn"
+    ),
+    ("FieldRule", "on_invalid"): _(
+        "`omit` delivers the record without an unusable optional value and reports a gap. The default is `hold`"
+    ),
+    ("FieldRule", "on_missing"): _("`report` reports the absence of an optional value as a gap"),
+    ("FieldRule", "required_unless"): _("Another field. The record is invalid if both are empty"),
+    ("FieldRule", "partial_dates"): _("`true` allows a year or a month in a date field"),
+    ("FieldRule", "remarks"): _(
+        "For a field of a row: the text that explains a source value, such as a critical flag"
+    ),
+    ("FieldRule", "remarks_in"): _(
+        "For a list: the text field to which the `remarks` of its rows are appended"
     ),
     ("FieldRule", "codes"): _("A dictionary of codes, instead of a format"),
     ("FieldRule", "example"): _("The canonical value of the field in the sample"),

@@ -43,7 +43,7 @@ def pairs_table(rows: list[PairSummary]) -> Table:
     for row in rows:
         fields = ", ".join(problem.title[lang()] for problem in row.problems)
         state = PAIR_STATE_LABELS[lang()].get(row.state, row.state)
-        fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "")
+        fields = fields or HOLD_LABELS[lang()].get(row.hold or "", "") or _omitted(row)
         pair_table.add_row(
             format_pair_id(row.pair),
             row.kind_title[lang()],
@@ -51,6 +51,11 @@ def pairs_table(rows: list[PairSummary]) -> Table:
             f"{state}: {fields}" if fields else state,
         )
     return pair_table
+
+
+def _omitted(record: PairSummary | Card) -> str:
+    fields = ", ".join(gap.title[lang()] for gap in record.gaps)
+    return localized(_("omitted: {fields}").format(fields=fields)) if fields else ""
 
 
 def print_pair(cards: list[Card]) -> None:
@@ -77,6 +82,10 @@ def print_pair(cards: list[Card]) -> None:
         state = PAIR_STATE_LABELS[lang()].get(card.state, card.state)
         name = f"{card.kind_title[lang()]} {card.key or ''}".strip()
         out.print(f"{name} ({format_pair_id(card.pair)}): {state}", style="bold")
+        if omitted := _omitted(card):
+            out.print(f"  {omitted}", style="yellow")
+        if count := card.waiting_records:
+            print_localized(_("  records waiting for this one: {count}").format(count=count), style="yellow")
         if card.refused:
             out.print(f"  {card.refused}", style="red")
         for side, names in SYSTEM_NAMES.items():
@@ -151,7 +160,7 @@ def pairs_list(
     json: Json = False,
     kind: Kind = None,
     state: Annotated[
-        str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign …")
+        str | None, typer.Option(help="ambiguous, quarantined, refused, invalid, foreign, gap, withheld …")
     ] = None,
     limit: Annotated[int, typer.Option(help="maximum number of results")] = 200,
     clinic: Clinic = None,

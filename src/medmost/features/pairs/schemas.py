@@ -14,6 +14,8 @@ from medmost.operations.rights import Right
 
 MANUAL_REVIEW_STATES = (PairState.AMBIGUOUS, PairState.QUARANTINED, PairState.REFUSED, PairState.INVALID)
 """The pair states that require manual review."""
+GAP = "gap"
+"""A pseudo-state for list filters. It selects the records that are synchronized without some value."""
 INSURANCE = "insurance"
 """A pseudo-state for list filters. It selects the policies on which ФЕРЗЛ and EMIAS disagree."""
 
@@ -56,6 +58,7 @@ class PairSummary(Struct):
     gosuslugi: SideSummary
     emias: SideSummary
     kind_title: LocalizedText
+    gaps: list[InvalidField] = []
 
 
 class UnreadRecord(Struct, kw_only=True):
@@ -247,6 +250,8 @@ class PairCard(Struct, kw_only=True):
     deliveries: list[PairDelivery]
     story: list[JournalEntry]
     history: list[SentRow] = []
+    gaps: list[InvalidField] = []
+    waiting_records: int = 0  # the number of records that cannot be sent before this one
 
 
 class InsuranceCheck(Struct):

@@ -12,7 +12,7 @@ from medmost.domain import history
 from medmost.domain.errors import Fatal
 from medmost.domain.insurance import DIFFERENCES
 from medmost.domain.kinds import POLICY, Kind, Style
-from medmost.domain.record import BOTH, Pair, SideState
+from medmost.domain.record import BOTH, Pair, Problem, Side, SideState
 from medmost.domain.wait_reasons import explain
 from medmost.features.common.service import (
     build_record_filter,
@@ -26,6 +26,7 @@ from medmost.features.common.service import (
 from medmost.features.pairs import suspended
 from medmost.features.pairs.invalid_records import wire_value
 from medmost.features.pairs.schemas import (
+    GAP,
     INSURANCE,
     MANUAL_REVIEW_STATES,
     Card,
@@ -46,13 +47,14 @@ from medmost.features.pairs.schemas import (
 from medmost.features.pairs.search import find_pair_ids
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import deliveries, gaps, pairs
 from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.authorization import visibility_of
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.review_reasons import review_reason, review_reasons
+from medmost.sync.pairs.waits import PARENT_REASON_PREFIX
 from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.channels import EXCHANGE
 from medmost.translation import gettext as _
@@ -70,6 +72,8 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
         limit, after = request.limit or DEFAULT_PAGE_SIZE, request.after or 0
         if request.state == INSURANCE:
             ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []
+        elif request.state == GAP:
+            ids = gaps.pair_ids(tx, kinds, limit, after, record_filter)
         else:
             ids = pairs.ids_in_states(tx, kinds, states, limit, after, record_filter)
         withheld = set() if request.state else suspended.withheld_ids(tx, app, kinds, after, record_filter)
@@ -85,17 +89,6 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
 def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
     """Build the list entry for a pair. If `values` is true, include the invalid values."""
     kind, pair = row.pair.kind, row.pair
-    mapping = app.context.mappings[kind]
-    problems = [
-        InvalidField(
-            side=side.value,
-            title=field_title(app, kind, problem.field),
-            **structs.asdict(problem),
-            value=wire_value(mapping, side, problem.field, pair.side(side).doc) if values else UNSET,
-        )
-        for side in BOTH
-        for problem in pair.side(side).problems
-    ]
     gosuslugi, emias = (SideSummary(pair.side(side).ref, pair.side(side).presence) for side in BOTH)
     return PairSummary(
         pair=pair.id,
@@ -104,10 +97,30 @@ def pair_line(app: App, row: PairRow, values: bool = False) -> PairSummary:
         state=row.state,
         hold=review_reason(pair),
         refused=pair.rejection,
-        problems=problems,
+        problems=[
+            _invalid_field(app, pair, side, item, values)
+            for side in BOTH
+            for item in pair.side(side).problems
+        ],
+        gaps=_gaps(app, pair, values),
         gosuslugi=gosuslugi,
         emias=emias,
         kind_title=kind_title(app, kind),
+    )
+
+
+def _gaps(app: App, pair: Pair, values: bool) -> list[InvalidField]:
+    sides = [side for side in BOTH if pair.side(side).current is not None]
+    return [_invalid_field(app, pair, side, gap, values) for side in sides for gap in pair.side(side).gaps]
+
+
+def _invalid_field(app: App, pair: Pair, side: Side, problem: Problem, values: bool) -> InvalidField:
+    mapping = app.context.mappings[pair.kind]
+    return InvalidField(
+        side=side.value,
+        title=field_title(app, pair.kind, problem.field),
+        **structs.asdict(problem),
+        value=wire_value(mapping, side, problem.field, pair.side(side).doc) if values else UNSET,
     )
 
 
@@ -201,6 +214,8 @@ def _card_fields(tx: Transaction, app: App, row: PairRow, include_values: bool) 
         "refused": row.pair.rejection,
         "sides": {side.value: _card_side(row.pair.side(side), include_values) for side in BOTH},
         "would_do": {side.value: (plan.op, sorted(plan.fields)) for side, plan in merged.writes.items()},
+        "gaps": _gaps(app, row.pair, include_values),
+        "waiting_records": deliveries.count_waiting_for(tx, f"{PARENT_REASON_PREFIX}{row.pair.id}"),
         "conflicts": sorted(merged.conflicts),
         "deliveries": [_delivery(delivery) for delivery in deliveries.of_pairs(tx, [row.pair.id]).values()],
         "story": [orjson.loads(entry) for entry in journal.pair_history(tx, row.pair.id)],

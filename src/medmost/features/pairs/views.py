@@ -44,7 +44,7 @@ from medmost.web.params import Id, Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
 
-WAITING: Final = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign")
+WAITING: Final = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign", "gap", "withheld")
 PAGE_SIZE: Final = 50
 MAX_REFS_IN_MESSAGE: Final = 50
 MAX_VALUE_LENGTH: Final = 100

@@ -132,6 +132,7 @@ Fate = Literal[
     "invalid",
     "foreign",
     "no_consent",
+    "withheld",
     "alone",
     "unread",
 ]
@@ -145,6 +146,7 @@ Fate = Literal[
 - `invalid`: a record does not match the mapping.
 - `foreign`: the record exists only in a system where such records do not originate.
 - `no_consent`: the patient has not given consent.
+- `withheld`: the record must not be shown to the patient.
 - `alone`: the record is valid in one system only, for example because the other rejected it.
 - `unread`: a record has not been read yet.
 """

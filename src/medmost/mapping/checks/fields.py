@@ -30,6 +30,7 @@ def fields(errors: RuleErrors) -> Iterator[Fatal]:
     for index, field in enumerate(errors.rule.fields):
         where = f"$.fields[{index}]"
         yield from _check_field(errors, field, where)
+        yield from _check_related_fields(errors, field, where)
         yield from _check_owner(errors, field, where)
         yield from style(errors, field, where)
         yield from _check_list(errors, field, where)
@@ -75,6 +76,18 @@ def _check_field(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fa
         yield errors.error(
             f"{where}.nsi", field.name, _("only a field with codes can refer to an НСИ dictionary")
         )
+
+
+def _check_related_fields(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[Fatal]:
+    for keyword, name in (("required_unless", field.required_unless), ("remarks_in", field.remarks_in)):
+        if name is not None:
+            yield from errors.known(name, f"{where}.{keyword}")
+    if field.remarks or (field.remarks_in is None and any(row.remarks for row in field.rows)):
+        yield errors.error(
+            where, field.name, _("`remarks` is allowed only in the rows of a list with `remarks_in`")
+        )
+    if field.rows and field.on_invalid == "omit":
+        yield errors.error(f"{where}.on_invalid", field.name, _("a list cannot be omitted"))
 
 
 def _check_outcomes(errors: RuleErrors, field: RowField, where: str) -> Iterator[Fatal]:

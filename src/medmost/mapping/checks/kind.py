@@ -87,6 +87,7 @@ def _check_references(errors: RuleErrors) -> Iterator[Fatal]:
     rule = errors.rule
     mentioned = [("key", name) for name in rule.key] + [("parents", name) for name in rule.parents]
     mentioned += [("releases_key", name) for name in rule.releases_key]
+    mentioned += [("key_fallback", name) for name in rule.key_fallback]
     mentioned += [("final", name) for name in rule.final]
     mentioned += [("review", name) for review in rule.review.values() for name in review.fields]
     mentioned += [("on_refused", name) for named in rule.written_on_rejection().values() for name in named]
@@ -100,7 +101,7 @@ def _check_references(errors: RuleErrors) -> Iterator[Fatal]:
 
 
 def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
-    """Check that each key field is required, exists in both systems and is not a list."""
+    """Check that each key field is required or reports its absence, is in both systems and is not a list."""
     rule = errors.rule
     if not rule.key or len(set(rule.key)) < len(rule.key):
         yield errors.error("$.key", "", _("`key` must list at least one field, without duplicates"))
@@ -110,7 +111,9 @@ def _check_key(errors: RuleErrors) -> Iterator[Fatal]:
             yield errors.error(where, name, _("a key field must exist in both systems"))
         elif field.rows:
             yield errors.error(where, name, _("a list cannot be part of the key"))
-        elif not field.required:
+        elif not field.required and not (
+            field.on_missing and len(rule.key) > 1 and field.on_invalid != "omit"
+        ):
             yield errors.error(
                 errors.preferred_path(where, errors.keyword_path(name, "required")),
                 name,

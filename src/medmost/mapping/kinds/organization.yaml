@@ -33,6 +33,7 @@ fields:
     title: {ru: Краткое наименование, en: Short name}
     fhir: Organization.alias
     data: none
+    on_invalid: omit
     gosuslugi: {at: Краткое наименование, as: text}
     emias: {at: lpuShortName, as: text}
     example: ГП 62 Ф 1
@@ -41,6 +42,7 @@ fields:
     title: {ru: Головная организация, en: Parent organization}
     fhir: Organization.partOf
     data: none
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.11.1461
     gosuslugi: {at: Головная организация, as: oid}
     emias: {at: parentOid, as: oid}
@@ -50,6 +52,7 @@ fields:
     title: {ru: Тип, en: Type}
     fhir: Organization.type
     data: none
+    on_invalid: omit
     gosuslugi: {at: Тип, as: text}
     emias: {at: type, as: text}
     example: Поликлиника
@@ -58,6 +61,7 @@ fields:
     title: {ru: ИНН, en: INN}
     fhir: Organization.identifier
     data: none
+    on_invalid: omit
     gosuslugi: {at: ИНН, as: inn}
     emias: {at: inn, as: inn}
     example: "7707083893"
@@ -66,6 +70,7 @@ fields:
     title: {ru: ОГРН, en: OGRN}
     fhir: Organization.identifier
     data: none
+    on_invalid: omit
     gosuslugi: {at: ОГРН, as: ogrn}
     emias: {at: ogrn, as: ogrn}
     example: "1027700132195"
@@ -74,6 +79,7 @@ fields:
     title: {ru: КПП, en: KPP}
     fhir: Organization.identifier
     data: none
+    on_invalid: omit
     gosuslugi: {at: КПП, as: kpp}
     emias: {at: kpp, as: kpp}
     example: "773601001"
@@ -82,6 +88,7 @@ fields:
     title: {ru: Адрес, en: Address}
     fhir: Organization.address
     data: none
+    on_invalid: omit
     gosuslugi: {at: Адрес, as: text}
     emias: {at: defaultAddress, as: text}
     example: г. Москва, ул. Красноармейская, д. 18
@@ -90,6 +97,7 @@ fields:
     title: {ru: Телефон, en: Phone}
     fhir: Organization.telecom
     data: none
+    on_invalid: omit
     gosuslugi: {at: Телефон, as: phone brackets}
     emias: {at: phone, as: phone}
     example: "+74956120000"
@@ -98,6 +106,7 @@ fields:
     title: {ru: Часы работы, en: Hours}
     fhir: Location.hoursOfOperation
     data: none
+    on_invalid: omit
     gosuslugi: {at: Часы работы, as: text}
     emias: {at: workTime, as: text}
     example: пн–пт 08:00–20:00, сб 09:00–18:00
@@ -106,6 +115,7 @@ fields:
     title: {ru: Широта, en: Latitude}
     fhir: Location.position.latitude
     data: none
+    on_invalid: omit
     gosuslugi: {at: Широта, as: number comma}
     emias: {at: latitude, as: number}
     example: "55.8027"
@@ -114,6 +124,7 @@ fields:
     title: {ru: Долгота, en: Longitude}
     fhir: Location.position.longitude
     data: none
+    on_invalid: omit
     gosuslugi: {at: Долгота, as: number comma}
     emias: {at: longitude, as: number}
     example: "37.5459"

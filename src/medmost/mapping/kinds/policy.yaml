@@ -107,6 +107,7 @@ fields:
     title: {ru: СНИЛС, en: SNILS}
     fhir: Patient.identifier
     data: identity
+    on_invalid: omit
     owner: person
     gosuslugi: {at: СНИЛС, as: snils dashed}
     emias: {at: snils, as: snils}
@@ -121,6 +122,7 @@ fields:
     title: {ru: Телефон, en: Phone}
     fhir: Patient.telecom
     data: contact
+    on_invalid: omit
     owner: gosuslugi
     gosuslugi: {at: Телефон, as: phone brackets}
     emias: {at: phone, as: phone}
@@ -136,6 +138,7 @@ fields:
     title: {ru: Электронная почта, en: E-mail}
     fhir: Patient.telecom
     data: contact
+    on_invalid: omit
     owner: gosuslugi
     gosuslugi: {at: Электронная почта, as: email}
     emias: {at: email, as: email}
@@ -145,6 +148,7 @@ fields:
     title: {ru: Код страховой организации, en: Insurer code}
     fhir: Coverage.payor
     data: administrative
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.99.2.183
     owner: emias
     gosuslugi: {at: Код страховой организации, as: code}
@@ -155,6 +159,7 @@ fields:
     title: {ru: Страховая организация, en: Insurer}
     fhir: Coverage.payor
     data: administrative
+    on_invalid: omit
     owner: emias
     gosuslugi: {at: Страховая организация, as: text}
     emias: {at: insurer.name, as: text}
@@ -164,6 +169,7 @@ fields:
     title: {ru: Дата выдачи, en: Valid from}
     fhir: Coverage.period.start
     data: administrative
+    on_invalid: omit
     owner: emias
     gosuslugi: {at: Дата выдачи, as: date DD.MM.YYYY}
     emias: {at: validFrom, as: date ISO}
@@ -173,6 +179,7 @@ fields:
     title: {ru: Действует до, en: Valid to}
     fhir: Coverage.period.end
     data: administrative
+    on_invalid: omit
     owner: emias
     gosuslugi: {at: Действует до, as: date DD.MM.YYYY}
     emias: {at: validTo, as: date ISO}
@@ -182,6 +189,7 @@ fields:
     title: {ru: Поликлиника прикрепления, en: Clinic of attachment}
     fhir: Patient.managingOrganization
     data: administrative
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.11.1461
     owner: emias
     gosuslugi: {at: Поликлиника прикрепления, as: oid}

@@ -38,7 +38,8 @@ fields:
     title: {ru: Категория, en: Category}
     fhir: DiagnosticReport.category
     data: health
-    required: true
+    on_missing: report
+    on_invalid: omit
     gosuslugi: {at: Категория}
     emias: {at: type}
     codes:
@@ -102,6 +103,7 @@ fields:
     title: {ru: OID организации, en: Organization OID}
     fhir: DiagnosticReport.performer
     data: health
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.11.1461
     gosuslugi: {at: OID организации, as: oid}
     emias: {at: lpuOid, as: oid}
@@ -111,6 +113,7 @@ fields:
     title: {ru: Врач, en: Doctor}
     fhir: DiagnosticReport.resultsInterpreter
     data: identity
+    on_invalid: omit
     gosuslugi: {at: Врач, as: text}
     emias: {at: doctorFio, as: text}
     example: Зверев А. Д.
@@ -135,6 +138,7 @@ fields:
     title: {ru: Показатели, en: Observations}
     fhir: DiagnosticReport.result
     data: health
+    remarks_in: conclusion
     gosuslugi: {at: Показатели}
     emias: {at: observations}
     row_key: [code, name]
@@ -207,6 +211,23 @@ fields:
           low: {gosuslugi: Ниже, emias: {writes: L, reads: [LL, "↓", "↓↓", "<", "-", ниже нормы]}}
           high: {gosuslugi: Выше, emias: {writes: H, reads: [HH, "↑", "↑↑", ">", "+", выше нормы]}}
           abnormal: {gosuslugi: Есть, emias: {writes: A, reads: [AA, "*", "**", "!", отклонение от нормы]}}
+        remarks:
+          LL: критически низкое значение
+          ↓↓: критически низкое значение
+          HH: критически высокое значение
+          ↑↑: критически высокое значение
+          AA: критическое отклонение
+          "**": критическое отклонение
+          S: чувствителен
+          SDD: чувствителен в зависимости от дозы
+          I: промежуточная чувствительность
+          R: устойчив
+          NS: нечувствителен
+          POS: положительно
+          NEG: отрицательно
+          DET: обнаружено
+          ND: не обнаружено
+          IND: неопределённый результат
         example: normal
         examples:
           - {value: low, gosuslugi: Ниже, emias: L}
@@ -218,6 +239,7 @@ fields:
     title: {ru: СНИЛС врача, en: Doctor's SNILS}
     fhir: DiagnosticReport.resultsInterpreter
     data: identity
+    on_invalid: omit
     emias: {at: doctor.snils, as: text}
     example: "08765430300"
 
@@ -225,6 +247,7 @@ fields:
     title: {ru: Фамилия врача, en: Doctor's last name}
     fhir: DiagnosticReport.resultsInterpreter
     data: identity
+    on_invalid: omit
     emias: {at: doctor.lastName, as: text}
     example: Зверев
 
@@ -232,6 +255,7 @@ fields:
     title: {ru: Имя врача, en: Doctor's first name}
     fhir: DiagnosticReport.resultsInterpreter
     data: identity
+    on_invalid: omit
     emias: {at: doctor.firstName, as: text}
     example: Артём
 
@@ -239,6 +263,7 @@ fields:
     title: {ru: Отчество врача, en: Doctor's patronymic}
     fhir: DiagnosticReport.resultsInterpreter
     data: identity
+    on_invalid: omit
     emias: {at: doctor.secondName, as: text}
     example: Дмитриевич
 
@@ -246,6 +271,7 @@ fields:
     title: {ru: Должность врача, en: Doctor's post}
     fhir: DiagnosticReport.resultsInterpreter
     data: health
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.11.1002
     emias: {at: doctor.post, as: text}
     example: "35"
@@ -269,6 +295,7 @@ fields:
     title: {ru: Прибор, en: Device}
     fhir: DiagnosticReport.result
     data: health
+    on_invalid: omit
     emias: {at: device, as: text}
     example: XN-1000
 

@@ -6,6 +6,7 @@ fhir: Immunization
 source: emias
 creates: [gosuslugi]
 key: [policy_number, infection, date, dose]
+key_fallback: [vaccine]
 personal: true
 patient: policy_number
 clinical: true
@@ -28,7 +29,9 @@ fields:
     title: {ru: Инфекция, en: Infection}
     fhir: Immunization.protocolApplied.targetDisease
     data: health
-    required: true
+    required_unless: vaccine
+    on_missing: report
+    empty: не указана
     gosuslugi: {at: Инфекция, as: text}
     emias: {at: infectionName, as: text}
     example: Грипп
@@ -38,6 +41,7 @@ fields:
     fhir: Immunization.occurrence[x]
     data: health
     required: true
+    partial_dates: true
     gosuslugi: {at: Дата вакцинации, as: date DD.MM.YYYY}
     emias: {at: dateVaccination, as: date ISO}
     example: "2026-10-05"
@@ -46,7 +50,8 @@ fields:
     title: {ru: Доза, en: Dose}
     fhir: Immunization.protocolApplied.doseNumber[x]
     data: health
-    required: true
+    on_missing: report
+    empty: не указана
     gosuslugi: {at: Доза, as: whole text}
     emias: {at: doseNumber, as: whole}
     words: true
@@ -74,6 +79,7 @@ fields:
     title: {ru: OID организации, en: Organization OID}
     fhir: Immunization.performer
     data: health
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.11.1461
     gosuslugi: {at: OID организации, as: oid}
     emias: {at: lpuOid, as: oid}
@@ -92,6 +98,7 @@ fields:
     title: {ru: СНИЛС врача, en: Doctor's SNILS}
     fhir: Immunization.performer
     data: identity
+    on_invalid: omit
     emias: {at: doctor.snils, as: text}
     example: "08765430300"
 
@@ -99,6 +106,7 @@ fields:
     title: {ru: Фамилия врача, en: Doctor's last name}
     fhir: Immunization.performer
     data: identity
+    on_invalid: omit
     emias: {at: doctor.lastName, as: text}
     example: Зверев
 
@@ -106,6 +114,7 @@ fields:
     title: {ru: Имя врача, en: Doctor's first name}
     fhir: Immunization.performer
     data: identity
+    on_invalid: omit
     emias: {at: doctor.firstName, as: text}
     example: Артём
 
@@ -113,6 +122,7 @@ fields:
     title: {ru: Отчество врача, en: Doctor's patronymic}
     fhir: Immunization.performer
     data: identity
+    on_invalid: omit
     emias: {at: doctor.secondName, as: text}
     example: Дмитриевич
 
@@ -120,6 +130,7 @@ fields:
     title: {ru: Должность врача, en: Doctor's post}
     fhir: Immunization.performer
     data: health
+    on_invalid: omit
     nsi: 1.2.643.5.1.13.13.11.1002
     emias: {at: doctor.post, as: text}
     example: "110"
@@ -144,6 +155,7 @@ fields:
     title: {ru: Номер случая, en: Case number}
     fhir: Immunization.encounter
     data: health
+    on_invalid: omit
     emias: {at: caseNumber, as: text}
     example: 261005-3459
 
@@ -151,6 +163,7 @@ fields:
     title: {ru: Номер карты, en: Card number}
     fhir: Immunization.encounter
     data: health
+    on_invalid: omit
     emias: {at: cardNumber, as: text}
     example: АК-123459
 

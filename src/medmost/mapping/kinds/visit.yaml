@@ -45,7 +45,7 @@ fields:
     title: {ru: СНИЛС врача, en: Doctor's SNILS}
     fhir: Appointment.participant
     data: identity
-    required: true
+    on_missing: report
     owner: person
     gosuslugi: {at: СНИЛС врача, as: snils dashed}
     emias: {at: doctor.snils, as: snils}
@@ -88,6 +88,7 @@ fields:
     title: {ru: Кабинет, en: Room}
     fhir: Appointment.participant
     data: administrative
+    on_invalid: omit
     owner: emias
     gosuslugi: {at: Кабинет, as: code}
     emias: {at: roomNumber, as: code}
@@ -97,6 +98,7 @@ fields:
     title: {ru: Врач, en: Doctor}
     fhir: Appointment.participant
     data: identity
+    on_invalid: omit
     owner: emias
     gosuslugi: {at: Врач, as: text}
     emias: {at: doctorFio, as: text}
@@ -106,6 +108,7 @@ fields:
     title: {ru: Специальность, en: Speciality}
     fhir: Appointment.specialty
     data: health
+    on_invalid: omit
     owner: emias
     gosuslugi: {at: Специальность, as: text}
     emias: {at: specialityName, as: text}

@@ -336,6 +336,12 @@ def any_waiting_for(tx: Transaction, prefix: str) -> bool:
     return tx.execute(query, (len(prefix), prefix)).fetchone() is not None
 
 
+def count_waiting_for(tx: Transaction, reason: str) -> int:
+    """Return the number of deliveries that are waiting for this reason."""
+    query = "SELECT COUNT(*) FROM delivery WHERE state = 'waiting' AND side IN (?, ?) AND reason = ?"
+    return int(tx.execute(query, ("gosuslugi", "emias", reason)).fetchone()[0])
+
+
 def release_waiting(tx: Transaction, side: str, reasons: Sequence[str]) -> list[Rows]:
     """Mark the deliveries to `side` that are waiting for one of `reasons` as due."""
     batches = [reasons[start : start + MAX_IN_VALUES] for start in range(0, len(reasons), MAX_IN_VALUES)]

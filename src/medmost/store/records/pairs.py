@@ -17,7 +17,7 @@ from medmost.domain.record import BOTH, Filing, Pair, PendingDecision, SideState
 from medmost.domain.states import Hold, PairState, Presence
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
-from medmost.store.records import compression, counts, patients
+from medmost.store.records import compression, counts, gaps, patients
 from medmost.store.records.compression import PresetDictionary
 from medmost.store.transaction import Deferred, Transaction, is_shared, lock_exclusive, query_in
 
@@ -108,6 +108,7 @@ class PairRow(msgspec.Struct):
     stored: StoredSnapshot | None = None  # None if the pair has not been saved yet
     # The mapping version that remapped this pair before the background job reached it (`sync.engine.remap`).
     read_by: str = ""
+    indexed_gaps: tuple[tuple[str, str], ...] = ()  # see `gaps.entries_of`
 
 
 _COLUMNS = (
@@ -210,6 +211,7 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
         snils,
         stored,
         decisions.read_by,
+        gaps.entries_of(pair),
     )
 
 
@@ -611,6 +613,7 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
     tx.executemany("DELETE FROM offer WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM assignment WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM record_clinic WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM record_gap WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM pair_day WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM pair WHERE id = ?", id_rows)
 

@@ -16,6 +16,17 @@ assignment = Table(
     Index("assignment_person", "person"),
 )
 
+record_gap = Table(
+    "record_gap",  # the missing and unusable values that do not hold their records
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("field", String, primary_key=True),
+    Column("kind", String, nullable=False),
+    Column("parent", String, nullable=False),  # the key of the directory entry that would close the gap
+    Index("record_gap_kind", "kind", "pair"),
+    Index("record_gap_parent", "parent", "pair"),
+)
+
 record_clinic = Table(
     "record_clinic",  # the clinic of each record that appears in a worklist
     metadata,

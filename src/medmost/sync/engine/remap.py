@@ -24,7 +24,7 @@ from medmost.mapping.version import changes_restrictions, encoded, kind_hash, wi
 from medmost.sleep import sleep_unless_stopped
 from medmost.store.controls import drift, mapping_versions
 from medmost.store.database import Database
-from medmost.store.records import pairs
+from medmost.store.records import gaps, pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.guards.held_fields import with_held_values
@@ -53,6 +53,7 @@ def schedule_remap(tx: Transaction, context: Context, kind: str) -> None:
         previous = mapping_versions.by_hash(tx, kind, stored_version.removesuffix(INVALID_ONLY_SUFFIX))
         fully_remapped = last_id is None or stored_version.endswith(INVALID_ONLY_SUFFIX)
         only_invalid = fully_remapped and previous is not None and _spares_valid(previous.rule, encoded(rule))
+        only_invalid = only_invalid and not gaps.pair_ids(tx, [kind], 1)  # an omitted value may now be valid
         mapping_versions.set_remap_progress(tx, kind, version + INVALID_ONLY_SUFFIX * only_invalid, 0)
     elif last_id is None:
         context.active_remaps.pop(kind, None)
@@ -151,8 +152,41 @@ def _remap_rows(
     return {
         row.pair.id
         for row in rows
-        if remap_pair(row.pair, mapping, partial(_without_held_fields, context, row), was_held)
+        if _request_reread(context, row)
+        | remap_pair(row.pair, mapping, partial(_without_held_fields, context, row), was_held)
     }
+
+
+def _request_reread(context: Context, row: PairRow) -> bool:
+    """Discard an invalid clinical document that a connector has normalized, so that it is read again.
+
+    The stored form reflects the release and the dictionaries of its time, so it must not be delivered.
+    """
+    state = row.pair.emias
+    if not state.problems or row.pair.kind not in context.normalized_kinds:
+        return False
+    state.doc, state.problems = None, ()
+    return True
+
+
+async def reread_invalid(context: Context, database: Database) -> None:
+    """Schedule new reads of the invalid records whose normalization depends on the dictionaries."""
+
+    def next_batch(tx: Transaction, after: int) -> int:
+        work = UnitOfWork(tx, context, "mapping.reread")
+        ids = pairs.ids_in_states(
+            tx, sorted(context.normalized_kinds), [PairState.INVALID], BATCH_SIZE, after
+        )
+        work.load(ids)
+        for id_ in ids:
+            if _request_reread(context, work.rows[id_]):
+                replan(work, work.rows[id_])
+        commit(work)
+        return max(ids, default=0)
+
+    last_id = 0
+    while context.normalized_kinds and (last_id := await database.write(partial(next_batch, after=last_id))):
+        continue
 
 
 def _without_held_fields(context: Context, row: PairRow, side: Side, reading: Reading) -> Reading:

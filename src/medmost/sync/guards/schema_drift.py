@@ -93,7 +93,7 @@ def _check_page(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservat
     invalid_docs = [
         (doc, typed_paths(doc))
         for mapped, doc in zip(page, docs, strict=True)
-        if mapped.reading and mapped.reading.problems
+        if _invalid_values(work, mapped)
     ]
     for doc, paths in [*profile.types(docs), *invalid_docs]:
         for finding in classify_types(rule, side, profile.schema, doc, paths):
@@ -204,7 +204,10 @@ def _page_losses(
     for mapped, known in previous:
         if mapped.reading is None or mapped.reading.problems:
             continue
-        doc, fields = mapped.observation.doc or {}, (known.fields, mapped.reading.fields)
+        omitted = {
+            gap.field: known.fields.get(gap.field) for gap in mapped.reading.gaps if gap.reason != "missing"
+        }
+        doc, fields = mapped.observation.doc or {}, (known.fields, mapped.reading.fields | omitted)
         found = _record_losses(work, side_kind, profile, doc, fields, known.state)
         observation = mapped.observation
         # A reused version number is a different edit, so it proves no loss (rule: restored-system).
@@ -446,15 +449,29 @@ def _missing_field_finding(rule: FieldRule, side: Side, last: MappedObservation)
     )
 
 
+def _invalid_values(work: UnitOfWork, mapped: MappedObservation) -> tuple[Problem, ...]:
+    """Return a record's problems, and the gaps that suggest drift. A placeholder in a new record does not."""
+    reading = mapped.reading
+    if reading is None or not reading.gaps:
+        return reading.problems if reading else ()
+    known = _previous_state(work, mapped)
+    return reading.problems + tuple(
+        gap
+        for gap in reading.gaps
+        if gap.reason in ("type", "unknown_code")
+        or (gap.reason != "missing" and known and known.fields.get(gap.field) is not None)
+    )
+
+
 def _count_invalid(
     work: UnitOfWork, side_kind: SideKind, rule: KindRule, page: list[MappedObservation]
 ) -> None:
     watch, (side, kind) = work.context.schema_watch, side_kind
     tracking = any(key[:2] == side_kind for key in watch.invalid_refs)
-    if not tracking and not any(mapped.reading is not None and mapped.reading.problems for mapped in page):
+    if not tracking and not any(_invalid_values(work, mapped) for mapped in page):
         return
     for mapped in page:
-        problems = mapped.reading.problems if mapped.reading is not None else ()
+        problems = _invalid_values(work, mapped)
         if not problems and not tracking:
             continue
         invalid = {

@@ -22,6 +22,7 @@ from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_next_batch
+from medmost.sync.pairs.optional_parents import restore_references
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 
@@ -124,7 +125,10 @@ async def read_pending_records(
     for _ in range(MAX_SEARCH_BATCHES):
         searching = searching and await database.write(
             lambda tx: (
-                _review_next_links(tx, context) or search_next_batch(tx, context) or links.mark_read(tx)
+                _review_next_links(tx, context)
+                or search_next_batch(tx, context)
+                or links.mark_read(tx)
+                or restore_references(tx, context)
             )
         )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])

@@ -182,7 +182,9 @@ class Deliverer:
             local_fields, remote_fields = (
                 mapping.read(request.side, doc).fields for doc in (request.doc, record.doc)
             )
-            if any(local_fields[name] != remote_fields[name] for name in mapping.kind.key):
+            if any(
+                local_fields[name] != remote_fields[name] for name in mapping.kind.key_fields(local_fields)
+            ):
                 return "unrelated"  # some systems search by only part of the key
             if mapping.kind.key_released(local_fields) or mapping.kind.key_released(remote_fields):
                 same_status = mapping.kind.key_released(local_fields) == mapping.kind.key_released(

@@ -36,6 +36,7 @@ from medmost.sync.outbound.send import OutboundRequest, Outcome
 from medmost.sync.pairs import slot_waits, swaps
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context, MappedObservation
+from medmost.sync.pairs.optional_parents import omit_unknown_parents
 from medmost.sync.pairs.planning import plan_pair
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.slot_waits import refresh_affected_slots
@@ -577,6 +578,10 @@ def _wait_for_parent(work: UnitOfWork, row: PairRow, delivery: Delivery, sent: S
 
     A portal booking waits only for a parent that is being delivered, because a review can take days.
     """
+    if omit_unknown_parents(work, row, Side(delivery.side)):
+        work.drop_delivery(row.pair.id, Side(delivery.side))
+        replan(work, row)
+        return True
     kind, side = work.context.kind(row.pair.kind), Side(delivery.side)
     parent, retry_seconds = pending_parent(work, row, side), PARENT_RETRY_SECONDS
     if parent is None:

@@ -141,6 +141,8 @@ class Context:
     ignored_entry_fields: frozenset[str] = frozenset()
     # Document members that the system itself manages. They can appear and disappear at any time.
     own_members: Mapped[Side, frozenset[str]] = field(default_factory=default_system_members)
+    # The kinds whose EMIAS documents a connector rewrites with the help of the official dictionaries.
+    normalized_kinds: frozenset[str] = frozenset()
     # Booking is enabled, so availability is indexed (`sync.pairs.availability`).
     booking_enabled: bool = False
     # Measured number of seconds by which each system's clock is ahead of the local clock.

@@ -40,7 +40,7 @@ def must_be_recreated(work: UnitOfWork, row: PairRow, side: Side, sent: Sent, me
         return _in_cycle(work, row, side, slot_waits.waiting_for_slot_of)
     if means == DUPLICATE:
         return _in_cycle(work, row, side, _key_holder)
-    return _is_decided_reversal(kind, row, sent)
+    return _is_reversal(kind, sent)
 
 
 def key_is_being_released(work: UnitOfWork, row: PairRow, means: str | None) -> bool:
@@ -51,11 +51,10 @@ def key_is_being_released(work: UnitOfWork, row: PairRow, means: str | None) -> 
     return previous is not None and previous is not row and previous.key_index != row.key_index
 
 
-def _is_decided_reversal(kind: Kind, row: PairRow, sent: Sent) -> bool:
-    """Return whether the update applies an operator's decision to move a status backward."""
+def _is_reversal(kind: Kind, sent: Sent) -> bool:
+    """Return whether the update moves a status backward, as its owner or an operator has decided."""
     return any(
         field.style is Style.FORWARD
-        and field.name in row.pair.pending_decisions
         and field.name in sent.fields
         and sent.fields[field.name] not in field.order.get(str(sent.before.get(field.name)), ())
         for field in kind.fields

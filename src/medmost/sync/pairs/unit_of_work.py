@@ -19,7 +19,7 @@ from medmost.store.channels import documents
 from medmost.store.controls import trials
 from medmost.store.controls.trials import Trial
 from medmost.store.history import counters, events, journal
-from medmost.store.records import conflicts, deliveries, pairs, patients, refs
+from medmost.store.records import conflicts, deliveries, gaps, pairs, patients, refs
 from medmost.store.records.deliveries import Delivery
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction, lock_exclusive, lock_keys
@@ -285,6 +285,7 @@ class UnitOfWork(WorkingSet):
             documents.delete_unsent(tx, withdrawn)
         if self.context.booking_enabled:
             index_offers(tx, changed)
+        gaps.update_index(tx, changed)
         index_clinics(tx, self._listed_pairs(changed))
         pairs.save(
             tx,
@@ -338,6 +339,7 @@ class UnitOfWork(WorkingSet):
             row.pair.id
             for row in changed
             if row.state in REVIEW_STATES
+            or row.indexed_gaps
             or self.open_conflicts.get(row.pair.id)
             or (row.pair.kind == "policy" and self.linked(row.patient_index))
         }

@@ -32,7 +32,7 @@ def pending_parent(work: UnitOfWork, row: PairRow, side: Side) -> int | None:
     kind = work.context.kind(row.pair.kind)
     fields = row.pair.side(side.other).current or {}
     for name, parent_kind in kind.parents.items():
-        if parent_kind not in work.context.mappings:
+        if parent_kind not in work.context.mappings or row.pair.side(side.other).gap_in(name):
             continue
         parent = work.context.kind(parent_kind)
         key = work.context.key_index(parent, {parent.key[0]: fields.get(name)})

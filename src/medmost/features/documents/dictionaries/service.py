@@ -18,6 +18,7 @@ from medmost.features.documents.dictionaries.schemas import (
 from medmost.features.documents.signing_queue import retry_missing_data
 from medmost.operations.progress import Progress
 from medmost.store.transaction import Transaction
+from medmost.sync.engine.remap import reread_invalid
 
 
 async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progress) -> list[DictionaryLoad]:
@@ -41,6 +42,7 @@ async def load_dictionaries(app: App, request: LoadDictionaries, progress: Progr
         progress(request.operation, len(loaded), len(request.dictionaries))
     if any(result.outcome == "loaded" for result in loaded):
         await app.database.write(lambda tx: retry_missing_data(tx, app.context))
+        await reread_invalid(app.context, app.database)
     return loaded
 
 

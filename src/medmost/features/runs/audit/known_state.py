@@ -16,7 +16,7 @@ from medmost.domain.merge import WHOLE_RECORD
 from medmost.domain.record import BOTH, Doc, Side
 from medmost.domain.states import PairState
 from medmost.domain.wait_reasons import DOCUMENT_WAIT_REASONS, WaitReason
-from medmost.store.records import conflicts, deliveries, pair_queries, pairs
+from medmost.store.records import conflicts, deliveries, gaps, pair_queries, pairs
 from medmost.store.records import refs as record_refs
 from medmost.store.transaction import Transaction, query_in
 
@@ -39,6 +39,7 @@ class KnownPair(msgspec.Struct, frozen=True):
     conflicts: frozenset[str]
     delivering: bool  # the pair has a pending delivery
     reasons: frozenset[str] = frozenset()  # the wait reasons of its deliveries
+    gaps: frozenset[str] = frozenset()  # the fields whose values are omitted
 
 
 RecordLocation = tuple[Side, str]
@@ -63,6 +64,7 @@ def find_known_pairs(
 def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
     known_pairs: dict[int, KnownPair] = {}
     open_conflicts = conflicts.query_open(tx, ids)()
+    gap_fields = gaps.fields_of(tx, ids)
     wait_reasons: dict[int, set[str]] = {}
     for (pair, _), delivery in deliveries.of_pairs(tx, ids).items():
         wait_reasons.setdefault(pair, set()).add(delivery.reason)
@@ -73,6 +75,7 @@ def _load_pairs(tx: Transaction, ids: Sequence[int]) -> dict[int, KnownPair]:
             refs={Side.GOSUSLUGI: g_ref, Side.EMIAS: e_ref},
             versions={Side.GOSUSLUGI: g_version, Side.EMIAS: e_version},
             conflicts=frozenset(open_conflicts.get(id_, {})),
+            gaps=frozenset(gap_fields.get(id_, ())),
             delivering=id_ in wait_reasons,
             reasons=frozenset(wait_reasons.get(id_, ())),
         )
@@ -112,6 +115,8 @@ def explain_difference(
         return known_pair.state, []
     if kind.ours and not known_pair.reasons.isdisjoint((*DOCUMENT_WAIT_REASONS, WaitReason.ACCEPTED)):
         return DOCUMENT, []
+    if what in ("differing", "neither_changed", "orphan") and fields and known_pair.gaps.issuperset(fields):
+        return "gap", []
     if what in ("differing", "neither_changed"):
         covers_record = WHOLE_RECORD in known_pair.conflicts or (kind.clinical and bool(known_pair.conflicts))
         unexplained = [] if covers_record else [name for name in fields if name not in known_pair.conflicts]

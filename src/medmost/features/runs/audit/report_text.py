@@ -103,6 +103,8 @@ _LABELS: Final[dict[str, Message]] = {
     "conflict": _("conflict"),
     "refused": _("rejected by the system"),
     "document": _("document is awaiting a signature or РЭМД"),
+    "gap": _("a value is omitted"),
+    "withheld": _("withheld from the patient"),
     "ambiguous": _("possible duplicate"),
     "behind": _("awaiting transfer"),
     "closed": _("closed"),

@@ -43,6 +43,7 @@ OUTCOME_BY_STATE = {
     "invalid": "invalid",
     "foreign": "foreign",
     "no_consent": "no_consent",
+    "withheld": "withheld",
     "conflict": "differ",
 }
 

@@ -47,6 +47,7 @@ _LABELS: Final[dict[str, Message]] = {
     "invalid": pgettext("runs", "Do not match the mapping"),
     "foreign": _("Not in the source system"),
     "no_consent": _("No consent"),
+    "withheld": _("Withheld from the patient"),
     "alone": _("Valid in one system only"),
     "unread": _("Not read yet"),
 }

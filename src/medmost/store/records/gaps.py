@@ -1,0 +1,71 @@
+"""An index of the gaps in records. The gaps themselves are stored in the pairs' encrypted bodies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from medmost.domain.record import UNKNOWN_PARENT, Pair
+from medmost.store.filters import NO_FILTER, RecordFilter
+from medmost.store.transaction import Transaction, query_in
+
+if TYPE_CHECKING:
+    from medmost.store.records.pairs import PairRow
+
+
+def entries_of(pair: Pair) -> tuple[tuple[str, str], ...]:
+    """Return each field with a gap, and the key of the unknown parent or "" for any other gap."""
+    if not (pair.gosuslugi.gaps or pair.emias.gaps) or pair.closed or pair.emias.restricted:
+        return ()
+    parents = {
+        gap.field: str(state.current.get(gap.field)) if gap.reason == UNKNOWN_PARENT else ""
+        for state in (pair.gosuslugi, pair.emias)
+        if state.current is not None
+        for gap in state.gaps
+    }
+    return tuple(parents.items())
+
+
+def update_index(tx: Transaction, rows: Iterable[PairRow]) -> None:
+    """Index the gaps that have changed since the pairs were loaded."""
+    changed = [row for row in rows if entries_of(row.pair) != row.indexed_gaps]
+    if not changed:
+        return
+    for row in changed:
+        row.indexed_gaps = entries_of(row.pair)
+    tx.executemany("DELETE FROM record_gap WHERE pair = ?", [(row.pair.id,) for row in changed])
+    if entries := [(row.pair.id, row.pair.kind, *entry) for row in changed for entry in row.indexed_gaps]:
+        tx.executemany("INSERT INTO record_gap (pair, kind, field, parent) VALUES (?, ?, ?, ?)", entries)
+
+
+def pair_ids(
+    tx: Transaction, kinds: Sequence[str], limit: int, after: int = 0, record_filter: RecordFilter = NO_FILTER
+) -> list[int]:
+    """Return a page of the IDs of the pairs that have gaps."""
+    where, values = record_filter.where("record_gap.pair")
+    query = f"SELECT DISTINCT pair FROM record_gap WHERE kind = ? AND pair > ? {where} ORDER BY pair LIMIT ?"
+    return sorted(row[0] for kind in kinds for row in tx.execute(query, (kind, after, *values, limit)))[
+        :limit
+    ]
+
+
+def fields_of(tx: Transaction, ids: Sequence[int]) -> dict[int, set[str]]:
+    """Return the fields with gaps by pair ID."""
+    fields: dict[int, set[str]] = {}
+    for pair, field in query_in(tx, "SELECT pair, field FROM record_gap WHERE pair IN (?…)", (), ids):
+        fields.setdefault(pair, set()).add(field)
+    return fields
+
+
+def one_pair_per_parent(tx: Transaction) -> Iterator[tuple[str, int]]:
+    """Yield each unknown parent's key with one pair that refers to it, without scanning the others."""
+    query, parent = "SELECT parent, pair FROM record_gap WHERE parent > ? ORDER BY parent, pair LIMIT 1", ""
+    while row := tx.execute(query, (parent,)).fetchone():
+        parent = row[0]
+        yield parent, row[1]
+
+
+def referring_to(tx: Transaction, parent: str, limit: int) -> list[int]:
+    """Return the IDs of the pairs that omit their reference to this parent."""
+    query = "SELECT pair FROM record_gap WHERE parent = ? ORDER BY pair LIMIT ?"
+    return [row[0] for row in tx.execute(query, (parent, limit))]

@@ -88,6 +88,11 @@ def _parser() -> argparse.ArgumentParser:
         action="store_true",
         help="принимать запросы к ЕСИА, подписанные RSA, как до перехода на ГОСТ",
     )
+    add(
+        "--untidy",
+        action="store_true",
+        help="ЕМИАС хранит и принимает неаккуратные данные: заглушки, пропуски, поздние явки",
+    )
     add("--hub", action="store_true", help="портал записывает к врачу через КУ ФЭР: спрашивает medmost")
     add(
         "--documents",
@@ -139,6 +144,7 @@ def settings_of(arguments: list[str]) -> SimulatorSettings:
         console_url=args.console_url,
         added=added,
         ambiguous=args.ambiguous,
+        untidy=args.untidy,
         empty=args.empty,
         legacy_rsa=args.legacy_rsa,
         hub=args.hub,

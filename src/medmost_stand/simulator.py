@@ -32,6 +32,7 @@ from medmost_stand.gosuslugi.build import build_gosuslugi
 from medmost_stand.gosuslugi.remd.official_rules import OfficialRules
 from medmost_stand.gosuslugi.wire import DIALECT as GOSUSLUGI
 from medmost_stand.server.base import SystemCore, SystemServer, build_core
+from medmost_stand.untidy import add_flaws, lenient
 from medmost_stand.world import World, build_world
 from medmost_stand.worlds import Population, load_population, populate
 from medmost_stand.write_config import Addresses, check_no_other_systems, known_secrets, locked, write_config
@@ -62,6 +63,7 @@ class SimulatorSettings:
     console_url: str = "http://127.0.0.1:8800"
     added: tuple[AddedCollection, ...] = ()
     ambiguous: bool = False
+    untidy: bool = False
     empty: bool = False  # start with no registered clients, as for a new integration
     world: Callable[[], World] | None = None
     secrets: Mapping[str, str] | None = None  # fields of `Credentials`; ignored if `config` is set
@@ -195,7 +197,7 @@ class Simulator:
         )
 
     def _dialect(self, name: SystemName) -> Dialect:
-        built_in = _DIALECTS[name]
+        built_in = lenient(EMIAS) if name == "emias" and self._settings.untidy else _DIALECTS[name]
         added_forms = {added.collection: added.forms[name] for added in self._settings.added}
         return replace(built_in, forms={**built_in.forms, **added_forms}) if added_forms else built_in
 
@@ -224,9 +226,12 @@ class Simulator:
             return self._settings.world()
         today = datetime.now(MOSCOW).date()
         settings = self._settings
-        return build_world(
+        world = build_world(
             settings.people, settings.seed, today, settings.added, ambiguous=settings.ambiguous
         )
+        if settings.untidy:
+            add_flaws(world, settings.seed)
+        return world
 
     def _bind_socket(self, name: SystemName) -> socket.socket:
         listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)

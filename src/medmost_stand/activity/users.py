@@ -6,6 +6,7 @@ from collections.abc import Callable
 from datetime import datetime
 from random import Random
 
+from medmost_stand.untidy import ACTIONS as UNTIDY_ACTIONS
 from medmost_stand.world.actions import emias, gosuslugi
 from medmost_stand.world.actions.base import ActionContext, UserInterface
 from medmost_stand.world.model import MOSCOW
@@ -32,9 +33,16 @@ class UserActivity:
     """
 
     def __init__(
-        self, system: str, seed: int, interface: UserInterface, now: Callable[[], datetime] = _moscow_now
+        self,
+        system: str,
+        seed: int,
+        interface: UserInterface,
+        now: Callable[[], datetime] = _moscow_now,
+        *,
+        untidy: bool = False,
     ) -> None:
-        self._actions = gosuslugi.ACTIONS if system == "gosuslugi" else emias.ACTIONS
+        usual = gosuslugi.ACTIONS if system == "gosuslugi" else emias.ACTIONS
+        self._actions = [*usual, *(UNTIDY_ACTIONS if untidy else ())]
         self._interface = interface
         self._now = now
         self._rng = Random(f"{seed}/life/{system}")

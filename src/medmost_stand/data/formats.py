@@ -53,6 +53,15 @@ def codes(*allowed: str) -> Format:
     return Format(expected, normalize)
 
 
+def or_pattern(base: Format, regex: str, expected: str) -> Format:
+    """Return a format that also accepts the strings that match a regular expression."""
+
+    def normalize(value: object) -> Hashable:
+        return value if isinstance(value, str) and re.fullmatch(regex, value) else base.normalize(value)
+
+    return Format(f"{base.expected} или {expected}", normalize)
+
+
 def _text(value: object) -> Hashable:
     if not isinstance(value, str) or not value.strip():
         raise ValueError("text")

@@ -60,7 +60,9 @@ def build_emias(
         core.subscriptions,
         core.webhooks,
         population,
-        ActivityScheduler(UserActivity("emias", population.seed, user_writer)),
+        ActivityScheduler(
+            UserActivity("emias", population.seed, user_writer, untidy=core.system.dialect.untidy)
+        ),
         MEDMOST,
         FOREIGN,
         reserved_patients=core.reserved_patients,

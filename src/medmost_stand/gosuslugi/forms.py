@@ -7,6 +7,7 @@ from medmost_stand.data.schema import Form, VisitFields, WireField
 
 _SNILS = formats.pattern(r"\d{3}-\d{3}-\d{3} \d{2}", "СНИЛС вида 112-233-445 95")
 _PHONE = formats.pattern(r"\+7\(\d{3}\)\d{7}", "телефон вида +7(910)2206415")
+_PARTIAL_DATE = formats.or_pattern(formats.RU_DATE, r"((0[1-9]|1[0-2])\.)?\d{4}", "ММ.ГГГГ, ГГГГ")
 _YES_NO = formats.codes("Да", "Нет")
 _STATUSES = ("Записан", "Прибыл", "Завершён", "Не явился", "Отменена", "Отклонена")
 
@@ -83,7 +84,7 @@ _VISITS = Form(
     (
         WireField("Номер полиса", formats.POLICY, required=True, refers="policies"),
         WireField("OID организации", formats.OID, required=True, refers="organizations"),
-        WireField("СНИЛС врача", _SNILS, required=True),
+        WireField("СНИЛС врача", _SNILS),
         WireField("Начало приёма", formats.RU_TIME, required=True),
         WireField("Окончание приёма", formats.RU_TIME),
         WireField("Расписание", formats.IDENTIFIER),
@@ -98,7 +99,7 @@ _RESULTS = Form(
     (
         WireField("Номер документа", formats.IDENTIFIER, required=True),
         WireField("Номер полиса", formats.POLICY, required=True, refers="policies"),
-        WireField("Категория", formats.codes("Лабораторное", "Диагностическое"), required=True),
+        WireField("Категория", formats.codes("Лабораторное", "Диагностическое")),
         WireField("Наименование", formats.TEXT, required=True),
         WireField("Статус", formats.codes("Готов", "Предварительный", "Отменён"), required=True),
         WireField("Дата взятия", formats.RU_DATE_OR_TIME),
@@ -113,9 +114,9 @@ _VACCINATIONS = Form(
     "vaccinations",
     (
         WireField("Номер полиса", formats.POLICY, required=True, refers="policies"),
-        WireField("Инфекция", formats.TEXT, required=True),
-        WireField("Дата вакцинации", formats.RU_DATE, required=True),
-        WireField("Доза", formats.IDENTIFIER, required=True),
+        WireField("Инфекция", formats.TEXT),
+        WireField("Дата вакцинации", _PARTIAL_DATE, required=True),
+        WireField("Доза", formats.IDENTIFIER),
         WireField("OID организации", formats.OID, refers="organizations"),
     ),
     key=("Номер полиса", "Инфекция", "Дата вакцинации", "Доза"),

@@ -66,8 +66,9 @@ class Certificate:
 
 
 def certificate_of(vaccination: Body) -> Certificate | None:
-    """Return the certificate for a COVID-19 vaccination, or None for any other vaccination."""
-    return Certificate(vaccination, {}) if vaccination.get("Инфекция") == INFECTION else None
+    """Return the certificate for a COVID-19 vaccination with a dose and a full date, or else None."""
+    is_complete = vaccination.get("Доза") and str(vaccination.get("Дата вакцинации")).count(".") == 2
+    return Certificate(vaccination, {}) if vaccination.get("Инфекция") == INFECTION and is_complete else None
 
 
 class VaccineCertificates:

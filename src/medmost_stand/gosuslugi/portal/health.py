@@ -79,7 +79,7 @@ def _patient_records(system: System, collection: str, policy_number: str, date_f
 
 
 def _parse_time(text: object) -> datetime:
-    for time_format in ("%d.%m.%Y %H:%M", "%d.%m.%Y"):
+    for time_format in ("%d.%m.%Y %H:%M", "%d.%m.%Y", "%m.%Y", "%Y"):
         try:
             return datetime.strptime(str(text), time_format).replace(tzinfo=MOSCOW)
         except ValueError:

@@ -14,8 +14,7 @@ from medmost_stand.world.identifiers import snils
 from medmost_stand.world.model import Body, Citizen, Entity, Record, System, WorldPart
 
 INVALID_VALUES: dict[System, tuple[Body, ...]] = {
-    # The numeric SNILS has lost its leading zeros.
-    "emias": ({"birthDate": "1985-02-31"}, {"status": "SUSPENDED"}, {"snils": 345678912}),
+    "emias": ({"birthDate": "1985-02-31"}, {"status": "SUSPENDED"}, {"birthDate": 19850231}),
     "gosuslugi": ({"Дата рождения": "31.02.1985"}, {"Статус": "Приостановлен"}),
 }
 

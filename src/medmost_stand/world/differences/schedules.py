@@ -11,7 +11,7 @@ from medmost_stand.world.differences.entities import EntityBuilder, case_count, 
 from medmost_stand.world.model import MOSCOW, Body, Entity, Record, WorldPart
 
 INVALID_VALUES: dict[str, tuple[Body, ...]] = {
-    "organizations": ({"deleteDate": "2026-02-31"}, {"latitude": "на севере"}),
+    "organizations": ({"deleteDate": "2026-02-31"}, {"deleteDate": "в прошлом году"}),
     "schedules": (
         {"period": {"dateFrom": "2026-02-31", "dateTo": "2026-12-31"}},
         {"arSpecialityId": "терапевт"},

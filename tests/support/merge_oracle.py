@@ -120,8 +120,10 @@ def change(
         mover, value, baseline = (
             (G, state.g, state.baseline_g) if moves[0] else (E, state.e, state.baseline_e)
         )
+        if change_type != "both moved" and spec.owner == mover and value and baseline not in (None, UNSET):
+            return propagate(mover, state, moves)
         if change_type != "both moved" and spec.owner != OTHER[mover] and (value, baseline) in FORWARD:
-            return CONFLICT  # the owner reverted a status
+            return CONFLICT  # a status that no system owns was reverted
         return advance(state, moves)
     if change_type == "both moved":
         if (

@@ -359,9 +359,11 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
             result.decided.append(
                 AutoResolution(name, authority, e_value if authority is Side.GOSUSLUGI else g_value)
             )
-    elif field.style is Style.FORWARD and (owner := _sole_editing_owner(field, g_changed, e_changed)):
+    elif field.style is Style.FORWARD and (
+        owner := _sole_editing_owner(pair, kind, field, (g_changed, e_changed))
+    ):
         result.add_write(owner.other, name, g_value if g_changed else e_value)
-    elif field.style is Style.FORWARD and _reversed_without_owner(pair, field, (g_changed, e_changed)):
+    elif field.style is Style.FORWARD and _reversed_by_owner(pair, field, (g_changed, e_changed)):
         result.conflicts[name] = (g_value, e_value)
     elif field.style is Style.FORWARD:
         _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
@@ -373,19 +375,24 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
         result.add_write(Side.GOSUSLUGI, name, e_value)
 
 
-def _sole_editing_owner(field: Field, g_changed: bool, e_changed: bool) -> Side | None:
-    """Return the owner of a status if only the owner has changed it.
+def _sole_editing_owner(pair: Pair, kind: Kind, field: Field, changes: tuple[bool, bool]) -> Side | None:
+    """Return the owner of a status if only the owner has changed it, as for an arrival after a no-show.
 
-    Such a change is followed in any direction, for example if a patient arrives after a no-show was recorded.
+    Such a change is followed in any direction. The exception is a record that has released its key, because
+    the patient may have canceled it and its time may be taken.
     """
-    side = Side.GOSUSLUGI if g_changed else Side.EMIAS
-    return side if g_changed != e_changed and field.owner.value == side.value else None
+    side = Side.GOSUSLUGI if changes[0] else Side.EMIAS
+    state = pair.side(side)
+    values = (state.baseline or {}).get(field.name), (state.current or {}).get(field.name)
+    is_owner_edit = not all(changes) and field.owner.value == side.value and None not in values
+    return side if is_owner_edit and not kind.key_released(state.baseline) else None
 
 
-def _reversed_without_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> bool:
-    """Return whether the only change is that a status that no system owns moved backward.
+def _reversed_by_owner(pair: Pair, field: Field, changes: tuple[bool, bool]) -> bool:
+    """Return whether the only change is that the owner moved the status backward.
 
-    Sending the more advanced status again would undo that correction.
+    An example is a cancellation that the clinic takes back. Sending the more advanced status again would
+    undo that correction.
     """
     side = Side.GOSUSLUGI if changes[0] else Side.EMIAS
     if all(changes) or field.owner.value == side.other.value:

@@ -103,6 +103,11 @@ class Reading(msgspec.Struct, frozen=True, gc=False):
     gaps: tuple[Problem, ...] = ()  # missing or unusable values that do not hold the record
     restricted: bool = False  # the record must not reach the patient
 
+    @property
+    def errors(self) -> tuple[Problem, ...]:
+        """All validation errors, including the unusable values that do not hold the record."""
+        return self.problems + tuple(gap for gap in self.gaps if gap.reason != "missing")
+
 
 class Sent(msgspec.Struct, kw_only=True, rename={"read_back_count": "tries"}):
     """An unconfirmed write. It is committed before the request is sent (rule: recorded-before-sent)."""

@@ -94,7 +94,7 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
         message = _("the record is nested more than {max_depth} levels deep").format(max_depth=MAX_DEPTH)
         raise Fatal("MM-CLI-FILE", message)
     reading = mapping.read(side, doc)
-    invalid = {_top(problem.field) for problem in reading.problems}
+    invalid = {_top(problem.field) for problem in reading.errors}
     valid = {
         name: value for name, value in reading.fields.items() if name not in invalid and value is not None
     }
@@ -107,7 +107,7 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
         flagged = by_name[name]
         note = join(". ", [message, Message(flagged.note_ru, flagged.note_en)])
         flagged.note_ru, flagged.note_en = note.map(lambda text: text.strip(" ."))
-    for problem in reading.problems:
+    for problem in reading.errors:
         step = by_name.get(_top(problem.field))
         if step is None:
             title = _("the whole record")

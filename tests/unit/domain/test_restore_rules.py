@@ -106,7 +106,7 @@ def test_restore_discards_unconfirmed_update() -> None:
 def test_only_owner_can_reverse_status(side: Any, expected: Any) -> None:
     pair = in_sync()
     pair.side(side).current = STORED | {"status": "booked"}
-    assert outcome(pair) == expected
+    assert outcome(pair, msgspec.structs.replace(KIND, releases_key={"status": ("cancelled",)})) == expected
 
 
 def test_copy_with_unsent_changes_is_not_recreated() -> None:
@@ -157,12 +157,12 @@ def test_disputed_pair_without_records_is_closed() -> None:
 @pytest.mark.parametrize(
     ("emias_status", "has_baseline", "expected"),
     [
-        ("arrived", True, ({}, ["status"])),
+        ("arrived", True, ({"emias": {"status": "booked"}}, [])),
         ("fulfilled", True, ({"gosuslugi": {"status": "fulfilled"}}, [])),
         ("arrived", False, ({"gosuslugi": {"status": "arrived"}}, [])),
     ],
 )
-def test_reversed_status_is_a_conflict_only_if_it_is_the_only_change(
+def test_reversed_status_is_followed_only_if_it_is_the_only_change(
     emias_status: str, has_baseline: bool, expected: Any
 ) -> None:
     order = {"booked": ("arrived", "fulfilled"), "arrived": ("fulfilled",)}

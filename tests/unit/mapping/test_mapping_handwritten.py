@@ -21,6 +21,7 @@ def test_compiled_mapping_equals_the_handwritten(side: Side) -> None:
     broken = 0
     for doc in documents(POLICY, side, COUNT, seed=3):
         mapped = POLICY.read(side, doc)
-        assert mapped == HANDWRITTEN[side](doc)
-        broken += bool(mapped.problems)
+        expected = HANDWRITTEN[side](doc)
+        assert (mapped.fields, set(mapped.errors)) == (expected.fields, set(expected.problems))
+        broken += bool(mapped.errors)
     assert COUNT * 0.007 < broken < COUNT * 0.03

@@ -490,7 +490,7 @@ def test_interpretation_symbol_is_read(wire: str, expected: str) -> None:
 
 @pytest.mark.parametrize("masked", [{"firstName": "А***"}, {"email": "a***@example.ru"}])
 def test_masked_value_is_invalid(masked: dict[str, str]) -> None:
-    assert MAPPINGS["policy"].read(E, {**DOCS["policy"][E], **masked}).problems
+    assert MAPPINGS["policy"].read(E, {**DOCS["policy"][E], **masked}).errors
 
 
 @pytest.mark.parametrize(

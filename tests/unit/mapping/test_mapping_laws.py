@@ -186,7 +186,7 @@ def test_deep_nesting_is_reported_as_problem() -> None:
     deep: Any = json.loads("[" * 900 + "]" * 900)
     doc = {"policyNumber": deep, "insurer": deep, "own": deep}
     reading = MAPPINGS["policy"].read(Side.EMIAS, doc)
-    assert {problem.field for problem in reading.problems} >= {"policy_number", "insurer_code"}
+    assert {problem.field for problem in reading.errors} >= {"policy_number", "insurer_code"}
     assert MAPPINGS["policy"].write(Side.EMIAS, {"insurer_code": "1"}, doc)["own"] is deep
 
 
@@ -201,7 +201,7 @@ def test_every_field_reports_wrong_type_without_value(kind: str, side: Side) -> 
         doc: Any = [secret]
         for key in reversed(location.at.split(".")):
             doc = {key: doc}
-        reported = [problem for problem in mapping.read(side, doc).problems if problem.reason != "missing"]
+        reported = [problem for problem in mapping.read(side, doc).errors if problem.reason != "missing"]
         assert [problem.field.split("[")[0] for problem in reported] == [field.name]
         assert reported[0].reason == "type"
         assert secret not in str(reported)

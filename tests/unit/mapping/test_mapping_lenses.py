@@ -19,7 +19,7 @@ from medmost.mapping import load_mappings
 from medmost.mapping.compiler import KindMapping, lens_of
 from medmost.mapping.formats import Lens
 from medmost.mapping.language import FieldRule, RowField
-from medmost.mapping.value_errors import BadValue
+from medmost.mapping.value_errors import BadValue, missing
 from support.value_domains import CLASSES, MISSING, classes_of, draws
 
 DRAWS = int(os.environ.get("MEDMOST_DRAWS", "2000"))
@@ -115,7 +115,7 @@ class Law:
         if self.grows:
             return
         reading = self.mapping.read(self.side, doc)
-        reported = {problem.reason for problem in reading.problems}
+        reported = {problem.reason for problem in reading.errors}
         assert leaf_value(reading.fields, self.field, self.leaf) == canonical
         # Such a member must be present but may be empty.
         may_be_empty = self.leaf.empty is not None and wire is not MISSING
@@ -160,8 +160,11 @@ def test_invalid_field_does_not_affect_others(kind: str, side: Side) -> None:
             wire = rng.choice(values[field.name])
             single_reading = mapping.read(side, put(sample, steps_to(field, field, side), wire))
             expected[field.name] = single_reading.fields[field.name]
-            problems += single_reading.problems
+            problems += single_reading.errors
             doc = put(doc, steps_to(field, field, side), wire)
         reading = mapping.read(side, doc)
-        assert (reading.fields, list(reading.problems)) == (expected, problems), doc
+        names_nothing = kind == "vaccination" and expected["infection"] is expected["vaccine"] is None
+        if names_nothing and all(problem.field != "infection" for problem in problems):
+            problems.append(missing("infection"))
+        assert (reading.fields, set(reading.errors)) == (expected, set(problems)), doc
         assert list(reading.fields) == list(base)

@@ -216,7 +216,7 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
     errors: Counter[tuple[str, str]] = Counter()
     invalid = 0
     for doc in records:
-        problems = mapping.read(system.side, doc).problems
+        problems = mapping.read(system.side, doc).errors
         invalid += bool(problems)
         errors.update({(problem.field, problem.reason) for problem in problems})
     severity: Severity = "ok"

@@ -204,7 +204,7 @@ def _check_sample(
     reading = mapping.read(side, doc)
     problems = [
         issue
-        for issue in reading.problems
+        for issue in reading.errors
         if issue.reason != UNMAPPED  # an overlay's sample also contains the members of the base's sample
         and (issue.reason != "missing" or re.split(r"[.\[]", issue.field)[0] not in changed)
     ]

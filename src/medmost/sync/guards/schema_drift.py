@@ -458,7 +458,7 @@ def _invalid_values(work: UnitOfWork, mapped: MappedObservation) -> tuple[Proble
     return reading.problems + tuple(
         gap
         for gap in reading.gaps
-        if gap.reason in ("type", "unknown_code")
+        if gap.reason == "type"
         or (gap.reason != "missing" and known and known.fields.get(gap.field) is not None)
     )
 

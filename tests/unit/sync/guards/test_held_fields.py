@@ -36,6 +36,7 @@ from unit.sync.test_exchange_rules import Bench, E, G
 
 POLICY = (E, "policy")
 LOST = SchemaChange(what="lost", risk="breaking", field="phone", at="contacts.phone")
+LOST_NAME = SchemaChange(what="lost", risk="breaking", field="last_name", at="lastName")
 NEW = SchemaChange(what="new", risk="safe", field="", at="fax")
 
 
@@ -144,21 +145,21 @@ def test_mapping_signature_identifies_field_path(bench: Bench) -> None:
 def test_records_invalidated_by_held_field_are_mapped_again(bench: Bench) -> None:
     """Records with a different problem stay invalid."""
     _, e = bench.synced_policy()
-    phone = stored_fields(bench)["phone"]
-    bench.edit(E, e, "phone", "not a number")
+    last_name = stored_fields(bench)["last_name"]
+    bench.edit(E, e, "name", "И***")
     bench.poll_policies(E)
     assert bench.row.state == "invalid"
     record_findings(bench, msgspec.structs.replace(LOST, field="email"))
     assert bench.row.state == "invalid"
-    record_findings(bench, LOST)
+    record_findings(bench, LOST_NAME)
     state = bench.row.pair.emias
     assert (bench.row.state, state.problems) == ("level", ())
-    assert stored_fields(bench)["phone"] == phone
+    assert stored_fields(bench)["last_name"] == last_name
 
 
 def test_invalid_record_that_must_be_read_again_is_not_mapped(bench: Bench) -> None:
     _, e = bench.synced_policy()
-    bench.edit(E, e, "phone", "not a number")
+    bench.edit(E, e, "name", "И***")
     bench.poll_policies(E)
 
     def discard_document(work: UnitOfWork) -> None:
@@ -166,15 +167,15 @@ def test_invalid_record_that_must_be_read_again_is_not_mapped(bench: Bench) -> N
         replan(work, work.rows[1])
 
     in_unit_of_work(bench, discard_document)
-    record_findings(bench, LOST)
+    record_findings(bench, LOST_NAME)
     assert (bench.row.state, bench.row.pair.emias.doc) == ("invalid", None)
 
 
 def test_side_without_record_is_not_mapped_again(bench: Bench) -> None:
     g = bench.enter(G)
-    bench.edit(G, g, "phone", "not a number")
+    bench.edit(G, g, "name", "И***")
     bench.poll_policies()
-    record_findings(bench, LOST)
+    record_findings(bench, LOST_NAME)
     assert (bench.row.state, bench.row.pair.emias.problems) == ("invalid", ())
 
 

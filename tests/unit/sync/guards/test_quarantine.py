@@ -149,14 +149,12 @@ async def test_other_patient_in_response_is_quarantined(tmp_path: Path, same_id:
         assert "Страхование" in str(env.gosuslugi.doc("policy", refs[ANNA][G]))
 
 
-@pytest.mark.parametrize(("booked_by", "his"), [("REGISTRY", "level"), ("?", "invalid")])
-async def test_other_patient_in_create_response_is_quarantined(
-    tmp_path: Path, booked_by: str, his: str
-) -> None:
+@pytest.mark.parametrize(("status", "his"), [("BOOKED", "level"), ("?", "invalid")])
+async def test_other_patient_in_create_response_is_quarantined(tmp_path: Path, status: str, his: str) -> None:
     """This also applies if another field of that record is invalid."""
     async with memory_env(tmp_path) as env:
         await create_patients(env, ANNA, BORIS)
-        boriss = env.emias.put("visit", visit(E, BORIS) | {"source": booked_by})
+        boriss = env.emias.put("visit", visit(E, BORIS) | {"status": status})
         await env.synchronize()
         send = env.emias.write
 

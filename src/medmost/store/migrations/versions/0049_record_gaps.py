@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from medmost.store.migrations import execute_all
 
-revision = "0047"
-down_revision = "0046"
+revision = "0049"
+down_revision = "0048"
 
 STATEMENTS = """
 CREATE TABLE record_gap (pair INTEGER NOT NULL, field VARCHAR NOT NULL, kind VARCHAR NOT NULL,

@@ -43,7 +43,7 @@ RUSSIAN_DATA = {
         auth/passwords domain/values/normalize domain/values/parse features/conflicts/similarity
         features/documents/dictionaries/model features/documents/edition_choice features/links/consent_file
         features/links/consent_wording features/schedule/views files/spreadsheets logging
-        domain/names mapping/crosswalk mapping/formats sync/pairs/policy_identity systems/fhir/contacts
+        mapping/crosswalk mapping/formats sync/pairs/policy_identity systems/fhir/contacts
     """,
     "values that are exchanged with the systems": """
         features/booking/book features/booking/channel features/documents/remd/callbacks

@@ -31,7 +31,6 @@ class RestoreLog(EffectLog):
     deleted_copies: set[str] = field(default_factory=set)
     revived: set[str] = field(default_factory=set)  # labels with a copy that was deleted before a restore
     lookalikes: set[str] = field(default_factory=set)  # visits of one patient that cannot be told apart
-    renumbered: set[str] = field(default_factory=set)  # the same for results, which must still converge
     _labels_by_pair: dict[str, str] = field(default_factory=dict)
     _labels_by_id: dict[tuple[str, str], set[str]] = field(default_factory=lambda: defaultdict(set))
     _labels_by_key: dict[Any, set[str]] = field(default_factory=lambda: defaultdict(set))
@@ -60,7 +59,7 @@ class RestoreLog(EffectLog):
         previous = effect.before or doc
         labels = {label, previous[LABEL[collection][side]]}
         patients = {patient, self.owners[label], patient_of(side, collection, previous)}
-        if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes | self.renumbered):
+        if len(patients) > 1 or (len(labels) > 1 and not labels <= self.lookalikes):
             self.problems.append(f"wrong-patient: {where} overwrote another record")
         if not self._consented(patient, effect.requested_at) and not self.history.is_retraction(effect):
             self.problems.append(f"no-consent: {where} without an active link")
@@ -75,15 +74,19 @@ class RestoreLog(EffectLog):
                 self.problems.append(f"idempotency: {where} reuses the pair ID of another record")
 
     def _track_reused_id(self, effect: Effect, label: str) -> None:
-        """Exempt a record that a user edited under the ID of the same patient's lost record.
+        """Exempt a visit that a user edited under the ID of the same patient's lost visit.
 
-        Once it has left its first version, nothing distinguishes it from a moved visit or a reissued result.
+        Once it has left its first version, nothing distinguishes it from a moved visit.
         """
         labels = self._labels_by_id[effect.side, effect.ref]
         labels.add(label)
         same_patient = {other for other in labels if self.owners[other] == self.owners[label]}
-        if effect.by != "medmost" and effect.op == "put" and len(same_patient) > 1:
-            (self.lookalikes if effect.collection == "visits" else self.renumbered).update(same_patient)
+        if (
+            effect.by != "medmost"
+            and (effect.op, effect.collection) == ("put", "visits")
+            and len(same_patient) > 1
+        ):
+            self.lookalikes |= same_patient
         if effect.by != "medmost" and effect.op == "delete" and len(labels) > 1:
             self.lookalikes |= labels  # a tombstone does not say which of the records was deleted
 
@@ -111,7 +114,7 @@ class RestoreLog(EffectLog):
         }
 
     def database_rolled_back(self, systems: dict[str, SystemModel], copied_before: set[str]) -> None:
-        """Exempt visits that lost their pair while their two records differed. Nothing links them now."""
+        """Record the visits that lost their pair while their two records differed. Nothing links them now."""
         visits = _records(systems, "visits")
         self.unpaired |= visits.keys() - copied_before
         self._exempt_shared_keys()
@@ -126,14 +129,16 @@ class RestoreLog(EffectLog):
         for label, patient in self.owners.items():
             collection = "visits" if label in records["visits"] else "results"
             copies = records[collection][label]
-            if label in self.unmatchable | self.lookalikes:
+            if label in self.lookalikes:
                 continue
             if label in self.mistakes and not any(copies.values()):
                 continue
             if any(len(copies[side]) > 1 for side in BOTH):
-                # A restore can revive a copy that medmost had replaced. The pair must then be held for
-                # review, unless the visit is canceled in every record.
-                if label not in self.revived or not (label in held or _all_cancelled(collection, copies)):
+                # A restore can revive a replaced copy, and a rollback can orphan one. It must then be held
+                # for review, unless the visit is canceled in every record.
+                if label not in self.revived | self.unmatchable or not (
+                    label in held or _all_cancelled(collection, copies)
+                ):
                     problems.append(f"duplicate: {label} exists twice in one system")
             elif label in self.lost | held or patient in self.withdrawing or not self.has_link(patient or ""):
                 continue

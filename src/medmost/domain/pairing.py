@@ -433,6 +433,11 @@ def recreate_side(pair: Pair, target: Side) -> None:
     } or None
 
 
+def is_single(pair: Pair) -> bool:
+    """Return whether the pair consists of one existing record whose counterpart is unknown."""
+    return {pair.gosuslugi.presence, pair.emias.presence} == {Presence.HERE, Presence.NEVER}
+
+
 def reset_side(pair: Pair, side: Side) -> None:
     """Reset a side as if its system had never returned the record.
 

@@ -109,6 +109,10 @@ class Hold(DescribedEnum):
         "duplicate",
         _("another pair has the same key, until one of them releases it or an operator decides"),
     )
+    ORPHANED = (
+        "orphaned",
+        _("the source of a copy is missing, until it is found or the copy is deleted or released"),
+    )
     REASSIGNED = (
         "reassigned",
         _("the record was reassigned to another patient, until the previous copy is deleted"),

@@ -21,7 +21,7 @@ from medmost.domain.record import BOTH, Fields
 from medmost.domain.states import Hold
 from medmost.store import key_ring, settings
 from medmost.store.controls import bulk_proposals
-from medmost.store.records import erased_records, number_assignments, pairs
+from medmost.store.records import counterparts, erased_records, number_assignments, pairs
 from medmost.store.records.erased_records import ErasedRecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
 from medmost.translation import gettext as _
@@ -111,7 +111,13 @@ def _list_records(tx: Transaction, cipher: Cipher, patients: Iterable[bytes]) ->
         "WHERE pair.patient_index = ?"
     )
     for patient in sorted(patients):
-        records = [ErasedRecordId(*row) for row in tx.execute(query, (patient,))]
+        # Policies are matched by their holder again, because a card may describe another person by then.
+        ids = [id_ for id_, kind in pairs_of(tx, [patient]).items() if kind != "policy"]
+        paired = counterparts.of_pairs(tx, ids)
+        records = [
+            ErasedRecordId(kind, side, ref, paired.get((kind, side, ref)))
+            for kind, side, ref in tx.execute(query, (patient,))
+        ]
         erased_records.add(tx, cipher, patient, records)
         if not cipher.was_erased(patient):  # otherwise, earlier records may have been skipped unlisted
             erased_records.mark_complete(tx, cipher, patient)

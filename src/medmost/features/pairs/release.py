@@ -121,7 +121,7 @@ def _end_reason(
     if pair.disputed:  # only a decision on the citizen's report ends this block
         reports = citizen_reports.of_pair(work.tx, work.context.cipher, pair.id)
         pair.disputed = any(report.blocks_record for report in reports)
-    if reason in (Hold.SURPLUS, Hold.DUPLICATE):
+    if reason in (Hold.SURPLUS, Hold.DUPLICATE) or (reason == Hold.ORPHANED and not request.check_only):
         pair.holds.discard(Hold(reason))
     elif reason == Hold.QUARANTINED and (not request.check_only or _was_read_again(pair, records)):
         pair.holds.discard(Hold.QUARANTINED)  # ingesting the records restores it if they are not accepted

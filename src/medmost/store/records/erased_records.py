@@ -7,7 +7,7 @@ stored anywhere after the erasure, so the key is available only when the policy 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from typing import NamedTuple
 
 import msgspec
@@ -15,9 +15,10 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from medmost.crypto.cipher import Cipher
 from medmost.crypto.kdf import derive
-from medmost.store.transaction import Transaction, query_in
+from medmost.store.records import counterparts, pending_reads
+from medmost.store.records.counterparts import Counterpart
+from medmost.store.transaction import Transaction
 
-READ_BATCH_SIZE = 500
 _COMPLETE = b""
 """The body of the row which indicates that all of the patient's skipped records are listed."""
 _INSERT = "INSERT INTO erased_record (owner, body) VALUES (?,?) ON CONFLICT DO NOTHING"
@@ -27,6 +28,7 @@ class ErasedRecordId(NamedTuple):
     kind: str
     side: str
     ref: str
+    counterpart: Counterpart | None = None
 
 
 def _owner_and_key(cipher: Cipher, index: bytes) -> tuple[bytes, AESSIV]:
@@ -48,27 +50,10 @@ def mark_complete(tx: Transaction, cipher: Cipher, index: bytes) -> bool:
 
 
 def request_reads(tx: Transaction, cipher: Cipher, index: bytes) -> None:
-    """Move the stored IDs of the owner of `index` to the pending reads."""
+    """Move the stored IDs of the owner of `index` to the pending reads, and restore their counterparts."""
     owner, key = _owner_and_key(cipher, index)
     query = "DELETE FROM erased_record WHERE owner = ? AND body != ? RETURNING body"
     bodies = [row[0] for row in tx.execute(query, (owner, _COMPLETE))]
-    tx.executemany(
-        "INSERT INTO pending_read (kind, side, ref) VALUES (?,?,?) ON CONFLICT DO NOTHING",
-        sorted(msgspec.msgpack.decode(key.decrypt(body, None), type=ErasedRecordId) for body in bodies),
-    )
-
-
-def pending_reads(tx: Transaction, side: str, kinds: Iterable[str]) -> list[tuple[str, str]]:
-    """Return the kind and ID of the next records to read from `side`, in the order of `kinds`."""
-    query = "SELECT kind, ref FROM pending_read WHERE side = ? AND kind = ? ORDER BY ref LIMIT ?"
-    results = [tx.execute(query, (side, kind, READ_BATCH_SIZE)) for kind in kinds]
-    return [(kind, ref) for rows in results for kind, ref in rows]
-
-
-def finish_reads(tx: Transaction, side: str, records: Collection[tuple[str, str]]) -> None:
-    """Delete pending reads, each specified by its kind and ID."""
-    for kind in sorted({kind for kind, _ in records}):
-        refs = sorted(ref for other, ref in records if other == kind)
-        query_in(
-            tx, "DELETE FROM pending_read WHERE side = ? AND kind = ? AND ref IN (?…)", (side, kind), refs
-        )
+    records = [msgspec.msgpack.decode(key.decrypt(body, None), type=ErasedRecordId) for body in bodies]
+    pending_reads.add(tx, {record[:3] for record in records})
+    counterparts.save(tx, {record[:3]: record.counterpart for record in records if record.counterpart})

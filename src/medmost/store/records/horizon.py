@@ -1,18 +1,18 @@
 """The age of pairs, and the pruning of those that have passed the history horizon of their kind.
 
 Pruning deletes only local rows. For a pair that had a record in both systems, the two IDs remain in
-`pruned_ref`, so that the records are paired again if one of them returns to within the horizon.
+`counterparts`, so that a later change still reaches the copy.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import Side
 from medmost.domain.states import PairState, Presence
 from medmost.store import settings
-from medmost.store.records import pairs
+from medmost.store.records import counterparts, pairs
 from medmost.store.transaction import Transaction, query_in
 
 BATCH_SIZE: Final = 500
@@ -26,6 +26,8 @@ IDLE_STATES: Final = (
     PairState.CLOSED,
 )
 """The states in which a pair waits for neither a delivery nor an operator."""
+_NEVER_READ: Final = (Presence.HERE, -1)
+"""The presence and version of a record that still awaits its first read."""
 _DEPENDENT_TABLES: Final = ("delivery", "conflict", "document", "citizen_report")
 """Tables whose rows keep a pair. They have their own retention, and an erasure finds them by the pair."""
 
@@ -49,17 +51,22 @@ def prune(tx: Transaction, kind: str, first_day: int, *, keep_gosuslugi: bool = 
     if not ids:
         return 0
     query = (
-        "SELECT id, state, g_presence, g_ref, e_presence, e_ref FROM pair "
+        "SELECT id, state, g_presence, g_version, e_presence, e_version FROM pair "
         "WHERE id IN (?…) /*+ ORDER BY id FOR UPDATE */"
     )
     rows = list(query_in(tx, query, (), ids))
     retained = {row[0] for row in rows if row[1] not in IDLE_STATES}
     retained |= {row[0] for row in rows if keep_gosuslugi and row[2] == Presence.HERE}
+    retained |= {row[0] for row in rows if _NEVER_READ in (tuple(row[2:4]), tuple(row[4:6]))}
     retained |= _selected(tx, "SELECT pair FROM pair_day WHERE day >= ? AND pair IN (?…)", ids, first_day)
     for table in _DEPENDENT_TABLES:
         retained |= _selected(tx, f"SELECT pair FROM {table} WHERE pair IN (?…)", ids)
     save_days(tx, kind, dict.fromkeys(retained, first_day + RETRY_DAYS - 1))
-    _retain_refs(tx, kind, [row[2:] for row in rows if row[0] not in retained])
+    rows = [row for row in rows if row[0] not in retained]
+    counterparts.save(tx, counterparts.of_pairs(tx, [row[0] for row in rows]))
+    for side, column in ((Side.EMIAS, 4), (Side.GOSUSLUGI, 2)):
+        if any(row[column] == Presence.HERE for row in rows):
+            mark_incomplete(tx, kind, side)
     pruned = [(id_,) for id_ in ids if id_ not in retained]
     tx.executemany("DELETE FROM former_key WHERE pair = ?", pruned)
     tx.executemany("UPDATE comparison SET body = NULL, patient_index = NULL WHERE pair = ?", pruned)
@@ -69,39 +76,6 @@ def prune(tx: Transaction, kind: str, first_day: int, *, keep_gosuslugi: bool = 
 
 def _selected(tx: Transaction, query: str, ids: Sequence[int], *values: int) -> set[int]:
     return {pair for (pair,) in query_in(tx, query, values, ids)}
-
-
-def _retain_refs(tx: Transaction, kind: str, rows: Iterable[Sequence[str]]) -> None:
-    """Record which records are left without a pair. A row has the presence and the ID of each side."""
-    links, sides = [], set()
-    for g_presence, g_ref, e_presence, e_ref in rows:
-        here = [
-            side for side, is_ in zip(BOTH, (g_presence, e_presence), strict=True) if is_ == Presence.HERE
-        ]
-        sides.update(here)
-        if len(here) == len(BOTH):
-            links += [(kind, Side.GOSUSLUGI.value, g_ref, e_ref), (kind, Side.EMIAS.value, e_ref, g_ref)]
-    tx.executemany(
-        "INSERT INTO pruned_ref (kind, side, ref, other_ref) VALUES (?,?,?,?) "
-        "ON CONFLICT (kind, side, ref) DO UPDATE SET other_ref = excluded.other_ref",
-        links,
-    )
-    for side in sorted(sides):
-        mark_incomplete(tx, kind, side)
-
-
-def counterparts(tx: Transaction, kind: str, side: Side, refs: Sequence[str]) -> dict[str, str]:
-    """Return the ID that each of these records was paired with when its pair was pruned."""
-    query = "SELECT ref, other_ref FROM pruned_ref WHERE kind = ? AND side = ? AND ref IN (?…)"
-    return dict(query_in(tx, query, (kind, side.value), refs))
-
-
-def delete_counterparts(tx: Transaction, kind: str, refs: Mapping[Side, str]) -> None:
-    """Delete the stored IDs of two records that have a pair again."""
-    tx.executemany(
-        "DELETE FROM pruned_ref WHERE kind = ? AND side = ? AND ref = ?",
-        [(kind, side.value, ref) for side, ref in refs.items()],
-    )
 
 
 def is_incomplete(tx: Transaction, kind: str, side: Side) -> bool:

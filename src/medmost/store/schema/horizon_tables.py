@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sqlalchemy import Column, Index, PrimaryKeyConstraint, String, Table
+from sqlalchemy import BigInteger, Column, Index, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata
 
@@ -16,11 +16,13 @@ pair_day = Table(
 )
 
 pruned_ref = Table(
-    "pruned_ref",  # the two record IDs of each pruned pair, in both directions
+    "pruned_ref",  # see store.records.counterparts
     metadata,
     Column("kind", String, nullable=False),
     Column("side", String, nullable=False),
     Column("ref", String, nullable=False),
     Column("other_ref", String, nullable=False),
+    Column("version", BigInteger),
+    Column("in_sync", BigInteger),
     PrimaryKeyConstraint("kind", "side", "ref"),
 )

@@ -118,7 +118,7 @@ erased_record = Table(
 )
 
 pending_read = Table(
-    "pending_read",  # a record to read because its erased patient was linked again
+    "pending_read",  # see store.records.pending_reads
     metadata,
     Column("side", String, nullable=False),
     Column("kind", String, nullable=False),

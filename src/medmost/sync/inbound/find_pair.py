@@ -50,9 +50,29 @@ def find_or_create_pair(work: UnitOfWork, record: MappedObservation) -> PairRow 
     state = row.pair.side(observation.side)
     state.ref = observation.ref
     if origin_row is None:
+        if work.context.kind(observation.kind).is_remote(observation.side.other):
+            _hold_if_orphaned(work, row, observation)
         patient.check_same_person(work, row, record)
     work.bind(observation.kind, observation.side, observation.ref, row.pair.id)
     return row
+
+
+def _hold_if_orphaned(work: UnitOfWork, row: PairRow, observation: Observation) -> None:
+    """Hold a copy that medmost created for a pair that no longer exists, until its source is found.
+
+    After a rollback or an erasure, the source may have been moved or deleted. Creating it from the copy would
+    then duplicate or revive it.
+    """
+    kind, origin = work.context.kind(row.pair.kind), work.context.cipher.parse_origin_id(observation.origin)
+    if row.pair.side(observation.side.other).ref is not None:
+        row.pair.holds.discard(Hold.ORPHANED)
+    elif origin and origin[0] not in work.rows and (kind.personal or work.context.is_person(kind)):
+        row.pair.holds.add(Hold.ORPHANED)
+
+
+def _accepts_records(pair: Pair) -> bool:
+    """Return whether a record may join the pair. An orphaned copy is held only until its source does."""
+    return pair.holds <= {Hold.ORPHANED}
 
 
 def replace_adopted(work: UnitOfWork, row: PairRow, created: Observation) -> bool:
@@ -129,7 +149,7 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
         return origin_row
     has_duplicate = False
     for row in work.with_key(observation.kind, record.key_index):
-        if row.pair.hold:
+        if not _accepts_records(row.pair):
             continue
         state = row.pair.side(observation.side)
         if record.moved_to is None and not _is_same_occurrence(kind, row.pair, observation, reading):
@@ -264,7 +284,7 @@ def _by_previous_key(work: UnitOfWork, record: MappedObservation) -> PairRow | N
 def _previous_key_owner(work: UnitOfWork, record: MappedObservation) -> PairRow | None:
     """Return the pair that previously had this key, or None if there is none or it is held for review."""
     row = work.with_previous_key(record.observation.kind, record.key_index)
-    return None if row is None or row.pair.hold else row
+    return row if row is not None and _accepts_records(row.pair) else None
 
 
 def _is_number_of_other_policy(work: UnitOfWork, record: MappedObservation, reading: Reading) -> bool:

@@ -28,12 +28,17 @@ from medmost.sync.double_entry import compare
 from medmost.sync.guards import brakes, patient, schema_drift
 from medmost.sync.guards.held_fields import apply_field_holds
 from medmost.sync.guards.repair import reset_if_content_changed
-from medmost.sync.inbound import old_records
+from medmost.sync.inbound import old_records, previous_pairs
 from medmost.sync.inbound.find_pair import find_or_create_pair, follow_moved_visit
 from medmost.sync.inbound.link_extension import match_changed_policies
 from medmost.sync.inbound.lost_deletes import review_possible_own_delete
 from medmost.sync.inbound.new_records import ingest_new_record, is_new_record
-from medmost.sync.inbound.reassignment import is_correction, reassign_record
+from medmost.sync.inbound.reassignment import (
+    awaits_holder_review,
+    is_correction,
+    reassign_record,
+    verify_mismatch,
+)
 from medmost.sync.inbound.restored_records import reconcile_history
 from medmost.sync.inbound.unstored_versions import update_summary
 from medmost.sync.pairs import slot_waits, swaps
@@ -286,6 +291,9 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     if state.ref != observation.ref:
         work.count(observation.side, observation.kind, "unchanged")
         return False
+    if (row := previous_pairs.resume(work, row, record)) is None:
+        return True
+    state = row.pair.side(observation.side)
     # This is the pair's current record on this side. Fields that the system has stopped returning retain
     # their stored values.
     schema_drift.check_schema_after_write(work, row, record)
@@ -311,6 +319,9 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
             work.count_for_brakes(observation.side, observation.kind, older=True)
         work.count(observation.side, observation.kind, "unchanged")
         return False
+    if other_patient and awaits_holder_review(work, row, record):
+        work.count(observation.side, observation.kind, "unchanged")
+        return False
     # The record has new data. A different patient is a correction if the other identifying fields are
     # unchanged. The record then moves to a pair of the correct patient.
     if other_patient and is_correction(work, row, record):
@@ -321,7 +332,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     # Any other change of patient is an incident, and none of the data is stored (rule: patient-stays).
     if other_patient:
         work.count(observation.side, observation.kind, "quarantined")
-        return patient.quarantine_observed(work, row, record)
+        retracted = verify_mismatch(work, row, record, is_reread=work.action in (READ, REPAIR))
+        return patient.quarantine_observed(work, row, record) or retracted
     # The record belongs to this pair, has the correct patient and contains new data.
     return _store_version(work, row, record, readable=readable, is_newer=is_newer)
 

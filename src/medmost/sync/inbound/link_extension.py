@@ -24,6 +24,7 @@ from medmost.store import settings
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.reassignment import reread_records
 from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.link_review import review_links
@@ -107,9 +108,16 @@ def _compare(work: UnitOfWork, row: PairRow, others: list[PairRow]) -> PairRow |
     if ambiguous_id != row.pair.may_follow:
         if row.pair.may_follow is None:
             work.emit_event("ambiguous", "", POLICY, NEW_POLICY)
-        row.pair.may_follow = ambiguous_id
-        replan(work, row)
+        _set_review(work, row, ambiguous_id)
     return None
+
+
+def _set_review(work: UnitOfWork, row: PairRow, linked_id: int | None) -> None:
+    """Start or end the review of whether a policy belongs to the holder of a linked policy."""
+    if row.pair.may_follow is not None:
+        reread_records(work, row.pair.may_follow)
+    row.pair.may_follow = linked_id
+    replan(work, row)
 
 
 def _is_extensible(work: WorkingSet, policy: PairRow) -> bool:
@@ -159,8 +167,7 @@ def _extend_link(work: UnitOfWork, row: PairRow, linked: PairRow) -> list[int]:
     """
     patients.relate(work.tx, row.pair.id, linked.pair.id, "same")
     work.invalidate_patient_cache()
-    row.pair.may_follow = None
-    replan(work, row)
+    _set_review(work, row, None)
     group = work.group(row.patient_index) if row.patient_index else frozenset[bytes]()
     kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
     ids = [
@@ -226,8 +233,7 @@ def record_holder_decision(tx: Transaction, context: Context, id_: int, *, same:
         _extend_confirmed(work, row, linked, actor=actor)
     else:
         patients.relate(tx, row.pair.id, linked.pair.id, "another")
-        row.pair.may_follow = None
-        replan(work, row)
+        _set_review(work, row, None)
         commit(work, another_person=True, actor=actor)
         match_changed_policies(work)  # it may also be similar to another linked policy
     return True

@@ -1,6 +1,7 @@
 """Keep past slots and records beyond the history horizon out of the database.
 
-Only records without a pair are skipped. A pair is synchronized as usual until housekeeping prunes it.
+Only records without a pair are skipped. A pair is synchronized as usual until housekeeping prunes it, and
+it is restored if the clinic changes its record afterward, because the horizon limits only new copies.
 """
 
 from __future__ import annotations
@@ -8,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from medmost.domain.record import BOTH, Side
-from medmost.domain.states import Presence
-from medmost.store.records import horizon
-from medmost.sync.inbound.erased_patients import is_blocked_by_erasure
+from medmost.store import settings
+from medmost.store.records import counterparts, horizon
+from medmost.store.records.counterparts import Counterpart
+from medmost.sync.inbound import previous_pairs
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.channels import EXCHANGE_CHANNELS
@@ -19,24 +21,23 @@ from medmost.systems.channels import EXCHANGE_CHANNELS
 def skip(work: UnitOfWork, kind: str, page: Sequence[MappedObservation]) -> list[MappedObservation]:
     """Return the records of a preloaded page that are too old to be ingested.
 
-    A record that has returned to within the horizon gets its previous counterpart back, so that it is not
-    created a second time. A search would miss the counterpart if the date is part of the key.
+    Records that need their previous pair get it back first, so they are not skipped.
     """
-    unbound = [record for record in page if record.reading is not None and not _has_pair(work, record)]
-    if not unbound:
-        return []
-    skipped = {id(record) for record in unbound if _is_too_old(work, record)}
+    unbound = [record for record in page if not _has_pair(work, record)]
+    # Other channels cannot read a pruned counterpart, so its pair would stay unread forever.
+    if not work.context.kind(kind).expires and work.context.kind(kind).channel in EXCHANGE_CHANNELS:
+        for side in BOTH:
+            _restore_pairs(
+                work, kind, side, [record for record in unbound if record.observation.side is side]
+            )
+    skipped = [record for record in unbound if _is_too_old(work, record) and not _has_pair(work, record)]
     for side in BOTH:
-        on_side = [record for record in unbound if record.observation.side is side]
-        if count := sum(id(record) in skipped for record in on_side):
+        if count := sum(record.observation.side is side for record in skipped):
             work.count(side, kind, "detected", count)
             work.count(side, kind, "unchanged", count)
             if kind in work.context.horizons:
                 horizon.mark_incomplete(work.tx, kind, side)
-        # Other channels cannot read a pruned counterpart, so its pair would stay unread forever.
-        if not work.context.kind(kind).expires and work.context.kind(kind).channel in EXCHANGE_CHANNELS:
-            _restore_pairs(work, kind, side, [record for record in on_side if id(record) not in skipped])
-    return [record for record in unbound if id(record) in skipped]
+    return skipped
 
 
 def save_days(work: UnitOfWork, records: Sequence[MappedObservation]) -> None:
@@ -63,8 +64,11 @@ def _has_pair(work: UnitOfWork, record: MappedObservation) -> bool:
 def _is_too_old(work: UnitOfWork, record: MappedObservation) -> bool:
     """Return whether a record without a pair is past its end of life and cannot belong to any pair."""
     kind, side = record.observation.kind, record.observation.side
-    assert record.reading is not None
-    if record.requested or not work.context.is_past(kind, record.reading.fields, work.now):
+    if (
+        record.reading is None
+        or record.requested
+        or not work.context.is_past(kind, record.reading.fields, work.now)
+    ):
         return False
     origin = work.context.cipher.parse_origin_id(record.observation.origin)
     return not (
@@ -76,25 +80,26 @@ def _is_too_old(work: UnitOfWork, record: MappedObservation) -> bool:
 
 
 def _restore_pairs(work: UnitOfWork, kind: str, side: Side, records: Sequence[MappedObservation]) -> None:
-    """Pair each record with the counterpart that it had before pruning, and request a read of that record."""
     refs = [ref for record in records for ref in (record.observation.ref, record.moved_from) if ref]
-    counterparts = horizon.counterparts(work.tx, kind, side, refs) if refs else {}
-    for record in records if counterparts else ():
-        ref = record.observation.ref
-        pruned_ref = ref if ref in counterparts else record.moved_from or ""
-        other_ref = counterparts.get(pruned_ref)
-        if (
-            other_ref is None
-            or work.alias(kind, side, ref) != (None, None)
-            or work.alias(kind, side.other, other_ref)[0] is not None
-            or is_blocked_by_erasure(work, record)
-        ):
-            continue
-        row = work.new_pair(kind)
-        row.pair.side(side).ref = ref
-        other = row.pair.side(side.other)
-        other.ref, other.presence = other_ref, Presence.HERE  # exists, but has not been read yet
-        work.bind(kind, side, ref, row.pair.id)
-        work.bind(kind, side.other, other_ref, row.pair.id)
-        horizon.delete_counterparts(work.tx, kind, {side: pruned_ref, side.other: other_ref})
-        work.context.schema_watch.to_read.add(side.other)
+    previous = counterparts.find(work.tx, kind, side, refs)
+    for record in records if previous else ():
+        ref = record.observation.ref if record.observation.ref in previous else record.moved_from or ""
+        if ref in previous and (ref != record.observation.ref or _needs_pair(work, record, previous[ref])):
+            previous_pairs.restore(work, record, ref, previous[ref])
+
+
+def _needs_pair(work: UnitOfWork, record: MappedObservation, previous: Counterpart) -> bool:
+    """Return whether a record is within the horizon, is being repaired, or was changed by the clinic."""
+    observation = record.observation
+    if record.read_at or not (observation.gone or _is_too_old(work, record)):
+        return True
+    if observation.side is not Side.EMIAS:
+        return False
+    if record.reading is None:
+        return True
+    if previous.version is not None:
+        return observation.version > previous.version
+    # Without a stored version, any change after the earliest possible time of pruning counts.
+    ends_at = work.context.horizons[observation.kind].ends_at(record.reading.fields) or 0.0
+    since = float(settings.setting(work.tx, f"horizon.since.{observation.kind}") or 0)
+    return observation.stamp is None or observation.stamp.timestamp() >= max(ends_at, since)

@@ -12,11 +12,12 @@ from medmost.domain.record import Side
 from medmost.domain.states import Presence
 from medmost.store.controls import comparisons
 from medmost.store.database import Database
-from medmost.store.records import erased_records, links, pairs, wakeups
+from medmost.store.records import links, pairs, pending_reads, wakeups
 from medmost.store.transaction import Transaction
 from medmost.sync.guards import held_releases
-from medmost.sync.inbound import quarantine
+from medmost.sync.inbound import previous_pairs, quarantine
 from medmost.sync.inbound.field_probes import read_probe_records
+from medmost.sync.inbound.ingest import READ
 from medmost.sync.inbound.link_extension import compare_linked, compare_policies, search_next_batch
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.commit import commit
@@ -80,26 +81,33 @@ async def read_backlog(
     refs = await database.read(lambda tx: waiting_refs(tx, context, patients))
     count = sum([await pollers[side].read_records(refs[side]) for side in Side])
     if context.cipher.has_erasures:
-        count += sum([await _read_erased_records(context, database, pollers[side], set()) for side in Side])
+        count += sum([await _read_queued(context, database, pollers[side], set()) for side in Side])
     return count
 
 
-async def _read_erased_records(
+async def _read_queued(
     context: Context, database: Database, poller: Poller, requested: set[tuple[str, str]]
 ) -> int:
-    """Read a batch of the records of erased patients who were linked again, and return their number.
+    """Read a batch of the records in `pending_reads`, and return their number.
 
     The records in `requested` are skipped, and the others are added to it.
     """
     side = poller.side.value
-    pending = await database.read(lambda tx: erased_records.pending_reads(tx, side, context.mappings))
+    pending = await database.read(lambda tx: pending_reads.next_batch(tx, side, context.mappings))
     refs = [ref for ref in pending if ref not in requested]
     if refs:
         requested.update(refs)
         await poller.read_records(refs)
-        await database.write(lambda tx: erased_records.finish_reads(tx, side, refs))
+        await database.write(lambda tx: _finish_reads(tx, context, poller.side, refs))
         requested.difference_update(refs)  # they are read again only if they are requested again
     return len(refs)
+
+
+def _finish_reads(tx: Transaction, context: Context, side: Side, refs: list[tuple[str, str]]) -> None:
+    pending_reads.finish(tx, side.value, refs)
+    work = UnitOfWork(tx, context, READ)
+    previous_pairs.drop_missing(work, side, refs)
+    commit(work)
 
 
 async def read_pending_records(
@@ -132,14 +140,14 @@ async def read_pending_records(
             )
         )
     probe_count = sum([await read_probe_records(context, database, poller) for poller in pollers.values()])
-    refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
     requested = set() if requested is None else requested
+    backlog_count = sum(
+        [await _read_queued(context, database, poller, requested) for poller in pollers.values()]
+    )
+    refs = await database.read(lambda tx: _refs_without_body(tx, context, pairs.ids_unread(tx)))
     pending = {side: [ref for ref in refs[side] if ref not in requested] for side in pollers}
     requested.update(*pending.values())
-    backlog_count = sum([await poller.read_records(pending[side]) for side, poller in pollers.items()])
-    if context.cipher.has_erasures:
-        for poller in pollers.values():
-            backlog_count += await _read_erased_records(context, database, poller, requested)
+    backlog_count += sum([await poller.read_records(pending[side]) for side, poller in pollers.items()])
     quarantine_count = sum(
         [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
     )

@@ -9,16 +9,20 @@ from __future__ import annotations
 
 import msgspec
 
+from medmost.domain.identity import shares_snils_with_consenter
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
-from medmost.mapping.clinical_parts import UNMAPPED
+from medmost.store.records import counterparts, links, pairs, pending_reads
 from medmost.store.records.pairs import PairRow
 from medmost.sync.double_entry import compare
 from medmost.sync.inbound.find_pair import match
+from medmost.sync.inbound.restored_records import is_other_document, recently_restored
 from medmost.sync.pairs.context import MappedObservation
+from medmost.sync.pairs.policy_identity import POLICY, person_on
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 
 CORRECTED = "MM-PATIENT-CORRECTED"
 
@@ -38,15 +42,7 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     state = row.pair.side(record.observation.side)
     if not kind.personal or record.reading is None:
         return False
-    # An unmapped member holds the record, but its copy must still leave the wrong patient.
-    if any(problem.reason != UNMAPPED for problem in record.reading.problems):
-        return False
-    ended = kind.key_released(record.reading.fields)
-    rivals = [
-        candidate
-        for candidate in work.with_key(observation.kind, record.key_index)
-        if candidate is not row and _may_own_body(candidate, observation.side, ended=ended)
-    ]
+    rivals = _rivals(work, row, record)
     if any(candidate.pair.hold != Hold.QUARANTINED or not record.identity_confirmed for candidate in rivals):
         return False
     if state.version < 0:
@@ -72,6 +68,17 @@ def is_correction(work: UnitOfWork, row: PairRow, record: MappedObservation) -> 
     if state.current is None:  # for an unlinked patient, only the blind index of the key is stored
         return kind.patient in kind.key or row.key_index == record.key_index
     return same_key_except_patient(kind, state.current, record.reading.fields)
+
+
+def _rivals(work: UnitOfWork, row: PairRow, record: MappedObservation) -> list[PairRow]:
+    """Return the other pairs whose record the system may have returned under this ID."""
+    kind = work.context.kind(row.pair.kind)
+    ended = record.reading is not None and kind.key_released(record.reading.fields)
+    return [
+        candidate
+        for candidate in work.with_key(kind.name, record.key_index)
+        if candidate is not row and _may_own_body(candidate, record.observation.side, ended=ended)
+    ]
 
 
 def _may_own_body(other: PairRow, side: Side, *, ended: bool) -> bool:
@@ -126,3 +133,87 @@ def _create_stray_pair(work: UnitOfWork, kind: str, side: Side) -> PairRow:
     stray.pair.put(side.other, SideState(presence=Presence.GONE))
     stray.pair.holds.add(Hold.REASSIGNED)
     return stray
+
+
+def separate_copy(work: UnitOfWork, row: PairRow) -> PairRow:
+    """Move the Gosuslugi record to a new pair that deletes it. The caller must replan both pairs."""
+    copy, stray = row.pair.gosuslugi, _create_stray_pair(work, row.pair.kind, Side.GOSUSLUGI)
+    stray.pair.gosuslugi, row.pair.gosuslugi = copy, SideState(incarnation=copy.incarnation)
+    row.pair.emias.baseline = None
+    work.bind(row.pair.kind, Side.GOSUSLUGI, copy.ref or "", stray.pair.id)
+    work.count_for_brakes(Side.EMIAS, row.pair.kind, delete=True)
+    work.emit_event("reassigned", Side.EMIAS.value, row.pair.kind, CORRECTED)
+    work.add_journal_note("incident", f"{CORRECTED} {Side.EMIAS.value}")
+    return stray
+
+
+def request_read(work: UnitOfWork, kind: str, side: Side, ref: str) -> None:
+    pending_reads.add(work.tx, [(kind, side.value, ref)])
+    work.context.schema_watch.to_read.add(side)
+
+
+# ---------------------------------------------------------------- changes that may be a mix-up
+def verify_mismatch(work: UnitOfWork, row: PairRow, record: MappedObservation, *, is_reread: bool) -> bool:
+    """Read a record that is being quarantined again, and remove its copy if the other patient is confirmed.
+
+    The record itself stays quarantined, so the other patient does not receive it. The copy is retained if the
+    ID may denote another record now, because it could be the last one. Return whether it is being removed.
+    """
+    observation, pair, kind = record.observation, row.pair, work.context.kind(row.pair.kind)
+    if (
+        not kind.personal
+        or observation.side is not Side.EMIAS
+        or observation.version <= pair.emias.version
+        or pair.gosuslugi.presence != Presence.HERE
+        or work.context.cipher.parse_origin_id(pair.gosuslugi.origin) is None
+        or is_other_document(work, row, record)
+        or recently_restored(work, Side.EMIAS)
+    ):
+        return False
+    if not is_reread or Hold.QUARANTINED not in pair.holds:
+        request_read(work, kind.name, Side.EMIAS, observation.ref)
+        return False
+    if pair.gosuslugi.sent or any(
+        Hold.QUARANTINED not in rival.pair.holds for rival in _rivals(work, row, record)
+    ):
+        return False
+    stray = separate_copy(work, row)
+    pair.gosuslugi.incarnation += 1  # a new copy needs a new idempotency key
+    work.index_patient(stray, row.patient_index)
+    replan(work, stray)
+    replan(work, row)
+    return True
+
+
+# ---------------------------------------------------------------- merged cards
+def awaits_holder_review(work: WorkingSet, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether the record only moved to a card that is probably its patient's, pending a review.
+
+    The copy is still accurate, so it stays until `reread_records` applies the decision. A card with only a
+    similar name does not count, because a namesake is the most likely owner of a misfiled record.
+    """
+    kind, status = work.context.kind(row.pair.kind), work.link_status(row.patient_index)
+    stored = row.pair.emias.current
+    if not (kind.personal and status and stored and record.reading and record.patient_index):
+        return False
+    if row.pair.gosuslugi.presence != Presence.HERE:
+        return False
+    fields = record.reading.fields | {kind.patient or "": stored.get(kind.patient or "")}
+    if record.observation.side is not Side.EMIAS or record.reading.problems or fields != stored:
+        return False
+    link = links.by_id(work.tx, work.context.cipher, status.id)
+    cards = work.context.load_pairs(work.tx, pairs.ids_of_patient(work.tx, record.patient_index, [POLICY]))
+    people = [person_on(work.context, card) for card in cards.values() if card.pair.may_follow is not None]
+    holder = link.holder if link else None
+    return any(holder and person and shares_snils_with_consenter(holder, person) for person in people)
+
+
+def reread_records(work: UnitOfWork, policy_id: int) -> None:
+    """Request a read of a linked patient's EMIAS records after the review of another card has ended."""
+    work.load([policy_id])
+    number = work.rows[policy_id].patient_index if policy_id in work.rows else None
+    kinds = [name for name, mapping in work.context.mappings.items() if mapping.kind.personal]
+    for index in sorted(work.group(number)) if number else ():
+        for kind, side, ref in counterparts.of_pairs(work.tx, pairs.ids_of_patient(work.tx, index, kinds)):
+            if side == Side.EMIAS:
+                request_read(work, kind, Side.EMIAS, ref)

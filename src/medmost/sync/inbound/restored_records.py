@@ -47,6 +47,8 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
         _check_previous_id(work, row, record, repairing=repairing)
         return
     if observation.version > state.version or (observation.gone and state.presence == Presence.GONE):
+        if _would_replace_copy(work, row, record):
+            _detach(work, row, side)
         return
     if state.presence == Presence.GONE and work.may_be_outdated and not _is_current(work, row, record):
         return  # one faulty response must not revive a deleted record, so the list has to confirm it
@@ -57,13 +59,60 @@ def reconcile_history(work: UnitOfWork, record: MappedObservation, *, repairing:
         return
     if not repairing:
         _report(work, record)
-    if different or row.pair.closed:
-        work.bind(kind.name, side, observation.ref, None)
-        if state.presence == Presence.HERE and not row.pair.closed:
-            reset_side(row.pair, side)
-            replan(work, row)
-        return
-    _rewind(work, row, record, edited=order > 0)
+    # A tombstone does not show whether it belongs to the pair's record or to a new record with its ID.
+    endangers_copy = order > 0 and (
+        _has_last_copy(kind, row, side) if observation.gone else _would_replace_copy(work, row, record)
+    )
+    if different or row.pair.closed or endangers_copy:
+        _detach(work, row, side)
+    else:
+        _rewind(work, row, record, edited=order > 0)
+
+
+def _detach(work: UnitOfWork, row: PairRow, side: Side) -> None:
+    """Free the ID for another record. Hold the copy if the lost record cannot be created again from it."""
+    kind, state = work.context.kind(row.pair.kind), row.pair.side(side)
+    work.bind(kind.name, side, state.ref or "", None)
+    if state.presence == Presence.HERE and not row.pair.closed:
+        if _has_last_copy(kind, row, side):
+            row.pair.holds.add(Hold.ORPHANED)
+        reset_side(row.pair, side)
+        replan(work, row)
+
+
+def _has_last_copy(kind: Kind, row: PairRow, side: Side) -> bool:
+    """Return whether only the pair's copy would remain of a patient's record that `side` has lost."""
+    return kind.personal and kind.source is side and row.pair.side(side.other).presence == Presence.HERE
+
+
+def is_other_document(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a known ID has another document number and other content, so it may have been reused."""
+    kind, state = work.context.kind(row.pair.kind), row.pair.side(record.observation.side)
+    if kind.patient in kind.key or record.reading is None or row.key_index is None:
+        return False
+    if record.key_index in (None, row.key_index):
+        return False
+    held = work.context.schema_watch.held.get((record.observation.side, kind.name), ())
+    return state.current is None or any(
+        value != record.reading.fields.get(name)
+        for name, value in state.current.items()
+        if name not in (*kind.key, kind.patient, *held)
+    )
+
+
+def _would_replace_copy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a new document of the same patient would overwrite the copy of the pair's document.
+
+    A number that another pair has or had is being exchanged between the two (rule: swaps-make-way).
+    """
+    kind = work.context.kind(row.pair.kind)
+    return (
+        _has_last_copy(kind, row, record.observation.side)
+        and is_other_document(work, row, record)
+        and not is_for_other_patient(work, row, record)
+        and all(Hold.ORPHANED in other.pair.holds for other in work.with_key(kind.name, record.key_index))
+        and work.with_previous_key(kind.name, record.key_index) is None
+    )
 
 
 def _rewind(work: UnitOfWork, row: PairRow, record: MappedObservation, *, edited: bool) -> None:
@@ -144,7 +193,7 @@ def _check_previous_id(work: UnitOfWork, row: PairRow, record: MappedObservation
         work.bind(observation.kind, observation.side, observation.ref, None)
     elif observation.gone:
         work.store_previous_tombstone(observation)
-    elif _is_current(work, row, record) and (repairing or _recently_restored(work, observation.side)):
+    elif _is_current(work, row, record) and (repairing or recently_restored(work, observation.side)):
         _reconcile_previous_id(work, row, record)
 
 
@@ -235,11 +284,11 @@ def _report(work: UnitOfWork, record: MappedObservation) -> None:
     side, kind = record.observation.side, record.observation.kind
     work.count_for_brakes(side, kind, older=True)
     work.add_journal_note("incident", f"{RESTORED} {side.value}")
-    if not _recently_restored(work, side):
+    if not recently_restored(work, side):
         settings.set_setting(work.tx, rescan_setting(side), str(work.now))
         cursors.rewind_system(work.tx, side.value)
 
 
-def _recently_restored(work: UnitOfWork, side: Side) -> bool:
+def recently_restored(work: UnitOfWork, side: Side) -> bool:
     rescanned_at = float(settings.setting(work.tx, rescan_setting(side)) or 0)
     return 0 <= work.now - rescanned_at < RESCAN_INTERVAL_SECONDS

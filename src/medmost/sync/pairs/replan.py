@@ -13,7 +13,7 @@ from medmost.domain.horizon import parse_time
 from medmost.domain.identity import may_be_different_patients
 from medmost.domain.kinds import POLICY, Kind
 from medmost.domain.merge import MergeResult, plan_create, update_baselines
-from medmost.domain.pairing import field_visible_again, recreate_side
+from medmost.domain.pairing import field_visible_again, is_single, recreate_side
 from medmost.domain.record import BOTH, Fields, Pair, Side, SideState
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import DeliveryState, Hold, PairState, Presence
@@ -42,6 +42,8 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         return
     if Hold.REASSIGNED in pair.holds and all(pair.side(side).presence != Presence.GONE for side in BOTH):
         pair.holds.discard(Hold.REASSIGNED)  # an operator chose to leave the record with this patient
+    if pair.holds and not is_single(pair):
+        pair.holds.discard(Hold.ORPHANED)
     _update_indexes(work, row, kind)
     if kind.personal and _update_owner(work, row):
         _update_indexes(work, row, kind)

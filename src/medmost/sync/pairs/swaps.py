@@ -84,7 +84,7 @@ def _key_holder(work: UnitOfWork, row: PairRow, side: Side) -> PairRow | None:
 
 
 def yield_key(work: UnitOfWork, row: PairRow, side: Side) -> None:
-    """Release the key of a record that was deleted on `side` and entered again for another patient."""
+    """Release the key of a record that was deleted on `side`, so that another record can have it."""
     copied = work.context.cipher.parse_origin_id(row.pair.side(side.other).origin) is not None
     detach_record(row.pair, side, copied=copied)
     replan(work, row)
@@ -111,15 +111,19 @@ def release_handed_over_keys(work: UnitOfWork) -> None:
 
 
 def _release_successor(work: UnitOfWork, row: PairRow, side: Side) -> None:
-    """Resume the record that was entered again for another patient and arrived before the tombstone."""
-    if row.key_index is None or row.pair.hold is not None:
+    """Resume one of the records that were held as duplicates of a record which was deleted on `side`."""
+    if row.key_index is None or row.pair.holds - {Hold.DUPLICATE}:
         return
-    work.preload_keys(row.pair.kind, [row.key_index])
-    others = [other for other in work.with_key(row.pair.kind, row.key_index) if other is not row]
-    if len(others) != 1 or Hold.DUPLICATE not in others[0].pair.holds:
+    kind = work.context.kind(row.pair.kind)
+    work.preload_keys(kind.name, [row.key_index])
+    others = work.with_key(kind.name, row.key_index)
+    remaining = [other for other in others if other.pair.side(side).presence == Presence.HERE]
+    same_patient = all(work.same_patient(row.patient_index, other.patient_index) for other in remaining)
+    if not (remaining or row.pair.holds) or (same_patient and kind.source is not side):
         return
-    if not work.same_patient(row.patient_index, others[0].patient_index):
-        if not row.pair.closed:
-            yield_key(work, row, side)
-        others[0].pair.holds.discard(Hold.DUPLICATE)
-        replan(work, others[0])
+    if not row.pair.closed:
+        yield_key(work, row, side)
+    all_held = all(Hold.DUPLICATE in other.pair.holds for other in remaining)
+    if remaining and all_held and (same_patient or len(remaining) == 1):
+        remaining[0].pair.holds.discard(Hold.DUPLICATE)
+        replan(work, remaining[0])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -15,15 +16,18 @@ from medmost.domain.record import Doc, Side
 from medmost.features.runs.audit.compare import audit
 from medmost.features.runs.migration.dry_run import plan_migration
 from medmost.store.leader import SoleProcess
-from medmost.store.records import horizon, pairs
+from medmost.store.records import cursors, horizon, pairs
 from medmost.sync.engine.housekeeping import run_housekeeping
 from medmost.sync.engine.pruning import apply_horizons
 from support.fakes.fer_hub import ANNA, booking_env
 from support.memory.app import ManualClock, MemoryEnv, mappings, memory_env
+from support.memory.patients import results
 from support.memory.samples import POLICY_NUMBER, document, iso_time
+from support.memory.systems import MemorySystem
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 DAY = 86400
+OTHER_NUMBER = "7752410895000045"
 START = ManualClock().at
 TIMES = {
     "result": ("taken_at", "issued_at"),
@@ -44,7 +48,8 @@ async def started(
     directory: Path, clock: ManualClock, days: int, previous: MemoryEnv | None = None, **options: Any
 ) -> AsyncIterator[MemoryEnv]:
     horizons = horizons_of({"result": days, "visit": days}, mappings())
-    systems = previous.systems if previous else None
+    systems = {side: MemorySystem(side, lambda: datetime.fromtimestamp(clock.at, UTC)) for side in Side}
+    systems = previous.systems if previous else systems
     async with memory_env(directory, clock=clock, horizons=horizons, systems=systems, **options) as env:
         await env.database.write(lambda tx: apply_horizons(tx, env.context))
         if previous is None:
@@ -100,8 +105,11 @@ async def test_slot_that_ends_while_its_delivery_waits_is_not_created(tmp_path: 
 
 
 @pytest.mark.parametrize("kind", ["result", "visit"])
-@pytest.mark.parametrize("change", ["edit", "delete"])
-async def test_pruning_and_later_changes_write_nothing(tmp_path: Path, kind: str, change: str) -> None:
+@pytest.mark.parametrize("change", ["edit", "delete", "move"])
+@pytest.mark.parametrize("legacy", [False, True], ids=["pruned by this release", "by an earlier release"])
+async def test_change_of_a_pruned_record_reaches_its_copy(
+    tmp_path: Path, kind: str, change: str, legacy: bool
+) -> None:
     clock = ManualClock()
     async with started(tmp_path, clock, 30) as env:
         ref = env.emias.put(kind, dated(kind, E, 0))
@@ -112,11 +120,43 @@ async def test_pruning_and_later_changes_write_nothing(tmp_path: Path, kind: str
         clock.at += DAY
         await prune(env)
         assert await env.states(kind) == {}
-        env.emias.put(kind, dated(kind, E, -1), ref) if change == "edit" else env.emias.remove(kind, ref)
+        if legacy:
+            forget = "UPDATE pruned_ref SET version = NULL, in_sync = NULL"
+            await env.database.write(lambda tx: tx.execute(forget))
+        await env.database.write(cursors.rewind_all)
         await env.synchronize()
-        assert [effect.op for effect in env.gosuslugi.written() + env.emias.written()] == ["create"]
+        assert await env.states(kind) == {}, "a full read restores no unchanged pair"
+        if change == "delete":
+            env.emias.remove(kind, ref)
+        else:
+            number = OTHER_NUMBER if change == "move" else POLICY_NUMBER
+            env.emias.put(kind, dated(kind, E, -1, policy_number=number), ref)
+        await env.synchronize()
+        writes = [effect.op for effect in env.gosuslugi.written()]
+        assert (writes, env.emias.written()) == (["create", "put" if change == "edit" else "delete"], [])
+        await prune(env)
         assert await env.states(kind) == {}
         assert (await findings(env, kind))[0] == 0
+
+
+@pytest.mark.parametrize("first", list(Side))
+async def test_moved_record_leaves_the_wrong_patient_without_a_horizon(tmp_path: Path, first: Side) -> None:
+    clock = ManualClock()
+    async with started(tmp_path, clock, 30) as before:
+        ref = before.emias.put("result", dated("result", E, 0))
+        await before.synchronize()
+        clock.at += 40 * DAY
+        await prune(before)
+    before.emias.edit("result", ref, policyNumber=OTHER_NUMBER)
+    async with started(tmp_path, clock, 0, before) as env:
+        await env.link(OTHER_NUMBER)
+        await env.engine.pollers[first].poll_once("result")
+        for _ in range(3):  # the new copy waits until the old copy has freed the document number
+            await env.engine.poll_once()
+            await env.engine.run_until_idle(0.0)
+            clock.at += 10
+        assert [number for _, number in results(env, G)] == [OTHER_NUMBER]
+        assert await env.states("result") == {"level": 1}
 
 
 @pytest.mark.parametrize(("kind", "side"), [("result", E), ("visit", E), ("visit", G)])

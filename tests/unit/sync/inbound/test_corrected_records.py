@@ -94,11 +94,11 @@ def test_newer_version_with_only_patient_changed_is_a_correction(bench: Bench) -
     assert not corrected(bench, record)
 
 
-def test_invalid_record_is_not_a_correction(bench: Bench) -> None:
+def test_invalid_record_is_still_a_correction(bench: Bench) -> None:
     record = next_version(bench, synchronize(bench, "result"))
     assert record.reading is not None
     record.reading = msgspec.structs.replace(record.reading, problems=(Problem("title", "type", "text"),))
-    assert not corrected(bench, record)
+    assert corrected(bench, record)
     record.reading = None
     assert not corrected(bench, record)
 

@@ -335,6 +335,7 @@ async def legacy_quarantine(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch, cha
     await env.synchronize()
     with monkeypatch.context() as release:
         release.setattr(ingest, "is_correction", lambda *_: False)
+        release.setattr(ingest, "verify_mismatch", lambda *_, **__: False)
         release.setattr(ingest, "end_quarantine", lambda *_, **__: None)
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()
@@ -553,6 +554,7 @@ async def test_late_webhook_for_quarantined_record_triggers_read(
         late = env.emias.observation("result", ref)
         with monkeypatch.context() as release:
             release.setattr(ingest, "is_correction", lambda *_: False)
+            release.setattr(ingest, "verify_mismatch", lambda *_, **__: False)
             env.emias.edit("result", ref, conclusion="Норма")
             await env.synchronize()
         receiver = Receiver(env.context, env.database, env.emias, env.engine.wakeup, "whsec_" + "AAAA" * 8)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from medmost.store.migrations import execute_all
 
-revision = "0049"
-down_revision = "0048"
+revision = "0050"
+down_revision = "0049"
 
 STATEMENTS = """
 ALTER TABLE pruned_ref ADD COLUMN version BIGINT;

@@ -1,7 +1,9 @@
 # An example of adding a certified signing tool, which cannot be distributed with medmost.
-# Put the vendor's Debian packages in a directory, and build from it:
+# For each release, build the base image, and then this one from a directory with the vendor's Debian packages:
+#   docker build -f deploy/Dockerfile --target production -t medmost:VERSION .
 #   docker build -f deploy/signer.Dockerfile --build-arg BASE=medmost:VERSION -t medmost-signer:VERSION DIRECTORY
 # Then set MEDMOST_IMAGE in .env, add the key directory to `volumes` in compose.yaml, and configure signer = "command".
+# Do not run `docker compose build` afterward, because it would replace this image with one that has no signer.
 ARG BASE
 FROM ${BASE}
 USER root

@@ -15,6 +15,7 @@ from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.inbound.ingest import READ, IngestResult, delivery_topics, ingest_mapped
 from medmost.sync.inbound.poll import Poller
+from medmost.sync.pairs.commit import commit
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.systems.contract import ComposesRecords
 
@@ -65,5 +66,5 @@ class HeldRereads:
                     work.dirty.add(pair)
         if not valid:
             return IngestResult(0)
-        work.commit()
+        commit(work)
         return ingest_mapped(tx, self._context, valid, action=READ)

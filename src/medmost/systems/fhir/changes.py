@@ -142,8 +142,9 @@ class ChangeFeed:
             yield await self._page(cycle, batch)
         since = instant(cycle.cursor.get("history") or cycle.cursor.get("deletes") or cycle.cursor["started"])
         assert since is not None
-        reads_parts = "deletes" in cycle.cursor and self._reader.has_parts(cycle.type)
-        if reads_parts and await self._client.provides(PART_TYPES[cycle.type], PER_REQUEST):
+        has_parts = self._reader.has_parts(cycle.type)
+        has_parts = has_parts and await self._client.provides(PART_TYPES[cycle.type], PER_REQUEST)
+        if has_parts and "deletes" in cycle.cursor:
             async for page in self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since):
                 yield page
             async for page in self._deleted(cycle, PART_TYPES[cycle.type], since):

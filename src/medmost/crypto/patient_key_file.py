@@ -7,21 +7,38 @@ backup cannot be decrypted.
 from __future__ import annotations
 
 import fcntl
+import io
 import os
+import secrets
 import tempfile
 import threading
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, Final
 
 import msgspec
 
+from medmost.crypto import key_tree
+from medmost.crypto.key_tree import KeyTree
 from medmost.crypto.patient_keys import PatientKeys
 from medmost.domain.errors import Fatal
 from medmost.files.access import inherit_owner, reason
 from medmost.translation import Message
 from medmost.translation import gettext as _
+
+MAX_LEGACY_BYTES: Final = 1_000_000
+"""A larger file in the previous format is converted when it is opened.
+
+A smaller one is converted by the next erasure, so that the previous release can still open it until then.
+"""
+
+
+class _LegacyFile(msgspec.Struct):
+    """The MessagePack format of releases 0.2.0 and 0.3.0: every stored secret, keyed by its path."""
+
+    name: str
+    branches: dict[str, bytes]
 
 
 class PatientKeyFile:
@@ -31,8 +48,11 @@ class PatientKeyFile:
         unsaved: The error that prevented the last `destroy` from updating the file, if there was one.
     """
 
-    def __init__(self, path: Path, keys: PatientKeys) -> None:
-        self.path, self.keys = path, keys
+    def __init__(self, path: Path, file: BinaryIO) -> None:
+        self.path = path
+        self._legacy_image = _converted(file)
+        tree = KeyTree(file if self._legacy_image is None else io.BytesIO(self._legacy_image))
+        self.keys = PatientKeys(tree.name, self._open_tree, tree.secret(""))
         self.unsaved: Fatal | None = None
         self._lock = threading.Lock()
 
@@ -43,9 +63,12 @@ class PatientKeyFile:
         Raises:
             Fatal MM-KEY-PEOPLE: The file is corrupt or unreadable.
         """
+        with suppress(OSError):  # a read-only file is converted in memory instead
+            if path.stat().st_size > MAX_LEGACY_BYTES:
+                _convert(path)
         try:
             with _locked(path, exclusive=False) as file:
-                return cls(path, _decode(path, file))
+                return cls(path, file)
         except FileNotFoundError:
             return None
         except OSError as error:
@@ -62,8 +85,9 @@ class PatientKeyFile:
             fcntl.flock(directory, fcntl.LOCK_EX)
             key_file = cls.read(path)
             if key_file is None:
-                key_file = cls(path, PatientKeys.fresh())
-                _replace(path, key_file.keys)
+                image = key_tree.build(secrets.token_hex(8), {"": secrets.token_bytes(32)})
+                _replace(path, image)
+                key_file = cls(path, io.BytesIO(image))
         return key_file
 
     def check_writable(self) -> None:
@@ -75,23 +99,23 @@ class PatientKeyFile:
             raise _not_writable(self.path, error) from error
 
     def destroy(self, key_paths: Iterable[str]) -> None:
-        """Destroy the keys at these paths in memory and in the file, and overwrite its previous contents.
+        """Destroy the keys at these paths in memory and in the file.
 
         Every process calls this after an erasure. If the file cannot be updated, the failure is logged and
         stored in `unsaved`, and the next erasure or start tries again.
         """
-        paths = list(key_paths)
         with self._lock:
-            keys = self.keys.without(paths)
-            if keys is self.keys and self.unsaved is None:
+            paths = self.keys.destroyed.union(key_paths)
+            if paths == self.keys.destroyed and self.unsaved is None:
                 return
-            self.keys, self.unsaved = keys, None
+            self.unsaved = None
             try:
                 self._remove_from_file(paths)
             except OSError as error:
                 self.unsaved = _not_writable(self.path, error)
             except Fatal as error:
                 self.unsaved = error
+            self.keys = PatientKeys(self.keys.name, self._open_tree, None, paths)
             if self.unsaved is not None:
                 import structlog  # slow to import
 
@@ -101,21 +125,45 @@ class PatientKeyFile:
                     reason=self.unsaved.en,
                 )
 
-    def _remove_from_file(self, paths: list[str]) -> None:
-        """Remove the keys from the file's current contents, so that no other process's erasure is undone."""
-        for exclusive in (False, True):  # no write access is needed if another process has removed them
-            with _locked(self.path, exclusive=exclusive) as file:
-                stored = _decode(self.path, file)
-                if stored.name != self.keys.name:
-                    raise patient_keys_error(_("{path} belongs to another database").format(path=self.path))
-                remaining = stored.without(paths)
-                if remaining is stored:
-                    return
-                if exclusive:
-                    _replace(self.path, remaining)
-                    size = file.tell()
-                    file.seek(0)
-                    _write_and_sync(file, bytes(size))
+    def _remove_from_file(self, paths: frozenset[str]) -> None:
+        """Destroy the keys that are still in the file. That needs no write access if there are none."""
+        with self._open_tree() as tree:
+            if tree.is_applied(paths) or (self._legacy_image and not self._remaining(tree, paths)):
+                return
+        try:
+            _convert(self.path)
+            self._legacy_image = None
+            with _locked(self.path, exclusive=True) as file:
+                tree = self._own_tree(file)
+                for path in self._remaining(tree, paths):
+                    tree.destroy(path)
+                tree.mark_applied(paths)
+        except OSError:
+            with _locked(self.path, exclusive=False) as file:  # another process may have destroyed them
+                if self._remaining(self._own_tree(file), paths):
+                    raise
+
+    def _remaining(self, tree: KeyTree, paths: frozenset[str]) -> list[str]:
+        unchecked = paths - self.keys.destroyed if tree.is_applied(self.keys.destroyed) else paths
+        return [path for path in sorted(unchecked) if tree.secret(path) is not None]
+
+    @contextmanager
+    def _open_tree(self) -> Iterator[KeyTree]:
+        if (image := self._legacy_image) is not None:
+            yield KeyTree(io.BytesIO(image))
+            return
+        try:
+            with _locked(self.path, exclusive=False) as file:
+                yield self._own_tree(file)
+        except OSError as error:
+            raise patient_keys_error(reason(self.path, error, internal=True)) from error
+
+    def _own_tree(self, file: BinaryIO) -> KeyTree:
+        image = _converted(file)
+        tree = KeyTree(file if image is None else io.BytesIO(image))
+        if tree.name != self.keys.name:
+            raise patient_keys_error(_("{path} belongs to another database").format(path=self.path))
+        return tree
 
 
 @contextmanager
@@ -125,7 +173,10 @@ def _locked(path: Path, *, exclusive: bool) -> Iterator[BinaryIO]:
         with path.open("r+b") if exclusive else path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_EX if exclusive else fcntl.LOCK_SH)
             if os.path.samestat(os.fstat(file.fileno()), path.stat()):
-                yield file
+                try:
+                    yield file
+                except ValueError as error:
+                    raise patient_keys_error(_("{path} is damaged").format(path=path)) from error
                 return
 
 
@@ -138,14 +189,33 @@ def _directory(path: Path) -> Iterator[int]:
         os.close(descriptor)
 
 
-def _decode(path: Path, file: BinaryIO) -> PatientKeys:
-    try:
-        return msgspec.msgpack.decode(file.read(), type=PatientKeys)
-    except ValueError as error:
-        raise patient_keys_error(_("{path} is damaged").format(path=path)) from error
+def _is_legacy(file: BinaryIO) -> bool:
+    return file.read(len(key_tree.MAGIC)) != key_tree.MAGIC
 
 
-def _replace(path: Path, keys: PatientKeys) -> None:
+def _converted(file: BinaryIO) -> bytes | None:
+    """Return the contents of a newly opened file in the current format, or None if it has that format."""
+    if not _is_legacy(file):
+        return None
+    file.seek(0)
+    legacy = msgspec.msgpack.decode(file.read(), type=_LegacyFile)
+    return key_tree.build(legacy.name, legacy.branches)
+
+
+def _convert(path: Path) -> None:
+    """Replace a file in the previous format, and overwrite its contents."""
+    with _locked(path, exclusive=False) as file:
+        if not _is_legacy(file):
+            return
+    with _locked(path, exclusive=True) as file:
+        if (image := _converted(file)) is not None:
+            _replace(path, image)
+            size = file.tell()
+            file.seek(0)
+            _write_and_sync(file, bytes(size))
+
+
+def _replace(path: Path, image: bytes) -> None:
     """Replace the file atomically. The caller holds the lock, so any other temporary file is from a crash."""
     prefix = f"{path.name}.new"
     for leftover in path.parent.iterdir():
@@ -155,7 +225,7 @@ def _replace(path: Path, keys: PatientKeys) -> None:
     temp_path = Path(name)
     try:
         with os.fdopen(descriptor, "wb") as file:
-            _write_and_sync(file, msgspec.msgpack.encode(keys))
+            _write_and_sync(file, image)
         inherit_owner(temp_path)
         temp_path.replace(path)
     except OSError:

@@ -5,76 +5,66 @@ its parent's secret and its own character. Initially, the root secret alone yiel
 keys of future patients.
 
 To destroy a key, the secrets on the path to it are discarded and the secrets of their siblings are stored.
-All other keys can still be derived, but the destroyed key cannot. Each erased patient adds about 20 KB to the
+All other keys can still be derived, but the destroyed key cannot. Each erased patient adds about 12 KB to the
 file. A smaller branching factor would add less, but would make every key derivation slower.
 """
 
 from __future__ import annotations
 
-import secrets
-import string
 from binascii import b2a_base64
-from collections.abc import Iterable
-from functools import lru_cache
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from hashlib import blake2s
 from typing import Final
 
-import msgspec
+from medmost.crypto.key_tree import KeyTree, child_secret, derive
 
-ALPHABET: Final = string.ascii_uppercase + string.ascii_lowercase + string.digits + "+/"
-DEPTH: Final = 8
-"""The number of characters in a key path.
-
-Erasing a patient also erases any patient with the same path. For the population of a city, the probability of
-this is about one in ten million.
-"""
 CACHED_DEPTH: Final = 2
-"""The depth of the nodes that are cached. Every key path passes through one of them."""
+"""The depth of the nodes that are cached. There are 4,096 of them, so the cache never exceeds 10 MB."""
 MAX_GENERATION: Final = 255
+MAX_COMMON_KEYS: Final = 64
+
+OpenTree = Callable[[], AbstractContextManager[KeyTree]]
 
 
-class PatientKeys(msgspec.Struct, frozen=True, eq=False):
-    """A tree of patient keys.
+class PatientKeys:
+    """A cached view of a key tree. An erasure replaces the view, because its caches can derive the key.
 
     Attributes:
         name: The ID of the tree.
-        branches: The secret of each stored node, keyed by its path from the root. No path is a prefix of
-            another.
+        destroyed: Paths that count as destroyed even if the file is read-only or is replaced by an old copy.
     """
 
-    name: str
-    branches: dict[str, bytes]
-
-    @classmethod
-    def fresh(cls) -> PatientKeys:
-        return cls(secrets.token_hex(8), {"": secrets.token_bytes(32)})
+    def __init__(
+        self, name: str, open_tree: OpenTree, root: bytes | None, destroyed: frozenset[str] = frozenset()
+    ) -> None:
+        self.name, self.destroyed, self._open_tree, self._root = name, destroyed, open_tree, root
+        self._branches: dict[str, tuple[bytes | None, bytes]] = {}
+        self._common_keys: dict[tuple[str, ...], bytes | None] = {}
 
     @property
     def is_intact(self) -> bool:
         """Whether no key has been destroyed yet."""
-        return "" in self.branches
+        return self._root is not None
 
     def key(self, patient: bytes, generation: int) -> bytes | None:
         """Return one generation of a patient's key, or None if it was destroyed."""
-        path = key_path_of(patient, generation)
-        node = _cached_node(self, path[:CACHED_DEPTH])
-        return self._secret_at(path) if node is None else _derive(node, path[CACHED_DEPTH:])
+        return self._key_at(key_path_of(patient, generation))
 
     def is_destroyed(self, path: str) -> bool:
         """Return whether the key at `path` was destroyed."""
-        return not any(path[:depth] in self.branches for depth in range(len(path) + 1))
-
-    def _secret_at(self, path: str) -> bytes | None:
-        """Return the secret at `path`, or None if it can no longer be derived."""
-        for depth in range(len(path) + 1):
-            secret = self.branches.get(path[:depth])
-            if secret is not None:
-                return _derive(secret, path[depth:])
-        return None
+        return self._nearest_secret(path)[0] is None
 
     def common_key(self, paths: tuple[str, ...]) -> bytes | None:
         """Return a key that is derived from all the keys at `paths`, or None if any of them was destroyed."""
-        return _combined_key(self, paths)
+        key = self._common_keys.get(paths)
+        if key is None:
+            if len(self._common_keys) >= MAX_COMMON_KEYS:
+                self._common_keys.clear()
+            leaves = [self._key_at(path) for path in paths]
+            key = None if None in leaves else blake2s(b"".join(filter(None, leaves))).digest()
+            self._common_keys[paths] = key
+        return key
 
     def current_generation(self, patient: bytes) -> int:
         """Return the current key generation. A patient linked again after erasure gets the next one."""
@@ -84,41 +74,32 @@ class PatientKeys(msgspec.Struct, frozen=True, eq=False):
             if self.key(patient, generation) is not None
         )
 
-    def without(self, paths: Iterable[str]) -> PatientKeys:
-        """Return a tree without the keys at `paths`, or this tree if all of them were already destroyed."""
-        branches = dict(self.branches)
-        for path in paths:
-            depth = next((depth for depth in range(DEPTH + 1) if path[:depth] in branches), None)
-            if depth is None:
-                continue
-            secret = branches.pop(path[:depth])
-            for level in range(depth, DEPTH):
-                children = {char: _derive(secret, char) for char in ALPHABET}
-                secret = children.pop(path[level])
-                branches.update({path[:level] + char: child for char, child in children.items()})
-        _cached_node.cache_clear()  # cached secrets could be used to derive a destroyed key
-        _combined_key.cache_clear()
-        return self if branches == self.branches else PatientKeys(self.name, branches)
+    def _key_at(self, path: str) -> bytes | None:
+        secret, depth = self._nearest_secret(path)
+        return None if secret is None else derive(secret, path[depth:])
 
+    def _nearest_secret(self, path: str) -> tuple[bytes | None, int]:
+        """Return a secret on the way to a key, and its depth. The secret is None if the key was destroyed."""
+        if path in self.destroyed:
+            return None, 0
+        prefix = path[:CACHED_DEPTH]
+        if prefix not in self._branches:
+            self._branches[prefix] = self._load_branch(prefix)
+        secret, node = self._branches[prefix]
+        if secret is not None:
+            return secret, CACHED_DEPTH
+        if (secret := child_secret(node, path[CACHED_DEPTH])) is not None:
+            return secret, CACHED_DEPTH + 1
+        with self._open_tree() as tree:  # cached offsets are not followed, because the file can be replaced
+            return tree.secret(path), len(path)
 
-@lru_cache(len(ALPHABET) ** CACHED_DEPTH)
-def _cached_node(keys: PatientKeys, path: str) -> bytes | None:
-    return keys._secret_at(path)  # a cached helper of the class
-
-
-@lru_cache(64)
-def _combined_key(keys: PatientKeys, paths: tuple[str, ...]) -> bytes | None:
-    leaves = [keys._secret_at(path) for path in paths]  # a cached helper of the class
-    return None if None in leaves else blake2s(b"".join(filter(None, leaves))).digest()
-
-
-def _derive(secret: bytes, path: str) -> bytes:
-    for char in path.encode():
-        secret = blake2s(secret + _SINGLE_BYTES[char]).digest()
-    return secret
-
-
-_SINGLE_BYTES: Final = [bytes([number]) for number in range(256)]
+    def _load_branch(self, prefix: str) -> tuple[bytes | None, bytes]:
+        """Return the secret at `prefix` or, if it was discarded, the node with its children."""
+        if self._root is not None:
+            return derive(self._root, prefix), b""
+        with self._open_tree() as tree:
+            secret = tree.secret(prefix)
+            return secret, tree.node(prefix) if secret is None else b""
 
 
 def key_path_of(patient: bytes, generation: int) -> str:

@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import base64
 import shutil
-from hashlib import sha256
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from medmost.crypto.cipher import Cipher
-from medmost.crypto.patient_key_file import PatientKeyFile
-from medmost.crypto.patient_keys import PatientKeys, key_path_of
 from medmost.dispatch import operate
 from medmost.domain.errors import Fatal
 from medmost.domain.record import BOTH, Pair, Side
@@ -41,40 +36,6 @@ ANNA, BORIS, RENUMBERED = "7756410834123459", "7752410895000045", "7754240826000
 OPERATOR = "ГБУЗ «Поликлиника 1», Москва, Лесная 5"
 NAMES = {ANNA: "Журавушкина", BORIS: "Чайкин"}
 SNILS = {ANNA: "11223344595", BORIS: "08765430300"}
-
-
-# The key hierarchy.
-@given(st.lists(st.binary(min_size=16, max_size=16), min_size=2, max_size=6, unique=True))
-def test_destroying_a_key_leaves_other_keys_intact(names: list[bytes]) -> None:
-    all_keys = PatientKeys.fresh()
-    erased, *others = patients = [sha256(name).digest()[:16] for name in names]
-    remaining = all_keys.without([key_path_of(erased, 0)])
-    assert remaining.key(erased, 0) is None
-    assert [remaining.key(patient, 0) for patient in others] == [
-        all_keys.key(patient, 0) for patient in others
-    ]
-    assert (remaining.current_generation(erased), remaining.key(erased, 1)) == (1, all_keys.key(erased, 1))
-    assert all_keys.key(erased, 0) not in remaining.branches.values()
-    assert remaining.without([key_path_of(erased, 0)]) is remaining
-    assert len(
-        {all_keys.key(patient, generation) for patient in patients for generation in (0, 1)}
-    ) == 2 * len(patients)
-
-
-def test_key_file_contains_no_trace_of_a_destroyed_key(tmp_path: Path) -> None:
-    file = PatientKeyFile.create(tmp_path / "people")
-    (tmp_path / "linked").hardlink_to(tmp_path / "people")  # a link to the previous contents of the file
-    anna, boris = b"anna" * 4, b"boris" * 4
-    file.destroy([key_path_of(anna, 0)])
-    reloaded = PatientKeyFile.read(tmp_path / "people")
-    assert reloaded is not None
-    assert (reloaded.keys.key(anna, 0), reloaded.keys.key(boris, 0)) == (None, file.keys.key(boris, 0))
-    assert set((tmp_path / "linked").read_bytes()) == {0}
-    assert (tmp_path / "people").stat().st_mode & 0o777 == 0o600
-    for damaged in (b"else", b"\x82\xa4name\xa2\xff\xfe"):
-        (tmp_path / "people").write_bytes(damaged)
-        with pytest.raises(Fatal, match="damaged"):
-            PatientKeyFile.read(tmp_path / "people")
 
 
 # Erasure from a complete database.

@@ -31,11 +31,17 @@ def read(path: Path) -> PatientKeyFile:
 
 
 def make_read_only(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Reject new files. Permissions cannot do that if the tests run as root."""
+    """Reject writes. Permissions cannot do that if the tests run as root."""
 
     def reject(*_: Any, **__: Any) -> None:
         raise OSError(errno.EROFS, "Read-only file system")
 
+    open_file = Path.open
+    monkeypatch.setattr(
+        Path,
+        "open",
+        lambda path, mode="r", **options: reject() if "+" in mode else open_file(path, mode, **options),
+    )
     monkeypatch.setattr(tempfile, "mkstemp", reject)
     monkeypatch.setattr(tempfile, "TemporaryFile", reject)
 

@@ -15,6 +15,7 @@ A commit takes several milliseconds regardless of how many responses it contains
 """
 SLOW_RESPONSE_SECONDS = 1.0
 """Latency above which a response is slow. Also the idle time after which a raised limit is reset."""
+MAX_TURN_SECONDS = 3600.0
 
 
 class Bulkheads:
@@ -95,15 +96,23 @@ class Bulkheads:
 class SlotsSnapshot:
     """A snapshot of one side's request slots and claimed requests, used to decide how much to claim."""
 
-    def __init__(self, kinds: Bulkheads, ready: Mapping[str, int], patients: Mapping[bytes, int]) -> None:
+    def __init__(
+        self,
+        kinds: Bulkheads,
+        ready: Mapping[str, int],
+        patients: Mapping[bytes, int],
+        turns: Mapping[bytes, int] | None = None,
+    ) -> None:
         """Initialize the snapshot.
 
         Args:
             kinds: The bulkheads that divide the slots among kinds.
             ready: The number of claimed requests that have not been sent, by kind.
             patients: The number of claimed requests, by patient.
+            turns: The number of deliveries that wait for their turn, by patient.
         """
         self._kinds, self._ready, self._patients = kinds, ready, patients
+        self._turns = turns or {}
 
     def claim_capacity(self, kind: str, waiting: Iterable[str], now: float) -> int:
         """Return how many more requests of a kind to claim, or 0 if too few to justify a claim.
@@ -123,3 +132,8 @@ class SlotsSnapshot:
         A patient is limited to one fifth of the slots.
         """
         return self._patients.get(patient, 0) + just_claimed < self._kinds.base_limit
+
+    def max_turn_seconds(self, patient: bytes, just_claimed: int) -> float:
+        """Return how long a patient's next delivery waits if the responses before it are almost slow."""
+        ahead = self._patients.get(patient, 0) + self._turns.get(patient, 0) + just_claimed
+        return min(MAX_TURN_SECONDS, SLOW_RESPONSE_SECONDS * ahead / self._kinds.base_limit)

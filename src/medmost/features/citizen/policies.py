@@ -8,11 +8,13 @@ import msgspec
 
 from medmost.domain.consent import Suspension, age
 from medmost.domain.identity import compare_with_consenter
+from medmost.domain.states import PairState
 from medmost.features.links.matching import person_of_holder
 from medmost.store.records import links
 from medmost.store.records.links import StoredLink
-from medmost.store.transaction import Transaction
+from medmost.store.transaction import Transaction, query_in
 from medmost.sync.inbound.link_extension import can_extend_account_link
+from medmost.sync.inbound.patient_links import personal_kinds
 from medmost.sync.pairs.authorization import Access, authorize, expiry_of
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.working_set import WorkingSet
@@ -33,6 +35,7 @@ class PolicyChoice(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: str = ""
     """Why nothing is sent, or why this account cannot consent: a key of `POLICY_HELP_LABELS`."""
     represented: bool = False  # a representative gave the link's consent
+    progress: tuple[int, int] | None = None  # the records read and their total, while the history is loading
 
 
 def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHolder]) -> list[PolicyChoice]:
@@ -74,9 +77,20 @@ def choices_of(tx: Transaction, context: Context, holders: Iterable[EsiaPolicyHo
                     of_age=not barrier,
                     obstacle=barrier if link is None else _obstacle(work, holder, number, link),
                     represented=link is not None and represented,
+                    progress=None if link is None else _progress(work, group),
                 )
             )
     return choices
+
+
+def _progress(work: WorkingSet, numbers: frozenset[bytes]) -> tuple[int, int] | None:
+    """Return how many of a linked patient's records were read and their total, or None if all were read."""
+    query = "SELECT kind, state FROM pair WHERE patient_index IN (?…)"
+    kinds, rows = personal_kinds(work.context), query_in(work.tx, query, (), sorted(numbers))
+    read = [
+        state != PairState.NO_CONSENT for kind, state in rows if kind in kinds and state != PairState.CLOSED
+    ]
+    return None if all(read) else (sum(read), len(read))
 
 
 def consent_barrier(work: WorkingSet, holder: EsiaPolicyHolder) -> str:

@@ -53,6 +53,7 @@ class ChoiceView(msgspec.Struct, frozen=True, kw_only=True):
     unnamed: str  # the current recipients that the consent does not name
     updatable: bool  # this account can accept the current text in place of the link's consent
     replaces_representative: bool
+    progress: tuple[int, int] | None
 
 
 def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[ChoiceView]:
@@ -73,6 +74,7 @@ def choices_of(choices: list[PolicyChoice], lang: Lang, terms: Terms) -> list[Ch
             else "",
             updatable=can_renew(choice),
             replaces_representative=replaces_representative(choice),
+            progress=choice.progress,
         )
         for choice in choices
     ]

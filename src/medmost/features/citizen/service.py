@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hmac
 from collections.abc import Awaitable, Callable, Mapping
 from datetime import UTC, datetime
@@ -11,7 +12,8 @@ from urllib.parse import urlsplit
 
 import structlog
 
-from medmost.domain.errors import Fatal, Refused, Transient
+from medmost import failures
+from medmost.domain.errors import Fatal, Refused
 from medmost.domain.record import BOTH, Side
 from medmost.features.citizen import consent, export, history, reports
 from medmost.features.citizen.choices import POLICY_HELP_LABELS
@@ -72,6 +74,7 @@ class CitizenService:
         self.terms, self.mappings = terms, engine.context.mappings
         self.home_url, self.secure = console + "/link", console.startswith("https://")
         self._sessions = CitizenSessions()
+        self._backlog_reads: set[asyncio.Task[None]] = set()
 
     # Authentication
     def find_session(self, cookie: str | None) -> CitizenSession | None:
@@ -232,7 +235,12 @@ class CitizenService:
         await self._verify_holder(_account(visit), choice)
         id_ = await self._database.write(lambda tx: self._open(tx, choice, document, representative))
         log.info("a citizen linked a policy", link=id_)
-        await self._catch_up(choice.number)
+        if self._engine.running:  # confirm the link now, because a long history takes many seconds to read
+            task = asyncio.create_task(self._catch_up(choice.number))
+            self._backlog_reads.add(task)
+            task.add_done_callback(self._backlog_reads.discard)
+        else:
+            await self._catch_up(choice.number)
         return id_
 
     async def withdraw(self, visit: CitizenSession, at: int) -> None:
@@ -256,6 +264,9 @@ class CitizenService:
         return id_
 
     async def close(self) -> None:
+        for task in self._backlog_reads:  # the link stays marked as unread, so the engine resumes the read
+            task.cancel()
+        await asyncio.gather(*self._backlog_reads, return_exceptions=True)
         await self._login.close()
 
     # Helpers
@@ -343,12 +354,14 @@ class CitizenService:
 
     async def _catch_up(self, number: str) -> None:
         """Read the backlog from before the link, either now or when the systems are available again."""
-        group = await self._database.read(
-            lambda tx: patients.group(tx, links.patient_index(self._context.cipher, number))
-        )
         try:
+            group = await self._database.read(
+                lambda tx: patients.group(tx, links.patient_index(self._context.cipher, number))
+            )
             await read_backlog(self._context, self._database, self._engine.pollers, sorted(group))
-        except Transient:
+        except Exception as error:
+            code = failures.contained(error, "reading the backlog of a new link failed").code
+            log.warning("reading the backlog of a new link failed, will retry", code=code)
             self._engine.pending_reads.update(BOTH)
 
     @staticmethod

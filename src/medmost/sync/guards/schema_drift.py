@@ -154,6 +154,8 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
         return
     if is_result_of_update(state, work.context.kind(observation.kind), observation.version, reading.fields):
         record_dropped_fields(state, reading.fields)
+    if all(_rule(work, observation.kind, name).location(observation.side) is None for name in lost):
+        return  # this system has no such fields
     side_kind = observation.side, observation.kind
     profile, held = _profile(work, side_kind), work.context.schema_watch.held.get(side_kind, frozenset())
     moved = {

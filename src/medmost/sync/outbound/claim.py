@@ -7,7 +7,7 @@ committed in the claiming transaction, before it is sent (rule: recorded-before-
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from collections.abc import Mapping as Mapped
 from functools import partial
 from types import MappingProxyType
@@ -86,6 +86,8 @@ class Claimed(NamedTuple):
 
     requests: list[OutboundRequest]
     more: bool
+    turns: Sequence[tuple[bytes, int]] = ()
+    """The patient and pair ID of each delivery that now waits for its turn (see `patient_turns`)."""
 
 
 EMPTY_CLAIM = Claimed([], more=False)
@@ -147,8 +149,7 @@ def claim(
     polls = FirstPolls(work, side, recovered_at())
     unmerged_kinds = {task.kind for task in tasks(tx) if task.side is side}
     rows = _postpone_kinds(work, rows, unmerged_kinds)
-    if slots is not None:
-        rows = _apply_patient_limits(work, rows, slots)
+    rows, turns = (rows, []) if slots is None else _apply_patient_limits(work, rows, slots)
     pair_rows = [work.rows[row.pair] for row in rows]
     search = CreateSearch(work, side, pair_rows)
     requests = [
@@ -158,7 +159,7 @@ def claim(
     ]
     set_correlation(work, [(request.pair, request.correlation) for request in requests])
     commit(work, side=side.value, claimed=len(requests))
-    return Claimed(requests, more)
+    return Claimed(requests, more, turns)
 
 
 def _claim_due(
@@ -242,18 +243,21 @@ def _postpone_kinds(work: UnitOfWork, rows: list[Delivery], kinds: Collection[st
     return [row for row in rows if row.kind not in kinds]
 
 
-def _apply_patient_limits(work: UnitOfWork, rows: list[Delivery], slots: SlotsSnapshot) -> list[Delivery]:
-    """Briefly postpone the deliveries of patients at their concurrency limit, and return the others."""
+def _apply_patient_limits(
+    work: UnitOfWork, rows: list[Delivery], slots: SlotsSnapshot
+) -> tuple[list[Delivery], list[tuple[bytes, int]]]:
+    """Postpone the deliveries of patients at their concurrency limit. Return the others, and the turns."""
     claimed: Counter[bytes | None] = Counter()
-    admitted = []
+    admitted, turns = [], []
     for row in rows:
         patient = work.rows[row.pair].patient_index
         if patient is None or slots.admits_patient(patient, claimed[patient]):
             admitted.append(row)
-            claimed[patient] += 1
         else:
-            _postpone(work, row, SLOT_RECHECK_SECONDS, WaitReason.TURN)
-    return admitted
+            _postpone(work, row, slots.max_turn_seconds(patient, claimed[patient]), WaitReason.TURN)
+            turns.append((patient, row.pair))
+        claimed[patient] += 1
+    return admitted, turns
 
 
 def _prepare_request(

@@ -23,6 +23,7 @@ from medmost.store.transaction import Transaction
 from medmost.sync.outbound.broker_consumer import BrokerFeed, ClaimFilter
 from medmost.sync.outbound.claim import EMPTY_CLAIM, Claimed, claim
 from medmost.sync.outbound.failed_deliveries import hold_delivery
+from medmost.sync.outbound.patient_turns import start_turns
 from medmost.sync.outbound.results import apply_results
 from medmost.sync.outbound.schema_check import SchemaCheck
 from medmost.sync.outbound.send import MatchType, OutboundRequest, Outcome, not_sent, send
@@ -220,13 +221,23 @@ class Deliverer:
                 active_tokens=active_tokens,
             )
             self._taken = []
+            turns = self._slots.turns.next_pairs(self._slots.free_patient_slots) if capacity else []
             try:
-                due_sides, claimed = await self.database.write(work)
+                (started, obsolete), (due_sides, claimed) = await self.database.write(
+                    lambda tx: (start_turns(tx, self.side.value, turns), work(tx))
+                )
             except MedmostError:
                 raise
             except Exception as error:
                 await self._isolate(results, error)
                 return Claimed([], more=True)
+            self._slots.turns.update([*obsolete, *self._taken], claimed.turns)
+            if started and self._feed_running:
+                self.wakeup.notify(self.topic)  # the relay must publish them
+            # A turn that produced no request leaves its slot free for the next one.
+            has_next_turn = bool(
+                obsolete or ((turns or claimed.turns) and self._taken and not claimed.requests)
+            )
             self._single_claims = max(0, self._single_claims - 1) if self._taken else 0
             self._last_commit_seconds = max(0.0, self.context.clock.now() - started_at)
             acknowledged = (
@@ -238,7 +249,7 @@ class Deliverer:
                 self._on_results(results)
             if self.side.other in due_sides:  # this side has just claimed, so it needs no wake-up
                 self.wakeup.notify(f"deliver.{self.side.other}")
-            return claimed._replace(more=claimed.more or acknowledged)
+            return claimed._replace(more=claimed.more or acknowledged or has_next_turn)
 
     async def _isolate(self, results: list[Outcome], error: Exception) -> None:
         """Recover from an unexpected exception in a commit, and hold only the delivery that causes it.

@@ -10,6 +10,7 @@ from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 
 from medmost.domain.traffic.bulkheads import PREFETCH_PER_SLOT, Bulkheads, SlotsSnapshot
+from medmost.sync.outbound.patient_turns import PatientTurns
 from medmost.sync.outbound.send import OutboundRequest
 
 
@@ -22,6 +23,7 @@ class SendSlots:
         self._queued: dict[str, deque[OutboundRequest]] = {}
         self._in_flight: dict[int, tuple[OutboundRequest, float]] = {}  # pair ID -> (request, start time)
         self._patient_counts: Counter[bytes] = Counter()
+        self.turns = PatientTurns()
 
     def __len__(self) -> int:
         return len(self._in_flight) + sum(map(len, self._queued.values()))
@@ -34,7 +36,12 @@ class SendSlots:
     def snapshot(self) -> SlotsSnapshot:
         """Return a snapshot of the slots for use by a claim, which runs on another thread."""
         queued_counts = {kind: len(requests) for kind, requests in self._queued.items()}
-        return SlotsSnapshot(self._bulkheads.snapshot(), queued_counts, dict(self._patient_counts))
+        return SlotsSnapshot(
+            self._bulkheads.snapshot(), queued_counts, dict(self._patient_counts), self.turns.lengths()
+        )
+
+    def free_patient_slots(self, patient: bytes) -> int:
+        return max(0, self._bulkheads.base_limit - self._patient_counts[patient])
 
     def tokens(self) -> dict[int, int]:
         """Return the fencing token of each queued or in-flight request, by pair ID."""

@@ -15,7 +15,7 @@ from medmost.features.status.schemas import Deliveries, Drift, KindStatus, Statu
 from medmost.store import settings
 from medmost.store.controls import brakes, drift
 from medmost.store.controls import stages as kind_stages
-from medmost.store.records import conflicts, cursors, deliveries, pair_queries
+from medmost.store.records import conflicts, cursors, deliveries, pair_queries, unknown_keys
 from medmost.store.records import counts as state_counts
 from medmost.store.transaction import Transaction
 from medmost.systems.contract import Health
@@ -33,6 +33,7 @@ LISTED_STATES = (
     PairState.QUARANTINED,
 )
 MAX_LISTED_RECORDS = 1000
+MAX_LISTED_KEYS = 5
 CHECK_ONLY_FIELDS = ("environment", "overloaded", "trouble")
 """The fields of `Health` that only `medmost check` uses."""
 
@@ -44,6 +45,7 @@ def kinds_status(
     stages, cycle_finish_times = kind_stages.stages(tx), cursors.cycle_finish_times(tx)
     counts = state_counts.by_kind(tx, "pair")
     statuses: dict[str, KindStatus] = {}
+    systems = [side.value for side in BOTH] if unknown_keys.exist(tx) else []
     for kind in kinds:
         by_state = counts.get(kind, {})
         stage, brake, paused = stages[kind]
@@ -64,6 +66,11 @@ def kinds_status(
             read_again=kind in stages.read_again,
             named=_refs_by_state(tx, kind, by_state),
             stale=[],
+            unreadable_keys={
+                system: refs
+                for system in systems
+                if (refs := unknown_keys.refs(tx, system, kind, MAX_LISTED_KEYS))
+            },
         )
     return statuses
 

@@ -40,7 +40,8 @@ class KindStatus(Struct, kw_only=True):
     """The status of one kind, including the number of pairs in each state.
 
     `named` contains the references of the records that need an operator, by state. `stale` lists the systems
-    whose last successful poll is too old.
+    whose last successful poll is too old. `unreadable_keys` contains the first references of the records
+    that make every create in their system search for a duplicate first.
     """
 
     stage: str
@@ -62,6 +63,7 @@ class KindStatus(Struct, kw_only=True):
     read_again: bool
     named: dict[str, list[dict[str, str | None]]]
     stale: list[str]
+    unreadable_keys: dict[str, list[str]] = {}
 
 
 class Deliveries(Struct, kw_only=True):

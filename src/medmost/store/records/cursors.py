@@ -6,7 +6,6 @@ from typing import Any, NamedTuple
 
 import orjson
 
-from medmost.store import settings
 from medmost.store.transaction import Transaction
 
 RESUME_WINDOW_SECONDS = 3600.0
@@ -118,16 +117,6 @@ def kinds_read_since(tx: Transaction, system: str, since: float) -> set[str]:
     """Return the kinds whose list was read to its end after `since` and is not being read from scratch."""
     query = "SELECT kind FROM cursor WHERE system = ? AND again = 0 AND started_at >= ? AND finished_at >= ?"
     return {kind for (kind,) in tx.execute(query, (system, since, since))}
-
-
-def has_unknown_keys(tx: Transaction, system: str, kind: str) -> bool:
-    """Return whether this list has ever had a record that was skipped or whose natural key was unreadable."""
-    return bool(settings.setting(tx, f"unknown_keys.{system}.{kind}"))
-
-
-def mark_unknown_keys(tx: Transaction, system: str, kind: str) -> None:
-    if not has_unknown_keys(tx, system, kind):
-        settings.set_setting(tx, f"unknown_keys.{system}.{kind}", "1")
 
 
 def cycle_started_at(tx: Transaction, system: str, kind: str) -> float:

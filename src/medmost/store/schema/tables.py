@@ -210,6 +210,16 @@ delivery = Table(
     Index("delivery_let_through", "side", "state", "kind", "rank", "pair", **where("let_through != ''")),
 )
 
+unknown_key = Table(
+    "unknown_key",  # see store.records.unknown_keys
+    metadata,
+    Column("system", String, nullable=False),
+    Column("kind", String, nullable=False),
+    Column("ref", String, nullable=False),
+    Column("version", INT64, nullable=False),
+    PrimaryKeyConstraint("system", "kind", "ref"),
+)
+
 cursor = Table(
     "cursor",
     metadata,

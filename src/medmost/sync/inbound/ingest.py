@@ -21,7 +21,7 @@ from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import DeliveryState, Hold, Presence
 from medmost.domain.visibility import Consent
 from medmost.domain.wait_reasons import WaitReason
-from medmost.store.records import cursors, refs
+from medmost.store.records import cursors, refs, unknown_keys
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.double_entry import compare
@@ -170,14 +170,15 @@ def _ingest(
 
 
 def _mark_unknown_keys(work: UnitOfWork, records: Sequence[MappedObservation]) -> None:
-    """Mark the lists that have an invalid record without a key. Any create could duplicate such a record."""
-    lists = {
-        (record.observation.side.value, record.observation.kind)
-        for record in records
-        if record.key_index is None and record.reading is not None and record.reading.problems
-    }
-    for side, kind in sorted(lists):
-        cursors.mark_unknown_keys(work.tx, side, kind)
+    """Track the invalid records without a key. Any create could duplicate such a record."""
+    readable, unreadable = [], []
+    for record in records:
+        if record.key_index is None and record.reading is not None and record.reading.problems:
+            unreadable.append(record.observation)
+        elif record.reading is not None or record.observation.gone:
+            readable.append(record.observation)
+    unknown_keys.add(work.tx, unreadable)
+    unknown_keys.remove(work.tx, readable)
 
 
 def _pair_id(work: UnitOfWork, observation: Observation) -> int | None:

@@ -17,7 +17,7 @@ from medmost.queue.embedded import Wakeup
 from medmost.store.database import Database, T, Work
 from medmost.store.history import journal
 from medmost.store.leader import Leadership, SoleProcess
-from medmost.store.records import cursors, wakeups
+from medmost.store.records import cursors, unknown_keys, wakeups
 from medmost.store.records import refs as record_refs
 from medmost.store.records.pair_queries import count_at_side
 from medmost.store.transaction import Transaction
@@ -226,10 +226,8 @@ class Poller:
             except Exception:  # find the records that fail, and move the cursor after all others are stored
                 isolated = IsolatedIngest(ingest_part, (MedmostError, PollLeaseLost))
                 ingested = await isolated.ingest(page.observations)
-                if isolated.skipped:
-                    await self._write(
-                        leadership, lambda tx: cursors.mark_unknown_keys(tx, self.side.value, kind)
-                    )
+                if skipped := [item for item in page.observations if (kind, item.ref) in isolated.skipped]:
+                    await self._write(leadership, partial(unknown_keys.add, records=skipped))
                 await self._write(leadership, partial(commit, page=()))
                 result.error = result.error or isolated.error()
             result.read += page.unchanged + len(page.observations)

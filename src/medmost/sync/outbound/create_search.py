@@ -15,7 +15,7 @@ from medmost.domain.horizon import parse_time
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.store import settings
-from medmost.store.records import cursors, horizon, refs
+from medmost.store.records import cursors, horizon, refs, unknown_keys
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import query_in
 from medmost.sync.inbound.restored_records import RESCAN_INTERVAL_SECONDS, rescan_setting
@@ -63,7 +63,7 @@ class CreateSearch:
 
     @cached_property
     def _known_lists(self) -> set[str]:
-        """The kinds for which the database knows every record of this side.
+        """The claimed kinds for which the database knows every record of this side.
 
         The list must have been read since this process started, because a restored snapshot of the whole
         machine is detected only by the records that the lost commits created.
@@ -76,7 +76,8 @@ class CreateSearch:
         if restored_at and work.now - restored_at < SEARCH_AFTER_RESTORE_SECONDS:
             return set()
         kinds = cursors.kinds_read_since(work.tx, self._side.value, work.context.started_at)
-        kinds -= {kind for kind in kinds if cursors.has_unknown_keys(work.tx, self._side.value, kind)}
+        kinds &= {row.pair.kind for row in self._claimed}
+        kinds -= {kind for kind in kinds if unknown_keys.refs(work.tx, self._side.value, kind)}
         limited = kinds & work.context.horizons.keys()
         return kinds - {kind for kind in limited if horizon.is_incomplete(work.tx, kind, self._side)}
 

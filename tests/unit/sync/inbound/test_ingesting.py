@@ -16,7 +16,7 @@ from medmost.domain.wait_reasons import WaitReason
 from medmost.store.controls import comparisons, stages, trials
 from medmost.store.controls.trials import Trial
 from medmost.store.history import journal
-from medmost.store.records import cursors
+from medmost.store.records import cursors, unknown_keys
 from medmost.store.records.cursors import CycleCounters
 from medmost.store.records.links import patient_index
 from medmost.sync.inbound.ingest import (
@@ -284,7 +284,7 @@ def test_list_is_marked_if_the_key_of_a_record_is_unreadable(
     """Any create could duplicate such a record (rule: look-before-repeat)."""
     bench.receive(visit(bench, E, "1", **fields))
     assert (bench.row.state == "invalid") is bool(fields)
-    assert bench.database.read_sync(lambda tx: cursors.has_unknown_keys(tx, "emias", "visit")) is marked
+    assert bench.database.read_sync(lambda tx: bool(unknown_keys.refs(tx, "emias", "visit"))) is marked
 
 
 def test_valid_record_without_a_key_does_not_mark_its_list(bench: Bench) -> None:
@@ -292,7 +292,7 @@ def test_valid_record_without_a_key_does_not_mark_its_list(bench: Bench) -> None
     record = bench.context.map_observation(visit(bench, E, "1"))
     record.key_index = None
     bench.database.write_sync(lambda tx: _mark_unknown_keys(UnitOfWork(tx, bench.context, "test"), [record]))
-    assert not bench.database.read_sync(lambda tx: cursors.has_unknown_keys(tx, "emias", "visit"))
+    assert not bench.database.read_sync(lambda tx: bool(unknown_keys.refs(tx, "emias", "visit")))
 
 
 @pytest.mark.parametrize(("version", "state"), [(1, "behind"), (2, "quarantined")])

@@ -17,6 +17,7 @@ from medmost.domain.values import parse
 from medmost.features.common.service import append_journal_entry
 from medmost.features.links.create import TAKEN, LinkRequest, is_superseded, open_link, rejection
 from medmost.features.links.earlier_consents import existing_links, screen, withdrawn_error
+from medmost.features.links.first_links import open_first_links
 from medmost.features.links.row_dates import NOT_IN_EFFECT, account_of
 from medmost.features.links.row_validation import ConsentRow, known_policies, read_row, today, verify_row
 from medmost.features.links.schemas import ImportLinks, Linked, RefusedRow
@@ -339,8 +340,12 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
         append_journal_entry(
             tx, app, {"act": "link.renew", "links": sorted(screened.redated), "actor": request.actor}
         )
+    created = open_first_links(tx, app.context, [row.link_request for row in screened.new])
     for row in screened.new:
-        if request.again and existing_links(tx, cipher, [row]):  # the batch contains the row twice
+        if row.link_request.account in created:
+            outcome.linked.append(created[row.link_request.account])
+            outcome.patients.append(links.patient_index(cipher, row.link_request.policy_number))
+        elif request.again and existing_links(tx, cipher, [row]):  # the batch contains the row twice
             outcome.present += 1
         elif error := _open(tx, app, row, outcome):
             outcome.rejected[row.row_number] = error

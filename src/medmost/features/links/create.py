@@ -1,4 +1,4 @@
-"""The single entry point for creating a link, used for both paper and online consents."""
+"""Creation of one link from a paper or online consent. `first_links` creates the simple cases in bulk."""
 
 from __future__ import annotations
 

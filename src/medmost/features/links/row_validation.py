@@ -101,14 +101,21 @@ def today(app: App) -> date:
 
 def known_policies(tx: Transaction, app: App, numbers: list[str]) -> dict[str, str | None]:
     """Return the holder's birth date for each number that has a stored policy which still exists in EMIAS."""
-    known = {}
-    for number in numbers:
-        group = patients.group(tx, links.patient_index(app.context.cipher, number))
-        ids = [id_ for patient in sorted(group) for id_ in pairs.ids_of_patient(tx, patient, (POLICY,))]
-        for row in pairs.by_ids(tx, app.context.cipher, ids).values():
-            if row.pair.emias.presence == Presence.HERE:
-                known[number] = person_of(row.pair.emias.current or {}).birth_date
-    return known
+    cipher = app.context.cipher
+    indexes = {links.patient_index(cipher, number): number for number in numbers}
+    groups = patients.groups(tx, indexes)
+    ids = pairs.ids_of_patients(tx, (index for group in groups.values() for index in group), (POLICY,))
+    born = {
+        row.patient_index: person_of(row.pair.emias.current or {}).birth_date
+        for row in pairs.by_ids(tx, cipher, ids).values()
+        if row.pair.emias.presence == Presence.HERE
+    }
+    return {
+        indexes[listed]: born[index]
+        for listed, group in groups.items()
+        for index in sorted(group)
+        if index in born
+    }
 
 
 async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:

@@ -81,6 +81,15 @@ def _print_blockers(result: Status) -> None:
                 kinds=", ".join(kinds)
             )
         )
+    for name, details in result.kinds.items():
+        for system, refs in details.unreadable_keys.items():
+            message = _(
+                "{kind}, {system}: each create there needs a search until the records with unreadable keys "
+                "are corrected or deleted, such as {refs}"
+            )
+            print_localized(
+                message.format(kind=display_name(name), system=display_name(system), refs=", ".join(refs))
+            )
     for brake in result.brakes:
         scope = " → ".join(display_name(name) for name in (brake.kind, brake.system) if name)
         scope = scope or localized(_("all data types"))

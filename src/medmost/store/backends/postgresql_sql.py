@@ -66,7 +66,18 @@ def _gathered(values: Sequence[Any], groups: tuple[tuple[int, int], ...]) -> lis
 
 _MANY = re.compile(r"INSERT INTO (\w+) \(([^)]+)\) VALUES \([?,\s]+\)(.*)", re.DOTALL)
 IN_SETS = frozenset(
-    ("pair", "delivery", "alias", "books", "journal_pair", "journal_way", "known_snils", "key_lock")
+    (
+        "pair",
+        "delivery",
+        "alias",
+        "books",
+        "journal_pair",
+        "journal_way",
+        "known_snils",
+        "link",
+        "record_clinic",
+        "key_lock",
+    )
 )
 """Tables that support bulk inserts. A batch must not contain the same row twice."""
 BATCH_SIZE = 250

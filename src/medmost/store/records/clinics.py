@@ -13,7 +13,9 @@ from medmost.store.transaction import Transaction
 
 def save(tx: Transaction, clinics: Iterable[tuple[int, str]]) -> None:
     """Store (pair ID, organization OID) rows, replacing the previous organization of each pair."""
-    tx.executemany(insert_statement("record_clinic", ("pair", "organization"), "pair"), clinics)
+    tx.executemany(
+        insert_statement("record_clinic", ("pair", "organization"), "pair"), sorted(dict(clinics).items())
+    )
 
 
 def organizations(tx: Transaction, limit: int) -> list[str]:

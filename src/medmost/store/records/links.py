@@ -64,6 +64,16 @@ _COLUMNS = (
     "id, state, policy_index, body, consent_hash, created_at, revoked_at, "
     "policy_pair, suspension, age_limited"
 )
+_BODY_FIELDS = (
+    "account",
+    "policy_number",
+    "consent",
+    "birth_date",
+    "holder",
+    "confirmed",
+    "previous_numbers",
+    "death_dismissed",
+)
 _STATUS_QUERY = (
     f"SELECT {_COLUMNS.replace('body', 'CASE WHEN age_limited = 1 THEN body END')} "
     "FROM link WHERE state = 'active' AND policy_index IN "
@@ -159,6 +169,24 @@ def add(
         consent_hash=consent_hash,
         created_at=at,
     )
+
+
+def add_reviewed(tx: Transaction, cipher: Cipher, new: Sequence[StoredLink]) -> dict[str, int]:
+    """Insert the first links of these accounts and policies, and return their IDs by account."""
+    lock_exclusive(tx)
+    by_account, rows = {cipher.blind("account", link.account): link for link in new}, []
+    for account, link in by_account.items():
+        policy = patient_index(cipher, link.policy_number)
+        body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in _BODY_FIELDS})
+        details = (link.consent_hash, link.created_at, link.policy_pair, int(link.age_limited))
+        rows.append((policy, account, "active", body, *details))
+    tx.executemany(
+        "INSERT INTO link (policy_index, account_index, state, body, consent_hash, created_at, policy_pair, "
+        "age_limited) VALUES (?,?,?,?,?,?,?,?)",
+        rows,
+    )
+    query = "SELECT account_index, id FROM link WHERE account_index IN (?…)"
+    return {by_account[account].account: id_ for account, id_ in query_in(tx, query, (), sorted(by_account))}
 
 
 def add_waiting(
@@ -286,7 +314,7 @@ def linked(tx: Transaction, patients: Iterable[bytes]) -> set[bytes]:
     linked_directly = _unsuspended(tx, requested)
     if len(linked_directly) == len(requested) or not patient_store.query_any_renumbered(tx)():
         return linked_directly
-    groups = {patient: patient_store.group(tx, patient) for patient in requested - linked_directly}
+    groups = patient_store.groups(tx, requested - linked_directly)
     linked_numbers = _unsuspended(tx, {number for group in groups.values() for number in group})
     return linked_directly | {
         patient for patient, group in groups.items() if not linked_numbers.isdisjoint(group)
@@ -394,19 +422,9 @@ def save(tx: Transaction, cipher: Cipher, changed: Sequence[StoredLink]) -> None
     lock_exclusive(tx)  # Exclusive lock: sends in progress finish first, and later ones see the change.
     # Take the links out of the unique index on the policy number first.
     tx.executemany("UPDATE link SET state = 'waiting' WHERE id = ?", [(link.id,) for link in changed])
-    in_body = (
-        "account",
-        "policy_number",
-        "consent",
-        "birth_date",
-        "holder",
-        "confirmed",
-        "previous_numbers",
-        "death_dismissed",
-    )
     for link in changed:
         policy = patient_index(cipher, link.policy_number)
-        body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in in_body})
+        body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in _BODY_FIELDS})
         tx.execute(
             "UPDATE link SET state = 'active', policy_index = ?, body = ?, policy_pair = ?, suspension = ?, "
             "age_limited = ?, unread = 1 WHERE id = ?",

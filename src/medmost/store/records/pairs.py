@@ -284,6 +284,13 @@ def ids_of_patient(tx: Transaction, patient: bytes, kinds: Sequence[str]) -> lis
     return [row[0] for row in tx.execute(query, (patient, *kinds))]
 
 
+def ids_of_patients(tx: Transaction, patients: Iterable[bytes], kinds: Sequence[str]) -> list[int]:
+    """Return the IDs of all these patients' pairs of the given kinds."""
+    placeholders = ",".join("?" * len(kinds)) or "NULL"
+    query = f"SELECT id FROM pair WHERE kind || '' IN ({placeholders}) AND patient_index IN (?…)"
+    return sorted(id_ for (id_,) in query_in(tx, query, kinds, sorted(set(patients))))
+
+
 def ids_in_states(
     tx: Transaction,
     kinds: Sequence[str],

@@ -54,6 +54,30 @@ def group(tx: Transaction, patient: bytes) -> frozenset[bytes]:
     )
 
 
+def with_relations(tx: Transaction, numbers: Iterable[bytes]) -> set[bytes]:
+    """Return the numbers that are previous numbers, or whose policy has one or is related to another."""
+    wanted = sorted(set(numbers))
+    previous = query_in(
+        tx, "SELECT patient_index FROM former_patient WHERE patient_index IN (?…)", (), wanted
+    )
+    # Unlike EXISTS, a scalar subquery is never planned as a scan of its whole table.
+    query = (
+        f"SELECT patient_index FROM pair WHERE patient_index IN (?…) AND {IS_POLICY} AND COALESCE("
+        "(SELECT 1 FROM former_patient WHERE former_patient.pair = pair.id LIMIT 1), "
+        "(SELECT 1 FROM person_policy WHERE person_policy.pair = pair.id LIMIT 1), "
+        "(SELECT 1 FROM person_policy WHERE person_policy.other = pair.id LIMIT 1)) = 1"
+    )
+    current = query_in(tx, query, (), wanted)
+    return {row[0] for row in (*previous, *current)}
+
+
+def groups(tx: Transaction, numbers: Iterable[bytes]) -> dict[bytes, frozenset[bytes]]:
+    """Return the `group` of each number, with two queries for all patients who have a single number."""
+    wanted = sorted(set(numbers))
+    related = with_relations(tx, wanted)
+    return {number: group(tx, number) if number in related else frozenset({number}) for number in wanted}
+
+
 def _policies_with_number(tx: Transaction, patient: bytes) -> set[int]:
     """Return the policies that have or had this number, with one representative for each patient."""
     query = (
@@ -201,10 +225,10 @@ def with_snils(tx: Transaction, cipher: Cipher, snils: str) -> list[int]:
     return [row[0] for row in tx.execute(query, (_snils_index(cipher, snils),))]
 
 
-def index_person(tx: Transaction, cipher: Cipher, person: str, pair: int) -> None:
-    """Index a linked policy by name and birth date, because not every patient has a SNILS."""
+def index_people(tx: Transaction, cipher: Cipher, people: Mapping[int, str]) -> None:
+    """Index linked policies by name and birth date, because not every patient has a SNILS."""
     query = "INSERT INTO known_snils (snils_index, pair) VALUES (?,?) ON CONFLICT DO NOTHING"
-    tx.execute(query, (cipher.blind("person", person), pair))
+    tx.executemany(query, sorted((cipher.blind("person", person), pair) for pair, person in people.items()))
 
 
 def find_similar(

@@ -48,6 +48,11 @@ def match_changed_policies(work: UnitOfWork) -> None:
         work.due_sides |= compare_policies(work.tx, work.context, policies).due_sides
 
 
+def with_similar_policies(work: UnitOfWork, policies: Iterable[PairRow]) -> set[int]:
+    """Return the IDs of the policies that may have the same holder as another policy."""
+    return set(_load_candidates(work, policies))
+
+
 def compare_policies(tx: Transaction, context: Context, policies: Iterable[PairRow]) -> UnitOfWork:
     """Compare these policies with all candidates for the same holder, and store the result.
 
@@ -84,9 +89,8 @@ def _load_candidates(work: UnitOfWork, policies: Iterable[PairRow]) -> dict[int,
         if (key := name_and_birth(person_of(fields))) is not None
     }
     linked = links.active(work.tx, {row.patient_index for row in rows.values() if row.patient_index})
-    for id_, person_key in person_keys.items():
-        if rows[id_].patient_index in linked:
-            patients.index_person(work.tx, work.context.cipher, person_key, id_)
+    if linked_people := {id_: key for id_, key in person_keys.items() if rows[id_].patient_index in linked}:
+        patients.index_people(work.tx, work.context.cipher, linked_people)
     candidates = patients.find_similar(work.tx, work.context.cipher, snils, person_keys)
     work.load(candidates)
     return candidates

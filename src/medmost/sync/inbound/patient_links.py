@@ -55,11 +55,7 @@ def waiting_refs(
     tx: Transaction, context: Context, patients: list[bytes]
 ) -> dict[Side, list[tuple[str, str]]]:
     """Return the kind and ID of each record of newly linked patients that has no body yet, by side."""
-    return _refs_without_body(
-        tx,
-        context,
-        [id_ for patient in patients for id_ in pairs.ids_of_patient(tx, patient, personal_kinds(context))],
-    )
+    return _refs_without_body(tx, context, pairs.ids_of_patients(tx, patients, personal_kinds(context)))
 
 
 def _refs_without_body(

@@ -146,7 +146,7 @@ class LinkReview:
         covered = {link.id: self._covered_policies(link) for link in reviewed}
         self._move(reviewed, covered)
         for link in reviewed:
-            self._set_suspension(link, covered[link.id])
+            self._set_suspension(link, covered[link.id], self._with_number(link))
         changed = [(old, new) for old, new in zip(stored, reviewed, strict=True) if old != new]
         links.save(work.tx, work.context.cipher, [new for _, new in changed])
         for id_ in sorted(self._ended):
@@ -166,6 +166,12 @@ class LinkReview:
             replan(work, row)
         if self.affected:
             work.context.schema_watch.to_read.update(Side)
+
+    def review_first(self, link: StoredLink, policy: PairRow) -> None:
+        """Review an unsaved link without queries. No other policy or person may ever have had its number."""
+        link.policy_pair = policy.pair.id
+        self._store_holder(link, policy, accept=False)
+        self._set_suspension(link, [policy], [policy])
 
     def _report(self, old: StoredLink, new: StoredLink) -> None:
         result = (
@@ -330,13 +336,13 @@ class LinkReview:
             link.policy_number = number
 
     # ------------------------------------------------------------ the state of a link
-    def _set_suspension(self, link: StoredLink, covered: list[PairRow]) -> None:
+    def _set_suspension(self, link: StoredLink, covered: list[PairRow], with_number: list[PairRow]) -> None:
         work = self.work
         if self.confirmed and link.suspension == Suspension.DECEASED:
             link.death_dismissed, link.suspension = True, None
         live = [row for row in covered if not is_deleted(row)]
         self._store_age(link, live)
-        others = [row for row in self._with_number(link) if row not in covered]
+        others = [row for row in with_number if row not in covered]
         sharing = [row for row in others if not is_deleted(row)]
         # Until its deletion is delivered, a policy at Gosuslugi still receives the records under its number.
         remaining = [

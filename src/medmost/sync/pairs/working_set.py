@@ -311,6 +311,8 @@ class PatientLinkCache:
         already queried them.
         """
         uncached = patient_indexes - self._linked.keys()
+        if uncached and self._any_previous_numbers():
+            self._groups |= patients.groups(self._tx, uncached - self._groups.keys())
         if active is None or self._any_previous_numbers():
             numbers = {number for patient in uncached for number in self.group(patient)}
             active = links.statuses(self._tx, self._cipher, numbers) if numbers else {}

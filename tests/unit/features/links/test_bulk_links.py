@@ -1,0 +1,81 @@
+"""Links and their records are processed in sets, with the same result as one by one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from medmost.domain.record import Side
+from medmost.features.links import bulk_import
+from medmost.features.links.schemas import ImportLinks
+from medmost.store.records import links
+from support.memory.app import ManualClock, memory_env
+from support.memory.clinic import ANNA, FIRST, SECOND, THIRD, VERA, ZOYA, Clinic
+from support.memory.patients import document, result, results
+
+
+async def register_many(clinic: Clinic, count: int) -> list[str]:
+    """Register unrelated patients, including minors, and another patient whose number is then corrected."""
+    numbers = [str(100_000_000 + index) for index in range(count)]
+    for index, number in enumerate(numbers):
+        person = VERA | {"snils": None, "birth_date": f"{2012 - index % 80}-0{1 + index // 80}-05"}
+        clinic.env.emias.put("policy", document("policy", Side.EMIAS, policy_number=number, **person))
+    await clinic.edit(await clinic.register(FIRST, ANNA), policy_number=SECOND)
+    return numbers
+
+
+async def link_all(clinic: Clinic, numbers: list[str]) -> list[tuple[int, str]]:
+    rows = [
+        {"oid": index, "policy_number": number, "consent": {"text": "да"}}
+        for index, number in enumerate(numbers)
+    ]
+    linked = await bulk_import.import_links(clinic.app, ImportLinks(rows, again=True), lambda *_: None)
+    return [(row.row, row.code) for row in linked.refused]
+
+
+@pytest.mark.parametrize("count", [20, 200])
+async def test_queries_per_link_and_per_result(tmp_path: Path, count: int) -> None:
+    """SQLite traces each row of a bulk insert, so only the queries are counted."""
+    clock, statements = ManualClock(), list[str]()
+    async with memory_env(tmp_path, clock=clock) as env:
+        clinic = Clinic(env, clock)
+        numbers = await register_many(clinic, count)
+        await env.database.write(lambda tx: tx.set_trace_callback(statements.append))
+        assert await link_all(clinic, numbers) == []
+        assert 0 < sum(not text.startswith("INSERT") for text in statements) <= 60
+        statements.clear()
+        for number in numbers:
+            env.emias.put("result", result(number, f"r{number}"))
+        await clinic.sync()
+        assert len(results(env, Side.GOSUSLUGI)) == count
+        assert sum("former_patient" in text for text in statements) <= 40 + count // 2
+
+
+async def test_set_based_import_stores_the_same_links(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def outcome(directory: Path) -> Any:
+        directory.mkdir()
+        clock = ManualClock()
+        async with memory_env(directory, clock=clock) as env:
+            clinic = Clinic(env, clock)
+            numbers = await register_many(clinic, 8)
+            for number in (THIRD, "200000000"):  # two policies of one person
+                await clinic.register(number, ZOYA)
+            rejected = await link_all(clinic, [*numbers, numbers[3], FIRST, SECOND, THIRD, "200000000"])
+            stored = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
+            tables = await env.database.read(
+                lambda tx: [
+                    sorted(tx.execute(f"SELECT * FROM {name}"))
+                    for name in ("known_snils", "record_clinic", "person_policy")
+                ]
+            )
+            assert len(stored) >= 10
+            return rejected, {link.account: replace(link, id=0) for link in stored}, tables
+
+    in_sets = await outcome(tmp_path / "sets")
+    monkeypatch.setattr(bulk_import, "open_first_links", lambda *_: {})
+    assert in_sets == await outcome(tmp_path / "rows")

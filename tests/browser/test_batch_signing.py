@@ -59,11 +59,12 @@ async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
                     fields = {
                         "documentId": f"{width}-{number}",
                         "doctor": sample["doctor"] | {"snils": DOCTOR},
+                        "observations": [sample["observations"][0] | {"interpretation": "H"}],
                     }
                     await systems.as_user("emias", "POST", "results", sample | fields)
                 await until(partial(batch_is_ready, size), "the doctor's documents", 90)
                 page = await browser.page(viewport={"width": width, "height": 800})
-                await page.goto(f"{service.url}/sign-in?next=/signing")
+                await page.goto(f"{service.url}/sign-in")
                 await page.get_by_label("Имя").fill("zverev")
                 await page.get_by_label("Пароль").fill(PASSWORD)
                 await page.get_by_role("button", name="Войти").click()
@@ -71,6 +72,13 @@ async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
                 await expect(page.locator("[data-document]").first).to_contain_text(
                     sample["observations"][0]["name"]
                 )
+                first = page.locator("[data-document]").first
+                await expect(first.locator("[data-study]")).to_contain_text(
+                    re.compile(r"\w.* · \d\d\.\d\d\.\d{4}")
+                )
+                await expect(first.locator("mark")).to_contain_text("выше нормы")
+                await expect(page.locator("[data-count='/signing']")).to_have_text(str(size))
+                await expect(page.locator("#menu > ul a")).to_have_count(2)
                 edges = await page.eval_on_selector_all(
                     "main :is(button, input, a)", "all => all.map(item => item.getBoundingClientRect().right)"
                 )

@@ -10,7 +10,13 @@ import msgspec
 
 from medmost.i18n.choices import OPERATION_LABELS, PAIR_STATE_LABELS, RESOLUTION_LABELS
 from medmost.i18n.journal_details import FieldName, details
-from medmost.i18n.journal_labels import ACTION_LABELS, ACTOR_LABELS, DIRECTION_LABELS, WRITE_RESULT_LABELS
+from medmost.i18n.journal_labels import (
+    ACTION_LABELS,
+    ACTOR_LABELS,
+    DIRECTION_LABELS,
+    EXPORT_LABELS,
+    WRITE_RESULT_LABELS,
+)
 from medmost.i18n.names import Lang, Titles, system_name
 
 _WRITE_RESULT: Final = re.compile(r"(?P<side>\w+) (?P<op>create|put|delete) (?P<what>\w+)")
@@ -45,6 +51,8 @@ def record_history(
 
 
 def _step(entry: Mapping[str, Any], pair: str, lang: Lang, field_name: FieldName) -> HistoryStep:
+    if fields := entry.get("changed_fields", {}).get(pair):
+        entry = {**entry, "fields": fields}
     summary = _PAIR_SUMMARY.match(str(entry.get("pairs", {}).get(pair, "")))
     state = summary["state"] if summary else ""
     write_succeeded = any(" ok" in result for result in entry.get("answers", {}))
@@ -112,6 +120,9 @@ def action_name(entry: Mapping[str, Any], lang: Lang) -> str:
     if action == "claim":
         return f"{ACTION_LABELS[lang]['claim']} {DIRECTION_LABELS[lang][str(entry.get('side'))]}"
     name = ACTION_LABELS[lang].get(action.replace(".", "_").replace("-", "_"), action)
+    if action == "export" and entry.get("what"):
+        exported, _, number = str(entry["what"]).partition(" ")
+        return f"{name}: {EXPORT_LABELS[lang].get(exported, exported)} {number}".rstrip()
     resolution = RESOLUTION_LABELS[lang].get(str(entry.get("how")))
     return f"{name}: {resolution}" if resolution else name
 

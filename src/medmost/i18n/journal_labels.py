@@ -51,7 +51,7 @@ ACTION_LABELS: Final = Choices(
         "drift_believed": Label("Field confirmed as cleared in the system"),
         "drift_end": Label("Field released"),
         "drift_start": Label("Record formats checked at startup"),
-        "export": Label("Journal exported"),
+        "export": Label("Data exported"),
         "gate_written": Label("Promotion criteria recorded"),
         "horizon_set": Label("History horizon changed"),
         "incident": Label("Another patient's data returned"),
@@ -187,3 +187,18 @@ DETAIL_LABELS: Final = Choices(
     }
 )
 """The keys of a journal entry that are displayed with a label."""
+
+EXPORT_LABELS: Final = Choices(
+    {
+        "audit": Label("Audit report"),
+        "conflicts": Label("Conflicts"),
+        "corrections": Label("Double entry"),
+        "dead": Label("Failed deliveries"),
+        "journal": Label("Journal"),
+        "links": Label("Consents"),
+        "migration": Label("Migration report"),
+        "users": Label("Users"),
+        "waiting": Label("Needs review"),
+    }
+)
+"""The lists and reports that can be exported or printed."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from medmost.auth.roles import Right, SignedInUser
+from medmost.auth.roles import Right, Role, SignedInUser
 from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang
 
@@ -48,6 +48,14 @@ GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], .
     ),
 )
 """Each group's title and pages. A page consists of a path, a label and a required permission."""
+OWN_PAGES: Final[dict[Role, tuple[str, ...]]] = {
+    Role.DOCTOR: ("/signing", "/help"),
+    Role.CLERK: ("/entries", "/", "/help"),
+    Role.LINK_OFFICER: ("/links", "/", "/waiting", "/help"),
+    Role.SECURITY: ("/journal", "/", "/help"),
+    Role.AUDITOR: ("/journal", "/runs", "/", "/help"),
+}
+"""The pages of each role with one job, starting with its start page. Its other pages are collapsed."""
 Group = tuple[str, list[tuple[str, str, bool]]]
 """A group's title and pages. A page consists of a path, a label and whether it is the current page."""
 
@@ -68,6 +76,22 @@ def menu(
         for title, pages in GROUPS
     ]
     return [(title, pages) for title, pages in groups if pages]
+
+
+def split_menu(user: SignedInUser, groups: list[Group]) -> tuple[list[Group], list[Group]]:
+    """Divide a menu into the role's own pages and the collapsed rest."""
+    own = OWN_PAGES.get(user.role)
+    if own is None:
+        return groups, []
+    by_path = {page[0]: page for _, pages in groups for page in pages}
+    others = [page for path, page in by_path.items() if path not in own]
+    return [("", [by_path[path] for path in own if path in by_path])], [("", others)]
+
+
+def start_page(user: SignedInUser, unused_pages: Collection[str]) -> str:
+    """Return the page that opens after sign-in."""
+    path = OWN_PAGES.get(user.role, ("/",))[0]
+    return "/" if path in unused_pages else path
 
 
 def may_open(user: SignedInUser | None, page: str) -> bool:

@@ -40,7 +40,7 @@ from medmost.web.banners import banners
 from medmost.web.confirmations import CONFIRMATION_LABELS
 from medmost.web.filters import filter_query, list_address
 from medmost.web.guards import WebRequest, optional_user, page_language
-from medmost.web.menu import may_open, menu
+from medmost.web.menu import may_open, menu, split_menu
 from medmost.web.responses import status_of
 
 STATIC: Final = Path(__file__).parent / "static"
@@ -195,11 +195,14 @@ def render_screen(
         status_code = status_of(error)
     lang, user = page_language(request), optional_user(request)
     conditions = request.app.state.get("conditions", Conditions())
-    menu_groups = menu(user, request.url.path, lang, conditions.unused_pages) if user else []
+    menu_groups, collapsed = (
+        split_menu(user, menu(user, request.url.path, lang, conditions.unused_pages)) if user else ([], [])
+    )
     kind_titles = request.app.state.get("titles", {})
     kinds: Mapping[str, Kind] = request.app.state.get("kinds", {})
     values |= {
         "banners": banners(conditions, user, lang, kind_titles) if user else [],
+        "collapsed_menu": collapsed,
         "error": error,
         "confirmation": "" if error else request.query_params.get("said", ""),
         "openid": request.app.state.get("openid", False),

@@ -21,8 +21,10 @@ from medmost.domain.errors import Fatal, MedmostError, Refused
 from medmost.features.documents.cda.preview import read_preview
 from medmost.features.documents.schemas import ListDocuments, ShowDocument, SignDocument
 from medmost.features.documents.views import read_signature
+from medmost.features.pairs.schemas import NamePairs
+from medmost.i18n.formatting import format_value
 from medmost.translation import gettext as _
-from medmost.web.guards import WebRequest
+from medmost.web.guards import WebRequest, page_language
 from medmost.web.params import Ports, current_user
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import render_screen
@@ -61,11 +63,14 @@ async def _render(
         except Fatal:  # the record has just changed, or it may no longer be shown
             continue
         rows.append((line, read_preview(document.file.encode())))
+    # A laboratory document does not contain the name of the study, so the heading comes from the record.
+    names, lang = await ports.run(NamePairs([line.pair for line, __ in rows])), page_language(request)
     cutoff = time.time() - OVERDUE_AFTER_SECONDS
     return render_screen(
         request,
         "signing.html",
         rows=rows,
+        studies={name.pair: [format_value(text, {}, lang) for text in name.about] for name in names},
         has_more=len(queue) > MAX_BATCH,
         overdue={line.id for line, __ in rows if line.made_at < cutoff},
         results=results,

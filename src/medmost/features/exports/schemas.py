@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Literal
 
 from msgspec import Struct
 
@@ -31,7 +31,8 @@ class Export(Request[ExportResult]):
     """Export conflicts, waiting, dead, corrections, journal, links or users
 
     The filters are the same as for the list. `by` is the user who requests the export. `actor` limits the
-    journal to the actions of one user.
+    journal to the actions of one user. In the review list, `lang` is the language of the reasons, and
+    `labels` replaces column names and codes with labels.
     """
 
     what: str
@@ -50,3 +51,5 @@ class Export(Request[ExportResult]):
     assigned_to: str | None = None
     patient: int | None = None
     by: str = "operator"
+    lang: Literal["ru", "en"] = "ru"
+    labels: bool = False

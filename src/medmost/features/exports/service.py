@@ -21,6 +21,7 @@ from medmost.features.dead_letters.schemas import ListDead
 from medmost.features.dead_letters.service import list_dead
 from medmost.features.double_entry.schemas import ListCorrections
 from medmost.features.double_entry.service import list_corrections
+from medmost.features.exports.review_columns import REVIEW_COLUMNS, add_review_columns
 from medmost.features.exports.schemas import Export, ExportResult, NotePrint
 from medmost.features.journal.schemas import ListJournal
 from medmost.features.journal.service import list_journal
@@ -41,7 +42,7 @@ LISTS: Final[dict[str, tuple[type[Request[Any]], Callable[[App, Any], Awaitable[
         list_conflict_page,
         ("id", "kind", "field", "key", "state", "since", "decided_by"),
     ),
-    "waiting": (ListPairs, list_pairs, ("pair", "kind", "key", "state", "hold", "refused")),
+    "waiting": (ListPairs, list_pairs, tuple(REVIEW_COLUMNS["en"])),
     "dead": (ListDead, list_dead, ("id", "kind", "attempts", "since", "reason")),
     "journal": (ListJournal, list_journal, ("at", "writer", "seq", "act", "actor", "more")),
     "corrections": (
@@ -97,13 +98,16 @@ async def export(app: App, request: Export) -> ExportResult:
         if (value := getattr(request, name)) or (name == "assigned_to" and value is not None)
     }
     all_rows = await _all_pages(app, what, filters)
-    rows = all_rows[:MAX_ROWS]
+    rows, headers = all_rows[:MAX_ROWS], columns
+    if what == "waiting":
+        await add_review_columns(app, rows, request.lang, labels=request.labels)
+        headers = tuple(REVIEW_COLUMNS[request.lang].values()) if request.labels else columns
     entry = {"act": "export", "what": what, "count": len(rows), "actor": request.by} | _journal_filters(
         filters
     )
     await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     cells = [[_cell(row, name, columns) for name in columns] for row in rows]
-    return ExportResult(columns, cells, len(all_rows) > MAX_ROWS)
+    return ExportResult(headers, cells, len(all_rows) > MAX_ROWS)
 
 
 async def note_print(app: App, request: NotePrint) -> None:

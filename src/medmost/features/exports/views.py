@@ -113,7 +113,10 @@ async def file_of(
     user = current_user(request)
     if user.organization:  # the user may only see this organization's records
         filters["organization"] = user.organization
-    exported = await ports.run(Export(what, **filters, by=user.name))
+    labels = export_request.format == "xlsx" and not for_api  # programs rely on the column names
+    exported = await ports.run(
+        Export(what, **filters, by=user.name, lang=page_language(request), labels=labels)
+    )
     columns, rows, russian = exported.columns, exported.rows, page_language(request) == "ru"
     part = f"-first-{len(rows)}" if exported.more else ""
     headers = {"content-disposition": f'attachment; filename="medmost-{what}{part}.{export_request.format}"'}

@@ -12,12 +12,10 @@ from medmost.mapping.drift.classify import SchemaChange
 from medmost.mapping.language import KindRule
 
 HEAD = (
-    "# Предложение medmost: что изменилось у системы. Просмотрите, проверьте (medmost mapping check, mapping "
-    "diff),\n"
-    "# положите в kinds/, перезапустите и согласитесь: medmost mapping apply {kind}\n"
-    "# Proposed by medmost: what has changed at the system. Look it over, check it (medmost mapping check, "
-    "mapping\n"
-    "# diff), put it into kinds/, restart and agree: medmost mapping apply {kind}\n"
+    "# Предложение medmost для нового формата системы. Проверьте (medmost mapping check, mapping diff),\n"
+    "# скопируйте его в kinds/, перезапустите medmost и утвердите изменение: medmost mapping apply {kind}\n"
+    "# Proposed by medmost for the system's new format. Review it (medmost mapping check, mapping diff),\n"
+    "# copy it to kinds/, restart medmost and approve the change: medmost mapping apply {kind}\n"
 )
 
 

@@ -62,6 +62,7 @@ async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
     )
     next_cursor = rows[PAGE_SIZE - 1].pair if len(rows) > PAGE_SIZE else None
     causes = await _causes(request, ports, query) if query.get("state") in (None, "invalid") else []
+    unused = (await ports.conditions()).unused_pages
     return render_screen(
         request,
         "waiting.html",
@@ -69,7 +70,11 @@ async def waiting(request: WebRequest, ports: Ports) -> Response[str]:
         next_cursor=next_cursor,
         filters=query,
         kinds=await kinds_of(ports),
-        states=WAITING,
+        states=[
+            state
+            for state in WAITING
+            if state == query.get("state") or f"/waiting?state={state}" not in unused
+        ],
         cause_groups=causes,
         record_names=await record_names(request, ports, [row.pair for row in rows[:PAGE_SIZE]]),
         fingerprint=fingerprint,

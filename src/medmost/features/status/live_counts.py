@@ -53,6 +53,11 @@ async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
             "dead": deliveries.count_dead(tx),
             "entries": comparisons.count(tx, review.OPEN_VERDICTS, request.organization),
             "documents": documents.count_unsigned(tx),
+            **(
+                {"signing": documents.count_to_sign(tx, app.context.cipher, request.doctor)}
+                if request.doctor
+                else {}
+            ),
             "brakes": len(brakes.active(tx)),
             "bulk": len(bulk_proposals.waiting(tx)),
             "stages": len(trials.proposals(tx)),

@@ -150,9 +150,11 @@ class ShowCounts(Request[dict[str, int]]):
     """Count the items that need an operator, by list
 
     `organization` restricts the double-entry count to one organization. If it is empty, all are counted.
+    `doctor` is a SNILS, and adds the number of that doctor's unsigned documents as `signing`.
     """
 
     organization: str = ""
+    doctor: str = ""
 
 
 @operation("mark", Right.STATE)

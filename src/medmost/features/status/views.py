@@ -33,7 +33,7 @@ TONES: Final = {"all_paused": "bad", "unhealthy": "bad", "partly_paused": "busy"
 """The color for each health state. It applies to every console page and its browser tab."""
 
 
-COUNTED_PAGES: Final = ("conflicts", "waiting", "dead", "documents", "entries", "brakes")
+COUNTED_PAGES: Final = ("conflicts", "waiting", "dead", "documents", "signing", "entries", "brakes")
 """The menu entries that display the number of items waiting for any user."""
 
 
@@ -136,7 +136,7 @@ async def changes(request: WebRequest, ports: Ports, of: FromPath[str]) -> Serve
 async def counts(request: WebRequest, ports: Ports) -> dict[str, Any]:
     """Return the count for each menu entry, the overall health and the banners, which every tab displays."""
     me = optional_user(request)
-    by_list = await ports.run(ShowCounts(me.organization if me is not None else ""))
+    by_list = await ports.run(ShowCounts(me.organization, me.snils) if me is not None else ShowCounts())
     health = (await overview(ports, page_language(request), me)).health
     attention = filter_for_user(await maybe_await(ports.attention()), me)
     approvals = Counter(item["page"] for item in attention if item.get("what") == "approval")

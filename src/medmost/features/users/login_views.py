@@ -24,6 +24,7 @@ from medmost.web.guards import (
     safe_redirect_target,
     same_origin,
 )
+from medmost.web.menu import start_page
 from medmost.web.params import Ports
 from medmost.web.ports import ConsolePorts
 from medmost.web.rendering import page, render_screen
@@ -86,7 +87,14 @@ async def sign_in(request: WebRequest, ports: Ports) -> Response[str] | Redirect
         )
     if (previous_user := await _current_user(request, ports)) is not None:
         await ports.gate.sign_out(previous_user)
-    return Redirect(next_url, status_code=303, cookies=[session_cookie(ports, token)])
+    destination = await _destination(ports, token, next_url)
+    return Redirect(destination, status_code=303, cookies=[session_cookie(ports, token)])
+
+
+async def _destination(ports: ConsolePorts, token: str, requested: str) -> str:
+    """Return the requested page or, if the user only opened the console, the start page of their role."""
+    user = await ports.gate.authenticate(token) if requested == "/" else None
+    return requested if user is None else start_page(user, (await ports.conditions()).unused_pages)
 
 
 def session_cookie(ports: ConsolePorts, token: str) -> Cookie:
@@ -180,7 +188,7 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
             if not await ports.gate.reauthenticate_with_provider(user, identity):
                 raise Refused("MM-OPENID-PROOF", _("the provider did not confirm your identity"))
             return Redirect(attempt.back, status_code=303, cookies=[expired_cookie])
-        cookie = session_cookie(ports, await ports.gate.sign_in_with_provider(identity))
+        token = await ports.gate.sign_in_with_provider(identity)
     except MedmostError as error:
         error_message = error.en if page_language(request) == "en" else error.ru
         return _render_form(
@@ -190,7 +198,8 @@ async def openid_return(request: WebRequest, ports: Ports) -> Response[str] | Re
             error_message=error_message,
             status_code=403 if isinstance(error, Refused) else 503,
         )
-    return Redirect(attempt.back, status_code=303, cookies=[expired_cookie, cookie])
+    destination = await _destination(ports, token, attempt.back)
+    return Redirect(destination, status_code=303, cookies=[expired_cookie, session_cookie(ports, token)])
 
 
 def _provider(ports: ConsolePorts) -> Provider:

@@ -88,6 +88,9 @@ class DocumentFilter(msgspec.Struct, frozen=True, kw_only=True):
         return sql, values
 
 
+_IS_CURRENT = (
+    "AND EXISTS (SELECT 1 FROM pair WHERE pair.id = document.pair AND pair.e_version = document.made_from)"
+)
 ALL_DOCUMENTS = DocumentFilter()
 _COLUMNS = "id, uid, pair, kind, edition, version, made_from, state, made_at, changed_at, patient_index, body"
 _pack, _unpack = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Decoder(DocumentContents).decode
@@ -171,11 +174,7 @@ def in_state(
 
     Unsigned documents are included only if they match the record's current version in EMIAS.
     """
-    is_current = (
-        "AND EXISTS (SELECT 1 FROM pair WHERE pair.id = document.pair AND pair.e_version = "
-        "document.made_from)"
-    )
-    version_filter = is_current if state is DocumentState.UNSIGNED else ""
+    version_filter = _IS_CURRENT if state is DocumentState.UNSIGNED else ""
     filters, values = chosen.where()
     clause = f"WHERE state = ? AND id > ? {version_filter} {filters}ORDER BY id LIMIT ?"
     return _read(tx, cipher, clause, (state, after, *values, limit))
@@ -213,6 +212,13 @@ def count(tx: Transaction) -> dict[str, int]:
         state: int(total)
         for state, total in tx.execute("SELECT state, COUNT(*) FROM document GROUP BY state")
     }
+
+
+def count_to_sign(tx: Transaction, cipher: Cipher, snils: str) -> int:
+    """Count the current documents that await one doctor's signature."""
+    filters, values = DocumentFilter(doctors=frozenset([doctor_index(cipher, snils)])).where()
+    query = f"SELECT COUNT(*) FROM document WHERE state = 'unsigned' {_IS_CURRENT} {filters}"
+    return int(tx.execute(query, values).fetchone()[0])
 
 
 def count_unsigned(tx: Transaction) -> int:

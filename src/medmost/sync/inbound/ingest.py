@@ -154,7 +154,12 @@ def _ingest(
     candidates = [record for record in candidates if id(record) not in skipped]
     _mark_unknown_keys(work, candidates)
     correlation = work.correlation
+    differences = _differing_fields(work, candidates) if work.action == WEBHOOK else {}
     changed = [record for record in candidates if _ingest_with_correlation(work, record, correlation)]
+    if changed and work.action == WEBHOOK:
+        work.journal_fields["systems"] = sorted({record.observation.side.value for record in changed})
+        if fields := {str(id_): names for id_, names in differences.items() if names and id_ in work.dirty}:
+            work.journal_fields["changed_fields"] = fields
     changed_count = len(changed)
     old_records.save_days(work, changed)
     set_correlation(work, [(_pair_id(work, record.observation), record.correlation) for record in changed])
@@ -167,6 +172,20 @@ def _ingest(
         release_children(work)
         match_changed_policies(work)
     return IngestResult(changed_count, frozenset(work.due_sides))
+
+
+def _differing_fields(work: UnitOfWork, records: Sequence[MappedObservation]) -> dict[int, list[str]]:
+    """Return the names of the fields in which newer records differ from the stored ones, by pair ID."""
+    differences = {}
+    for record in records:
+        row = work.rows.get(_pair_id(work, record.observation) or 0)
+        if row is not None and record.reading is not None:
+            state, fields = row.pair.side(record.observation.side), record.reading.fields
+            if state.current and record.observation.version > state.version:
+                differences[row.pair.id] = [
+                    name for name in fields if fields[name] != state.current.get(name)
+                ]
+    return differences
 
 
 def _mark_unknown_keys(work: UnitOfWork, records: Sequence[MappedObservation]) -> None:

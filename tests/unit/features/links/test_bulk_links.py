@@ -69,8 +69,12 @@ async def test_set_based_import_stores_the_same_links(
             stored = await env.database.read(lambda tx: links.list_all(tx, env.context.cipher))
             tables = await env.database.read(
                 lambda tx: [
-                    sorted(tx.execute(f"SELECT * FROM {name}"))
-                    for name in ("known_snils", "record_clinic", "person_policy")
+                    sorted(tx.execute(query))
+                    for query in (
+                        "SELECT * FROM known_snils",
+                        "SELECT * FROM record_clinic",
+                        "SELECT * FROM person_policy",
+                    )
                 ]
             )
             assert len(stored) >= 10

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import re
+from typing import Final
+
 import msgspec
 from lxml import etree
 
 from medmost.features.documents.cda.times import parse_date
 from medmost.systems.soap.envelope import text_of
+
+_ABNORMAL: Final = re.compile(r", (?:ниже|выше|отклонение от) нормы\b")
+"""The flags that `documents/narrative.xml` writes after a value."""
 
 
 class Preview(msgspec.Struct, frozen=True):
@@ -15,6 +21,11 @@ class Preview(msgspec.Struct, frozen=True):
     patient: str
     birth_date: str
     sections: list[tuple[str, list[str]]]
+
+    @property
+    def abnormal(self) -> list[str]:
+        """The lines with a value that the source system has flagged."""
+        return [line for _, lines in self.sections for line in lines if _ABNORMAL.search(line)]
 
 
 def read_preview(file: bytes) -> Preview:

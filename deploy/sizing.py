@@ -39,6 +39,8 @@ DEFAULT_ASSUMPTIONS: dict[str, float] = {
     "ferzl_days": 30,
     # The number of processes during the first migration, each with its own core and one for the database.
     "migration_processes": 4,
+    # Milliseconds per imported link, if the results do not include them. The policies must have been read.
+    "link_import_ms": 2,
     # The rate limit agreed with the operators of the systems.
     "calls_a_minute": 60_000,
     # Monthly prices in rubles at a Russian cloud provider in 2026. Replace them with your own.
@@ -66,6 +68,8 @@ def measured_costs(path: Path) -> dict[str, float]:
     migration, peak = results["migration"], results["peak"]
     return {
         "absorbed_a_second": 1000 / migration["cpu_ms_per_pair"],  # pairs that one process migrates
+        "link_import_ms": migration.get("link_import_ms_per_link", DEFAULT_ASSUMPTIONS["link_import_ms"]),
+        "process_memory_mb": max(migration["peak_memory_mb"], results["full_audit"]["peak_memory_mb"]),
         "calls_a_searched_create": migration["calls_per_searched_create"],
         "calls_a_bulk_create": migration["calls_per_bulk_create"],
         "pair_kb": migration["kb_per_synchronized_pair"],
@@ -120,6 +124,10 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
     calls += (total.pairs - searched - kinds["policy"].pairs) * assumptions["calls_a_bulk_create"]
     hours_of_calls = calls / assumptions["calls_a_minute"] / 60
     hours_of_cpu = (total.pairs + total.unlinked_pairs) / assumptions["absorbed_a_second"] / 3600
+    hours_of_copying = max(hours_of_calls, hours_of_cpu / assumptions["migration_processes"])
+    # The import holds the global lock, so more processes do not shorten it. Records are copied after it.
+    hours_of_import = people * assumptions["linked"] * assumptions["link_import_ms"] / 3.6e6
+    memory_mb = max(processes, assumptions["migration_processes"]) * assumptions["process_memory_mb"]
 
     # A full audit downloads even the records beyond the horizon, because lists cannot be filtered by date.
     history = volumes(people, {**assumptions, "horizon_days": 0}).values()
@@ -133,13 +141,16 @@ def requirements(people: float, assumptions: Mapping[str, float]) -> dict[str, f
         "changes per second in the busiest hour": peak,
         "delivery processes": processes,
         "cores, database included": cores,
+        "memory without the database, GB": memory_mb / 1000,
         "state, GB": storage,
         "journal (included in state), GB": journal,
         "share of the rate limit in the busiest hour": peak
         * 60
         * assumptions["calls_a_change"]
         / assumptions["calls_a_minute"],
-        "first migration, hours": max(hours_of_calls, hours_of_cpu / assumptions["migration_processes"]),
+        "first migration, hours": hours_of_import + hours_of_copying,
+        "link import in one process, hours": hours_of_import,
+        "cores during the migration, database included": 2 * assumptions["migration_processes"],
         "migration calls at the rate limit, hours": hours_of_calls,
         "migration work, process hours": hours_of_cpu,
         "full audit, process hours": listed * assumptions["audit_ms_a_record"] / 3.6e6,

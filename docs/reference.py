@@ -64,12 +64,25 @@ SIZING_ROWS = {
     "changes per second in the busiest hour": ("Changes per second at peak", "Изменений в секунду в час пик"),
     "delivery processes": ("Delivery workers", "Процессов доставки"),
     "cores, database included": ("CPU cores, including the database", "Ядер процессора, включая СУБД"),
+    "memory without the database, GB": ("Memory, GB", "Память, ГБ"),
     "state, GB": ("Database size, GB", "Размер базы, ГБ"),
     "share of the rate limit in the busiest hour": (
         "Peak load as a fraction of the rate limit",
         "Пиковая нагрузка в долях лимита запросов",
     ),
     "first migration, hours": ("Initial migration, hours", "Первичная миграция, часов"),
+    "link import in one process, hours": (
+        "Migration: link import, hours",
+        "Миграция: загрузка согласий, часов",
+    ),
+    "migration calls at the rate limit, hours": (
+        "Migration: requests at the rate limit, hours",
+        "Миграция: запросы в пределах лимита, часов",
+    ),
+    "cores during the migration, database included": (
+        "Migration: CPU cores, including the database",
+        "Миграция: ядер процессора, включая СУБД",
+    ),
     "ferzl.per_minute to check every linked patient": (
         "Required `ferzl.per_minute`",
         "Требуемый `ferzl.per_minute`",

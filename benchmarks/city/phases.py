@@ -52,18 +52,24 @@ class Phases:
         city, target = self._city, self._city.systems[G]
         await city.command("status", codes=(0, 1))  # creates the schema
         started_at, server_seconds = time.monotonic(), self._server_seconds()
-        commands = [await city.command("sync", "--kind", "policy"), await city.link_patients()]
+        commands = [await city.command("sync", "--kind", "policy")]
+        import_started_at = time.monotonic()
+        imported = await city.link_patients()
+        import_seconds = time.monotonic() - import_started_at
         async with city.running(*self._workers) as workers:
             commands.append(await city.command("migrate"))
             seconds = time.monotonic() - started_at
             cpu = [command.cpu_seconds for command in commands] + [cpu_seconds(w.pid) for w in workers]
-            memory = [command.memory_mb for command in commands] + [peak_memory_mb(w.pid) for w in workers]
+            memory = [command.memory_mb for command in (*commands, imported)] + [
+                peak_memory_mb(w.pid) for w in workers
+            ]
         self._check_copies()
         searched = target.writes["visit"]  # the only kind here whose creates need a search
         figures = {
             "pairs": self._pairs,
             "writes": target.writes.total(),
             "seconds": seconds,
+            "link_import_ms_per_link": 1000 * import_seconds / sum(1 for _ in city.population.links()),
             "cpu_ms_per_pair": 1000 * sum(cpu) / self._pairs,
             "database_cpu_ms_per_pair": 1000 * (self._server_seconds() - server_seconds) / self._pairs,
             "peak_memory_mb": max(memory),

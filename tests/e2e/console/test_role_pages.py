@@ -9,7 +9,8 @@ from pathlib import Path
 
 from medmost.i18n.journal_entries import record_history
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
-from support.console.server import PASSWORD, console_env, policy
+from support.console.server import console_env, policy
+from support.console.users import PASSWORD
 
 
 async def test_sign_in_opens_the_start_page_unless_another_was_requested(tmp_path: Path) -> None:

@@ -147,6 +147,8 @@ def test_sizing_follows_the_history_the_horizon_and_the_rate_limit() -> None:
     assert default["of which unlinked patients, millions"] > 0
     assert sizing("--set", "results_a_year=60")[hours] > default[hours]
     assert sizing("--set", "calls_a_minute=600")[hours] > default[hours]
+    serial = sizing("--set", "link_import_ms=27", "--set", "migration_processes=100")
+    assert serial[hours] == pytest.approx(58.5 + serial["migration calls at the rate limit, hours"], abs=1)
     limited = sizing("--set", "horizon_days=365")
     assert all(limited[name] < default[name] for name in (hours, "state, GB", "nightly audit, process hours"))
 

@@ -20,7 +20,7 @@ from support.memory.patients import document, result
 def migrate_marked_list(tx: Transaction) -> None:
     tx.execute("DELETE FROM unknown_key")
     settings.set_setting(tx, "unknown_keys.gosuslugi.result", "1")
-    for statement in import_module("medmost.store.migrations.versions.0049_unknown_keys").POPULATE.split(";"):
+    for statement in import_module("medmost.store.migrations.versions.0051_unknown_keys").POPULATE.split(";"):
         tx.execute(statement)
 
 

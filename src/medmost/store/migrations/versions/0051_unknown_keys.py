@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from medmost.store.migrations import execute_all
 
-revision = "0049"
-down_revision = "0048"
+revision = "0051"
+down_revision = "0050"
 
 CREATE = """
 CREATE TABLE unknown_key (system VARCHAR NOT NULL, kind VARCHAR NOT NULL, ref VARCHAR NOT NULL,

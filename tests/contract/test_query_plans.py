@@ -127,7 +127,7 @@ async def test_routine_work_scans_no_growing_table(large: LargeInstallation) -> 
         {},
         {"act": "link.add"},
         {"actor": "officer"},
-        {"correlation_id": "0a1b"},
+        {"way": "0a1b"},
         {"by_people": True},
     ):
         await large.operate("journal.page", **filters)

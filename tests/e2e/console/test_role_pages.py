@@ -30,7 +30,10 @@ async def test_sign_in_opens_the_start_page_unless_another_was_requested(tmp_pat
 
 async def test_review_export_names_the_record_field_reason_and_clinic(tmp_path: Path) -> None:
     async with console_env(tmp_path) as env:
-        ref = env.backend.emias.put("policy", policy(1) | {"birthDate": "1980-02-31"})
+        ref = env.backend.emias.put(
+            "policy",
+            policy(1) | {"birthDate": "1980-02-31", "attachment.lpuOid": "1.2.643.5.1.13.13.12.2.77.1"},
+        )
         await env.backend.synchronize()
         async with env.browser("viewer") as client:
             text = (await client.request("POST", "/api/v1/exports/waiting", {}))[1].decode("utf-8-sig")

@@ -255,7 +255,8 @@ class IdentitySimulation(Simulation):
         person = self.visit_rng.choice(citizens or self.everyone)
         for policy in (portal.doc("policies", ref) for ref in portal.live_refs("policies")):
             number = policy["Номер полиса"]
-            if number in (person.esia_number, person.number) and describes(policy, person):
+            is_own = describes(policy, person) and policy["Фамилия"].lower() == person.last_name.lower()
+            if number in (person.esia_number, person.number) and is_own:
                 self._book("gosuslugi", person, number)
 
     def _cancel_visit(self) -> None:

@@ -441,7 +441,9 @@ def _prepare_retraction(
         work, row, claimed, side, sent, unconfirmed=False, read_only=False, deadline_passed=False
     )
     if planned.op == "put":
-        request.amend = partial(work.context.mappings[pair.kind].write, side, planned.fields)
+        is_renumbered = claimed.reason == WaitReason.PARENT and not (pair.hold or pair.misplaced)
+        fields = planned.fields | (current_number_field(work, row, side, {}) if is_renumbered else {})
+        request.amend = partial(work.context.mappings[pair.kind].write, side, fields)
     return request
 
 

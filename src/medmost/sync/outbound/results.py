@@ -541,7 +541,8 @@ def _handle_rejection(
     if request.unconfirmed:  # the earlier unconfirmed write may still be applied, with its old values
         pairing.record_late_values(pair.side(side), sent.fields)
     if sent.for_retraction:
-        _fail_retraction(work, row, side)
+        if error.means != "unknown_parent" or not _wait_for_parent(work, row, delivery, sent):
+            _fail_retraction(work, row, side)
         return
     # The source was corrected in the meantime, and the rejection does not apply to the new values.
     if decisions.source_has_changed(pair, side.other, sent):

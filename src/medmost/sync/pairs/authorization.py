@@ -8,7 +8,6 @@ updates in the transaction that changes a policy.
 from __future__ import annotations
 
 from enum import Enum, auto
-from typing import TYPE_CHECKING
 
 from medmost.domain.consent import AGE_SUSPENSIONS, AgeLimits, Suspension, age, age_suspension, has_expired
 from medmost.domain.identity import Person, compare_with_consenter, person_of, same_person
@@ -18,9 +17,7 @@ from medmost.domain.visibility import Consent, Visibility, visibility
 from medmost.store.records import patients
 from medmost.store.records.links import StoredLink
 from medmost.store.records.pairs import PairRow
-
-if TYPE_CHECKING:
-    from medmost.sync.pairs.working_set import WorkingSet
+from medmost.sync.pairs.working_set import WorkingSet
 
 
 class Access(Enum):

@@ -181,3 +181,12 @@ async def test_booking_that_awaits_an_identity_review_is_rejected_with_a_reason(
     (booking,) = records(clinic.env, G, "visit")
     assert (booking["status"], visits(clinic.env, E)) == (status, [])
     assert ("поликлиник" in (booking["cancel_reason"] or "")) is (status == "rejected")
+
+
+async def test_retraction_under_a_previous_number_is_retried_with_the_current_one(clinic, card):
+    await book(clinic, E)
+    await clinic.edit(card, policy_number=SECOND)
+    clinic.env.gosuslugi.reject_writes("visit", "unknown_reference", when=lambda doc: FIRST in doc.values())
+    await block(clinic, "suspended")
+    await change_visit(clinic, E, 9, "cancelled")
+    assert visits(clinic.env, G) == [(SECOND, 9, "cancelled")]

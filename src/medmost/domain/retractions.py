@@ -15,7 +15,7 @@ from medmost.domain.summaries import CANCELLED, STATUS, is_cancelled, summary_of
 from medmost.domain.visibility import FORBIDDING, Display, Reason, Visibility
 from medmost.translation import gettext as _
 
-NOT_BOOKED: Final = _("The patient's details are being verified. Please book at the clinic.")
+NOT_BOOKED: Final = _("The policy's link is under review or has ended. Please book at the clinic.")
 _CANCEL: Final = PlannedWrite("put", {STATUS: CANCELLED})
 _DELETE: Final = PlannedWrite("delete", {})
 
@@ -68,6 +68,9 @@ def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[S
     was_moved = portal is not None and portal.digest not in (clinic.digest, portal.delivered_digest)
     if baseline and was_moved and visible.is_withheld and pair.emias.sent is None:
         previous = {name: value for name, value in baseline.items() if name not in (STATUS, kind.patient)}
+        if name := kind.rejected_move_field:
+            note = _("[The move was rejected: {reason}]").format(reason=NOT_BOOKED).ru
+            previous[name] = f"{(previous.get(name) or '').removesuffix(note).rstrip()} {note}".lstrip()
         return {Side.GOSUSLUGI: PlannedWrite("put", previous)}
     return {}
 

@@ -31,14 +31,19 @@ def summary_of(kind: Kind, state: SideState) -> Summary | None:
 def summarize(kind: Kind, state: SideState, version: int, reading: Reading) -> Summary:
     """Summarize a version of a side's record. The valid fields of an invalid version count."""
     fields, previous = reading.fields, state.summary
-    invalid = {problem.field: problem.reason for problem in reading.problems}
+    # An unreadable value differs from the one that was delivered. An additional member changes no value.
+    invalid = {
+        problem.field.partition("[")[0]: problem.reason
+        for problem in reading.problems
+        if problem.reason != "unmapped" or fields.get(problem.field, "") is None
+    }
     delivered, was_cancelled = previous.delivered_digest if previous else None, False
     if state.baseline:
         delivered, was_cancelled = _digest(kind, state.baseline), _is_cancelled(kind, state.baseline)
     is_booked = STATUS not in invalid and kind.has_initial_status(fields)
     return Summary(
         version=version,
-        digest=_digest(kind, fields | {name: invalid[name] for name in invalid if fields.get(name) is None}),
+        digest=_digest(kind, fields | invalid),
         is_cancelled=_is_cancelled(kind, fields),
         booked_until=starts_at(kind, fields) if is_booked else None,
         delivered_digest=delivered,

@@ -867,10 +867,10 @@ linking:
     MM-LINK-NUMBER-REUSED:
       en:
         - two patients have or had the same policy number, or a policy was overwritten with another patient's data, so a policy or records are held
-        - '[have the clinic correct the records](linking-rules.md#who-a-link-belongs-to)'
+        - '[have the clinic correct the records](linking-rules.md#who-a-record-belongs-to)'
       ru:
         - один номер полиса указан или был указан у двух пациентов либо полис перезаписали данными другого пациента, поэтому полис или записи задержаны
-        - '[попросите клинику исправить записи](linking-rules.md#кому-принадлежит-подключение)'
+        - '[попросите клинику исправить записи](linking-rules.md#кому-принадлежит-запись)'
     MM-CORRECTION-HELD:
       en:
         - the correction of a delivered record is held, so its outdated copy is withdrawn

@@ -7,9 +7,9 @@ from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
 from medmost.domain.states import Presence
 from medmost.domain.summaries import summarize
+from medmost.store.records import patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.planning import awaits_link
 from medmost.sync.pairs.working_set import WorkingSet
 
 
@@ -31,6 +31,12 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
     if (
         observation.origin
         or was_synchronized(row.pair)
-        or (is_booking and (work.linked(number) or awaits_link(work, number)))
+        or (is_booking and (work.linked(number) or _awaits_link(work, number)))
     ):
         state.summary = summarize(kind, state, observation.version, reading)
+
+
+def _awaits_link(work: WorkingSet, number: bytes | None) -> bool:
+    """Return whether an operator has yet to decide if a policy is a linked patient's new one."""
+    ids = patients.ambiguous_policies(work.tx, number) if number else []
+    return any(row.pair.may_follow is not None for row in work.open_pairs(ids))

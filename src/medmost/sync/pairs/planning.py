@@ -11,7 +11,6 @@ from medmost.domain.record import BOTH, Pair, Side
 from medmost.domain.retractions import plan_retractions, rejection_of_booking
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Consent, Reason, Visibility
-from medmost.store.records import patients
 from medmost.store.records.pairs import PairRow
 from medmost.sync.pairs.authorization import consent_of, visibility_of
 from medmost.sync.pairs.context import Context
@@ -69,7 +68,7 @@ def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict
     if fields is None or Hold.QUARANTINED in pair.holds:
         return {}
     if Reason.NO_CONSENT in visible.reasons:
-        needs_operator = awaits_link(work, row.patient_index)
+        needs_operator = not pair.emias.create_sent  # a booking is known only if it was made under a link
     elif Reason.LINK_SUSPENDED in visible.reasons:
         status = work.link_status(row.patient_index)
         needs_operator = status is None or status.suspension != Suspension.UNCHECKED
@@ -84,12 +83,6 @@ def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict
     ):
         return {}
     return {Side.GOSUSLUGI: PlannedWrite("put", fields)}
-
-
-def awaits_link(work: WorkingSet, number: bytes | None) -> bool:
-    """Return whether an operator has yet to decide if a policy is a linked patient's new one."""
-    ids = patients.ambiguous_policies(work.tx, number) if number else []
-    return any(row.pair.may_follow is not None for row in work.open_pairs(ids))
 
 
 def drop_past_creates(context: Context, pair: Pair, merged: MergeResult, now: float) -> None:

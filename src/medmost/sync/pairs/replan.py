@@ -64,7 +64,7 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
         return
     _track_retraction(work, row, plan)
     if plan.consent is Consent.MISSING:
-        _erase_bodies(pair, work.context.mappings[pair.kind].kind)
+        _erase_bodies(pair, work.context.mappings[pair.kind].kind, retracts=plan.retracts)
     _update_conflicts(work, pair, merged)
     for side in BOTH:
         _update_delivery(
@@ -322,12 +322,12 @@ def _close(work: UnitOfWork, row: PairRow) -> None:
         work.end_conflict(row.pair.id, field)
 
 
-def _erase_bodies(pair: Pair, kind: Kind) -> None:
+def _erase_bodies(pair: Pair, kind: Kind, *, retracts: bool) -> None:
     """Erase the record data of an unlinked patient, leaving only refs, versions and blind indexes.
 
     If medmost has made a copy, the summaries remain too, so that the copy can still be retracted.
     """
-    has_copy = was_synchronized(pair)
+    has_copy = retracts or was_synchronized(pair)
     for side in BOTH:
         state = pair.side(side)
         if has_copy:

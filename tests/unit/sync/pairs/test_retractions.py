@@ -190,3 +190,19 @@ async def test_retraction_under_a_previous_number_is_retried_with_the_current_on
     await block(clinic, "suspended")
     await change_visit(clinic, E, 9, "cancelled")
     assert visits(clinic.env, G) == [(SECOND, 9, "cancelled")]
+
+
+async def test_booking_that_is_undelivered_when_the_consent_ends_is_rejected(clinic, card):
+    clinic.env.gosuslugi.put("visit", visit(G, FIRST, 9))
+    await clinic.env.engine.poll_once(["visit"])
+    await block(clinic, "revoked")
+    await clinic.sync()
+    assert (visits(clinic.env, G), visits(clinic.env, E)) == ([(FIRST, 9, "rejected")], [])
+
+
+@pytest.mark.parametrize(("change", "stays"), [({"interpretation": "X9"}, False), ({"rack": "12"}, True)])
+async def test_unreadable_flag_is_a_correction_but_an_additional_member_is_not(clinic, card, change, stays):
+    row = {"name": "Калий", "value": 4.1, "unit": "ммоль/л"}
+    await change_result(clinic, observations=[row])
+    await change_result(clinic, observations=[row | change])
+    assert (bool(shown(clinic)), await clinic.env.states("result")) == (stays, {"invalid": 1})

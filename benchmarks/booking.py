@@ -74,10 +74,16 @@ async def _measure(size: Size, wanted: Wanted) -> list[Row]:
 
 def _create_endpoint(context: Context, database: SqliteDatabase) -> FerEndpoint:
     directory = Directory(context, load_posts())
-    bookings = BookingHandler(context, database, directory, None, Wakeup(), 8.0)  # type: ignore[arg-type]  # no booking is made
+    bookings = BookingHandler(context, database, directory, None, Wakeup(), basis=8.0)  # type: ignore[arg-type]  # no booking is made
     dialect = ResponseRenderer(Templates(), load_codes())
     return FerEndpoint(
-        context, database, FerSettings(), directory, bookings, dialect, AttemptThrottle(context.clock.now)
+        context,
+        database,
+        FerSettings(),
+        directory=directory,
+        bookings=bookings,
+        dialect=dialect,
+        guesses=AttemptThrottle(context.clock.now),
     )
 
 

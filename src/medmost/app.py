@@ -157,9 +157,9 @@ def status_events(config: Config, context: Context, database: Database) -> Statu
         settings.smev3,
         exchange,
         Templates(templates_dir),
-        load_event_codes(templates_dir),
-        find_rejected,
-        context.clock.now,
+        codes=load_event_codes(templates_dir),
+        find_rejection=find_rejected,
+        now=context.clock.now,
     )
 
 

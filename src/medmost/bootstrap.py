@@ -223,7 +223,12 @@ async def _prepare_database(context: Context, database: Database, config: Config
     files = recovery_files_of(config)
     await database.write(
         lambda tx: _verify_keys(
-            tx, context.cipher, context.clock.now(), patient_key_path, not database.shared, files
+            tx,
+            context.cipher,
+            context.clock.now(),
+            patient_key_path=patient_key_path,
+            create_patient_keys=not database.shared,
+            files=files,
         )
     )
     database.keys = key_ring.CipherKeys(context.cipher)
@@ -240,7 +245,9 @@ async def _assemble_app(config: Config, context: Context, database: Database, ma
     editions, is_simulator = load_editions(config.folder / "documents"), config.environment.name == "stand"
     drafts = DraftBuilder(context, editions, remd.editions, remd.organizations, samples=is_simulator)
     system_renewals: list[SecretsCallback] = []
-    systems = await _connect(config, context, database, leaders, drafts, system_renewals)
+    systems = await _connect(
+        config, context, database, leaders=leaders, drafts=drafts, renewals=system_renewals
+    )
     wakeup, metrics, throughput = Wakeup(), Metrics(context.mappings), Throughput()
     queue = create_queue(
         config.queue.address, prefix=config.queue.prefix, ca=config.queue.ca, sasl=config.queue.sasl
@@ -311,6 +318,7 @@ async def _connect(
     config: Config,
     context: Context,
     database: Database,
+    *,
     leaders: Leaders,
     drafts: DraftBuilder,
     renewals: list[SecretsCallback],
@@ -335,7 +343,14 @@ async def _connect(
         command = settings.remd.doctor_command
         gost_only = config.environment.name == "production"
         return RemdChannel(
-            context, database, drafts, signer, command, registration, emias, gost_only=gost_only
+            context,
+            database,
+            drafts,
+            signer,
+            doctor_command=command,
+            registration=registration,
+            emias=emias,
+            gost_only=gost_only,
         )
 
     factories: dict[str, Callable[[], KindChannel]] = {
@@ -426,6 +441,7 @@ def _verify_keys(
     tx: Transaction,
     cipher: Cipher,
     now: float,
+    *,
     patient_key_path: Path,
     create_patient_keys: bool,
     files: RecoveryFiles,

@@ -27,7 +27,9 @@ async def env(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Console
         for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
             at = now - hours_ago * HOUR
             await server.app.database.write(
-                lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
+                lambda tx, at=at, event=event: events.add_event(
+                    tx, at, event, system="emias", kind="", code="MM-SYS-DOWN"
+                )
             )
         yield server
 

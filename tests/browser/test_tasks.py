@@ -85,7 +85,9 @@ async def set_up_incident(server: ConsoleEnv) -> None:
     for hours_ago, event in ((9.0, "unreachable"), (6.5, "reachable")):
         at = now - hours_ago * HOUR
         await env.database.write(
-            lambda tx, at=at, event=event: events.add_event(tx, at, event, "emias", "", "MM-SYS-DOWN")
+            lambda tx, at=at, event=event: events.add_event(
+                tx, at, event, system="emias", kind="", code="MM-SYS-DOWN"
+            )
         )
 
 

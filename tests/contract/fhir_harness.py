@@ -104,7 +104,7 @@ class FhirHarness:
         settings = EmiasSettings(
             base_url=self._url, environment="stand", collections=RESOURCES, **empty, **changes
         )
-        return connect_emias(settings, MemoryVault(), MachineClock(), self._wire, system=FILE)
+        return connect_emias(settings, MemoryVault(), MachineClock(), transport=self._wire, system=FILE)
 
     async def calls(self) -> int:
         return self._wire.calls

@@ -283,4 +283,4 @@ def connected(folder: Path, text: str, transport: Transport, **settings: Any) ->
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
     defaults = {"base_url": "http://127.0.0.1:9", "environment": "stand", "collections": file.collections}
     full_settings = msgspec.convert({**empty, **defaults, **settings}, EmiasSettings)
-    return connect_emias(full_settings, MemoryVault(), MachineClock(), transport, system=file)
+    return connect_emias(full_settings, MemoryVault(), MachineClock(), transport=transport, system=file)

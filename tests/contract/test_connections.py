@@ -207,10 +207,10 @@ async def test_login_uses_pkce_if_enabled(pkce: bool) -> None:
         Side.GOSUSLUGI,
         "https://esia.example.org",
         RejectingTransport(),
-        gate,
-        clock,
-        parse_esia_error,
-        {"User-Agent": "clinic/1"},
+        limits=gate,
+        clock=clock,
+        parse_error=parse_esia_error,
+        headers={"User-Agent": "clinic/1"},
     )
     settings = GosuslugiSettings(
         base_url="https://esia.example.org", webhook_secret="", api_key="", certificate=certificate, pkce=pkce

@@ -40,7 +40,7 @@ def connect(server: FhirServer, page_size: int = 1000, system: SystemFile = FHIR
         collections=FHIR.collections or {},
         page_size=page_size,
     )
-    return connect_emias(settings, MemoryVault(), MachineClock(), server, system=system)
+    return connect_emias(settings, MemoryVault(), MachineClock(), transport=server, system=system)
 
 
 def creation(origin: str = "mm-1") -> Write:
@@ -205,7 +205,7 @@ async def test_server_without_policies_is_probed_with_supported_kind() -> None:
         api_key="",
         collections={"slot": "Slot"},
     )
-    system = connect_emias(settings, MemoryVault(), MachineClock(), server, system=FHIR)
+    system = connect_emias(settings, MemoryVault(), MachineClock(), transport=server, system=FHIR)
     health = await system.probe()
     await system.subscribe("http://127.0.0.1:1/hooks/emias", "whsec_x", ["Slot"])
     assert health.reachable
@@ -246,7 +246,9 @@ def test_server_without_environment_header_is_simulator_only_on_localhost(
         environment="stand" if environment else "production",
     )
     assert (
-        connect_emias(settings, MemoryVault(), MachineClock(), FhirServer(), system=FHIR).health().environment
+        connect_emias(settings, MemoryVault(), MachineClock(), transport=FhirServer(), system=FHIR)
+        .health()
+        .environment
         == environment
     )
 

@@ -80,7 +80,7 @@ async def test_session_is_requested_and_sent(
         settings,
         MemoryVault(),
         MachineClock(),
-        clinic,
+        transport=clinic,
         system=msgspec.convert(file, type(shipped("emias"))),
     )
     await system.probe()

@@ -66,7 +66,7 @@ def connected(
         collections={"policy": "policies"},
         page_size=page_size,
     )
-    return connect_emias(settings, MemoryVault(), MachineClock(), lister, system=system)
+    return connect_emias(settings, MemoryVault(), MachineClock(), transport=lister, system=system)
 
 
 def link(after: int | None) -> dict[str, str]:

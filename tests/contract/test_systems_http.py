@@ -83,7 +83,9 @@ def error_body(side: Side, code: str) -> Any:
 def system(side: Side, script: Script, clock: ManualClock | None = None, **limits: Any) -> HttpClient:
     clock = clock or ManualClock()
     gate = CallLimits(side, clock, **({"per_minute": 1000, "in_flight": 4} | limits))
-    return HttpClient(side, "http://127.0.0.1:1", script, gate, clock, REJECTION_PARSERS[side])
+    return HttpClient(
+        side, "http://127.0.0.1:1", script, limits=gate, clock=clock, parse_error=REJECTION_PARSERS[side]
+    )
 
 
 def call(**changes: Any) -> Call:
@@ -506,9 +508,9 @@ async def test_oversized_response_error_names_the_limit(monkeypatch: pytest.Monk
         Side.EMIAS,
         f"http://127.0.0.1:{port}",
         transport,
-        gate,
-        clock,
-        shipped("emias").errors.parse_rejection,
+        limits=gate,
+        clock=clock,
+        parse_error=shipped("emias").errors.parse_rejection,
     )
     with pytest.raises(Transient, match=r"too large .* the limit is 32 MB") as caught:
         await http.call(call(method="PUT", body=b"{}"))
@@ -536,9 +538,9 @@ async def test_only_a_body_has_a_content_type(body: bytes | None, expected: str 
         Side.EMIAS,
         f"http://127.0.0.1:{port}",
         transport,
-        gate,
-        clock,
-        shipped("emias").errors.parse_rejection,
+        limits=gate,
+        clock=clock,
+        parse_error=shipped("emias").errors.parse_rejection,
     )
     await http.call(call(method="POST", body=body))
     await http.close()

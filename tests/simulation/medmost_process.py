@@ -265,7 +265,7 @@ class Process:
             for side in BOTH
         }
         vault, clock = TokenStore(self.database, CIPHER), AdapterClock(self.simulation)
-        return await connect(gosuslugi, emias, vault, clock, transports)
+        return await connect(gosuslugi, emias, vault, clock=clock, transports=transports)
 
     async def _subscribe(self, system: System) -> None:
         collections = [MAPPINGS[name].kind.collection for name in self.simulation.kinds]

@@ -221,7 +221,7 @@ def manual_field_overwritten(patch: Patch) -> None:
         if field.owner is Owner.PERSON:
             result.add_write(Side.EMIAS, field.name, g_value)
         else:
-            original(pair, kind, field, g_value, e_value, result)
+            original(pair, kind, field, g_value=g_value, e_value=e_value, result=result)
 
     patch(merging, "_merge_both", faulty)
 
@@ -237,13 +237,13 @@ def consent_not_checked(patch: Patch) -> None:
 def timeout_treated_as_success(patch: Patch) -> None:
     original = results._handle_transient_error
 
-    def faulty(work: unit_of_work.UnitOfWork, row: Any, request: Any, *extra: Any) -> None:
+    def faulty(work: unit_of_work.UnitOfWork, row: Any, request: Any, **extra: Any) -> None:
         state, other = row.pair.side(request.side), row.pair.side(request.side.other)
         if request.op == "put":
             state.baseline = {**(state.baseline or {}), **state.sent.fields}
             other.baseline = {**(other.baseline or {}), **state.sent.source}
             state.sent = None
-        original(work, row, request, *extra)
+        original(work, row, request, **extra)
 
     patch(results, "_handle_transient_error", faulty)
 

@@ -109,7 +109,7 @@ def _erase_one(
         for person in persons:
             group = patients.group(connection, links.patient_index(cipher, str(person["policy_number"])))
             if erasure.pairs_of(connection, group):
-                erasure.erase(connection, cipher, group, "test", 0.0, "test")
+                erasure.erase(connection, cipher, group, name="test", at=0.0, by="test")
                 key_ring.refresh_keys(connection, cipher)
                 return PersonalData([{name: person.get(name) for name in ("policy_number", "snils")}])
     return None

@@ -13,6 +13,7 @@ from medmost.translation import gettext as _
 
 
 def demo(
+    *,
     once: Annotated[bool, typer.Option("--once", help="synchronize once, print a summary and exit")] = False,
     channels: Annotated[
         bool, typer.Option("--channels", help="enable the REMD, KU FER, FERZL and SMEV 3 channels")

@@ -259,13 +259,13 @@ def _merge_fields(pair: Pair, kind: Kind, result: MergeResult) -> None:
                 else:
                     result.in_sync.append(name)
             else:
-                _merge_unequal(pair, kind, field, g_value, e_value, result)
+                _merge_unequal(pair, kind, field, g_value=g_value, e_value=e_value, result=result)
     for field in followers:
         _merge_follower(pair, kind, field, field.name in unconfirmed, result)
 
 
 def _merge_unequal(
-    pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: MergeResult
+    pair: Pair, kind: Kind, field: Field, *, g_value: Any, e_value: Any, result: MergeResult
 ) -> None:
     """Merge a field whose values differ.
 
@@ -368,7 +368,7 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
     elif field.style is Style.FORWARD:
         _merge_state(field, g_value, e_value, (g_changed, e_changed), result)
     elif g_changed and e_changed:
-        _merge_both(pair, kind, field, g_value, e_value, result)
+        _merge_both(pair, kind, field, g_value=g_value, e_value=e_value, result=result)
     elif g_changed:
         result.add_write(Side.EMIAS, name, g_value)
     else:
@@ -427,7 +427,7 @@ def _merge_history(name: str, g_rows: Any, e_rows: Any, authority: Side | None, 
 
 
 def _merge_both(
-    pair: Pair, kind: Kind, field: Field, g_value: Any, e_value: Any, result: MergeResult
+    pair: Pair, kind: Kind, field: Field, *, g_value: Any, e_value: Any, result: MergeResult
 ) -> None:
     """Resolve a field that both sides have changed (rule: owner-decides)."""
     # On the first comparison, an empty value is filled from the other side, unless conflicts on this field
@@ -507,4 +507,4 @@ def _merge_follower(pair: Pair, kind: Kind, field: Field, unconfirmed: bool, res
         if changed(pair.side(target), name):
             result.decided.append(AutoResolution(name, target.other, losing_value))
     else:
-        _merge_unequal(pair, kind, field, g_value, e_value, result)
+        _merge_unequal(pair, kind, field, g_value=g_value, e_value=e_value, result=result)

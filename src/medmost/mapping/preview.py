@@ -101,7 +101,10 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
     other = mapping.write(side.other, valid, None)
     back = mapping.read(side.other, other).fields
     document = doc if isinstance(doc, dict) else {}
-    steps = [_step(rule, side, document, reading.fields, other, back, text) for rule in mapping.rule.fields]
+    steps = [
+        _step(rule, side, document, fields=reading.fields, other=other, back=back, text=text)
+        for rule in mapping.rule.fields
+    ]
     by_name = {step.field: step for step in steps}
     for name, message in field_warnings(mapping, side, reading.fields).items():
         flagged = by_name[name]
@@ -120,7 +123,14 @@ def try_record(mapping: KindMapping, side: Side, doc: Any, text: str = "") -> Re
 
 
 def _step(
-    rule: FieldRule, side: Side, doc: Doc, fields: dict[str, Any], other: Doc, back: dict[str, Any], text: str
+    rule: FieldRule,
+    side: Side,
+    doc: Doc,
+    *,
+    fields: dict[str, Any],
+    other: Doc,
+    back: dict[str, Any],
+    text: str,
 ) -> TrialStep:
     source, target = rule.location(side), rule.location(side.other)
     step = TrialStep(

@@ -292,8 +292,8 @@ def registry_endpoint(app: App) -> dict[str, SoapHandler]:
             Templates(templates_dir),
             load_error_actions(templates_dir),
             wake_up,
-            gosuslugi.remd.allow,
-            [_certificate(app.config.folder, source) for source in gosuslugi.remd.trusted],
+            allow=gosuslugi.remd.allow,
+            trusted=[_certificate(app.config.folder, source) for source in gosuslugi.remd.trusted],
         )
     }
 

@@ -76,7 +76,7 @@ def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
 
 
 def erase(
-    tx: Transaction, cipher: Cipher, patients: Iterable[bytes], name: str, at: float, by: str
+    tx: Transaction, cipher: Cipher, patients: Iterable[bytes], *, name: str, at: float, by: str
 ) -> list[str]:
     """Delete a patient's rows and schedule the destruction of the keys for all of their policy numbers.
 

@@ -72,7 +72,7 @@ class Leader:
         return self.token is not None
 
     def _acquire(self, tx: Transaction, now: float, token: int | None) -> int | None:
-        return acquire_lease(tx, self.name, self._holder, now, LEASE_SECONDS, token)
+        return acquire_lease(tx, self.name, self._holder, now, LEASE_SECONDS, token=token)
 
     def _release(self, tx: Transaction) -> None:
         end_lease(tx, self.name, self._holder)
@@ -162,7 +162,7 @@ class Leaders:
 
 # ---------------------------------------------------------------- lease queries
 def acquire_lease(
-    tx: Transaction, name: str, holder: str, now: float, seconds: float, token: int | None = None
+    tx: Transaction, name: str, holder: str, now: float, seconds: float, *, token: int | None = None
 ) -> int | None:
     """Acquire or renew a lease for `seconds` from `now`, and return its fencing token.
 

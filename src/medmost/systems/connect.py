@@ -57,6 +57,7 @@ async def connect(
     gosuslugi: GosuslugiSettings,
     emias: EmiasSettings,
     vault: TokenVault,
+    *,
     clock: Clock | None = None,
     transports: dict[Side, Transport] | None = None,
     process_count: ProcessCount = single_process,
@@ -91,12 +92,12 @@ async def connect(
             gosuslugi,
             vault,
             clock,
-            transport_overrides.get(g),
-            process_count,
-            definitions.get(g),
-            known,
-            events,
-            renewals,
+            transport=transport_overrides.get(g),
+            process_count=process_count,
+            system=definitions.get(g),
+            known=known,
+            events=events,
+            renewals=renewals,
         ),
         e: connect_by_class(custom_classes[e], emias, clock)
         if e in custom_classes
@@ -104,11 +105,11 @@ async def connect(
             emias,
             vault,
             clock,
-            transport_overrides.get(e),
-            process_count,
-            definitions.get(e),
-            reserved_slots,
-            renewals,
+            transport=transport_overrides.get(e),
+            process_count=process_count,
+            system=definitions.get(e),
+            reserved_slots=reserved_slots,
+            renewals=renewals,
         ),
     }
 
@@ -117,6 +118,7 @@ def connect_gosuslugi(
     settings: GosuslugiSettings,
     vault: TokenVault,
     clock: Clock,
+    *,
     transport: Transport | None = None,
     process_count: ProcessCount = single_process,
     system: SystemFile | None = None,
@@ -136,7 +138,13 @@ def connect_gosuslugi(
         process_count=process_count,
     )
     http = _create_client(
-        side, system, settings, transport, limits, clock, _default_headers(system, settings, settings.client)
+        side,
+        system,
+        settings,
+        transport=transport,
+        limits=limits,
+        clock=clock,
+        headers=_default_headers(system, settings, settings.client),
     )
     signer = signer_from_settings(settings)
     tokens = None
@@ -162,6 +170,7 @@ def connect_emias(
     settings: EmiasSettings,
     vault: TokenVault,
     clock: Clock,
+    *,
     transport: Transport | None = None,
     process_count: ProcessCount = single_process,
     system: SystemFile | None = None,
@@ -185,7 +194,9 @@ def connect_emias(
         reserved_slots=reserved_slots,
     )
     headers = _default_headers(system, settings, settings.client_id) | _login_header(system, settings)
-    http = _create_client(side, system, settings, transport, limits, clock, headers)
+    http = _create_client(
+        side, system, settings, transport=transport, limits=limits, clock=clock, headers=headers
+    )
     if system.environment == "not shown" and settings.environment == "stand":
         http.environment = "stand"  # configuration validation has ensured that the address is local
     obtain = obtain_for(system, http, settings)
@@ -229,7 +240,14 @@ def connect_login(
     base = settings.esia_url or settings.base_url
     env, headers = settings.environment, {"User-Agent": settings.user_agent}
     http = HttpClient(
-        Side.GOSUSLUGI, base, create_transport(settings), limits, clock, parse_esia_error, headers, env
+        Side.GOSUSLUGI,
+        base,
+        create_transport(settings),
+        limits=limits,
+        clock=clock,
+        parse_error=parse_esia_error,
+        headers=headers,
+        environment=env,
     )
     return EsiaLogin(http, settings, signer_from_settings(settings), certificates=certificates, vault=vault)
 
@@ -238,6 +256,7 @@ def _create_client(
     side: Side,
     system: SystemFile,
     settings: SystemSettings,
+    *,
     transport: Transport | None,
     limits: CallLimits,
     clock: Clock,
@@ -246,7 +265,15 @@ def _create_client(
     parse_error, env, envelope = system.errors.parse_rejection, settings.environment, envelope_of(system)
     http_transport = transport or create_transport(settings)
     return HttpClient(
-        side, settings.base_url, http_transport, limits, clock, parse_error, headers, env, envelope
+        side,
+        settings.base_url,
+        http_transport,
+        limits=limits,
+        clock=clock,
+        parse_error=parse_error,
+        headers=headers,
+        environment=env,
+        response_rules=envelope,
     )
 
 

@@ -81,7 +81,9 @@ def build_emias(
         *subscription_routes(subscription_api),
         *_portal_routes(state, credentials),
         *integration_api.routes(),
-        *_staff_routes(state, user_writer, points, integration_api, staff_auth, screens),
+        *_staff_routes(
+            state, user_writer, points, api=integration_api, staff_auth=staff_auth, screens=screens
+        ),
         *admin_routes(Admin(state, user_writer)),
     ]
     account = partial(basic, find=find_staff_account, role="integrator")
@@ -92,6 +94,7 @@ def _staff_routes(
     state: SystemState,
     user_writer: UserWriter,
     points: Points,
+    *,
     api: IntegrationApi,
     staff_auth: StaffAuth,
     screens: PageRenderer,
@@ -100,7 +103,15 @@ def _staff_routes(
     registry = Registry(state, screens, staff_auth)
     actions = RegistryActions(state, user_writer, screens, registry)
     storage = state.system.storage
-    page = IntegrationPage(api, points, state.subscriptions, storage, state.clock, screens, staff_auth)
+    page = IntegrationPage(
+        api,
+        points,
+        state.subscriptions,
+        storage=storage,
+        clock=state.clock,
+        screens=screens,
+        staff_auth=staff_auth,
+    )
     return [
         *login_routes(staff_auth, screens),
         *registry_routes(registry, actions, screens),

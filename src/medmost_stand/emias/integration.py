@@ -32,6 +32,7 @@ class IntegrationPage:
         api: IntegrationApi,
         points: Points,
         subscriptions: Subscriptions,
+        *,
         storage: Storage,
         clock: OffsetClock,
         screens: PageRenderer,

@@ -53,7 +53,9 @@ class IntegrationApi:
         taken, hook = {409: "Имя занято"}, subscription_body(self._subscriptions.known)
         return [
             _route("GET", BASE, self.list_own, "Свои точки интеграции", ok),
-            _route("PUT", point_path, self.put, "Точка интеграции", ok | created | _INVALID | taken, _POINT),
+            _route(
+                "PUT", point_path, self.put, "Точка интеграции", ok | created | _INVALID | taken, body=_POINT
+            ),
             _route(
                 "POST", f"{point_path}/secret", self.new_secret, "Новый client_secret", created | _NOT_FOUND
             ),
@@ -69,7 +71,7 @@ class IntegrationApi:
                 self.put_hook,
                 "Уведомления",
                 ok | created | _NOT_FOUND | _INVALID,
-                hook,
+                body=hook,
             ),
             _route("DELETE", f"{point_path}/webhooks/{{id}}", self.drop_hook, "Отписка", ok | _NOT_FOUND),
         ]
@@ -136,6 +138,7 @@ def _route(
     handler: Handler,
     summary: str,
     responses: dict[int, str],
+    *,
     body: Body | None = None,
 ) -> Route:
     return Route(method, path, handler, summary, "account", body=body, answers=responses)

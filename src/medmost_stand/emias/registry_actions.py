@@ -45,7 +45,13 @@ class RegistryActions:
         changed = {"phone": fields.get("phone", ""), "email": fields.get("email", "")}
         body = {name: value for name, value in (policy | changed).items() if value != ""}
         return await self._write_and_redirect(
-            call, "PUT", "policies", call.id, body, patient_url(call.id), "Контакты сохранены"
+            call,
+            "PUT",
+            "policies",
+            record_id=call.id,
+            body=body,
+            url=patient_url(call.id),
+            message="Контакты сохранены",
         )
 
     async def book(self, call: Call, fields: Form) -> web.Response:
@@ -69,7 +75,7 @@ class RegistryActions:
         body = {name: value for name, value in visit.items() if value not in (None, "")}
         message = f"Записан на {cards.format_time(slot['startTime'])}"
         return await self._write_and_redirect(
-            call, "POST", "visits", None, body, patient_url(call.id), message
+            call, "POST", "visits", record_id=None, body=body, url=patient_url(call.id), message=message
         )
 
     async def status(self, call: Call, fields: Form) -> web.Response:
@@ -83,7 +89,13 @@ class RegistryActions:
         policy = self._registry.policy_of(visit)
         message = f"Запись на {cards.format_time(visit['startTime'])}: {cards.STATUSES[status].lower()}"
         return await self._write_and_redirect(
-            call, "PUT", "visits", call.id, changed, patient_url(policy["id"]), message
+            call,
+            "PUT",
+            "visits",
+            record_id=call.id,
+            body=changed,
+            url=patient_url(policy["id"]),
+            message=message,
         )
 
     async def move(self, call: Call, fields: Form) -> web.Response:
@@ -94,7 +106,13 @@ class RegistryActions:
         policy = self._registry.policy_of(visit)
         message = f"Перенесено на {cards.format_time(slot['startTime'])}"
         return await self._write_and_redirect(
-            call, "MOVE", "visits", call.id, body, patient_url(policy["id"]), message
+            call,
+            "MOVE",
+            "visits",
+            record_id=call.id,
+            body=body,
+            url=patient_url(policy["id"]),
+            message=message,
         )
 
     async def slot(self, call: Call, fields: Form) -> web.Response:
@@ -110,10 +128,10 @@ class RegistryActions:
             call,
             "PUT",
             "slots",
-            call.id,
-            slot | {"status": new_status},
-            self.schedule_url_for_slot(call),
-            message,
+            record_id=call.id,
+            body=slot | {"status": new_status},
+            url=self.schedule_url_for_slot(call),
+            message=message,
         )
 
     def patient_url_for_visit(self, call: Call) -> str:
@@ -137,7 +155,13 @@ class RegistryActions:
                 raise RequestRejected(RejectionReason.INVALID_FIELD, "Выберите анализ из списка")
             body = self._document(policy, panel, fields)
             return await self._write_and_redirect(
-                call, "POST", "results", None, body, patient_url(call.id), f"Внесено: {panel.title}"
+                call,
+                "POST",
+                "results",
+                record_id=None,
+                body=body,
+                url=patient_url(call.id),
+                message=f"Внесено: {panel.title}",
             )
         except RequestRejected as rejection:
             context = {"policy": policy, "panels": PANELS, "panel": panel, "values": fields}
@@ -161,7 +185,13 @@ class RegistryActions:
             body = {name: value for name, value in vaccination.items() if value not in (None, "")}
             message = f"Внесена прививка: {fields.get('infection')}"
             return await self._write_and_redirect(
-                call, "POST", "vaccinations", None, body, patient_url(call.id), message
+                call,
+                "POST",
+                "vaccinations",
+                record_id=None,
+                body=body,
+                url=patient_url(call.id),
+                message=message,
             )
         except RequestRejected as rejection:
             return self._registry.render_form_error(
@@ -206,6 +236,7 @@ class RegistryActions:
         call: Call,
         method: str,
         collection: str,
+        *,
         record_id: str | None,
         body: Body,
         url: str,

@@ -104,7 +104,9 @@ def build_gosuslugi(
     requests = RequestCalls(core.system, exchange, orders)
     hub_faults = HubFaultInjector()
     if hub:
-        cabinet: Cabinet = HubCabinet(state, user_writer, register, screens, console_url, hub_faults)
+        cabinet: Cabinet = HubCabinet(
+            state, user_writer, register, screens=screens, console_url=console_url, hub_faults=hub_faults
+        )
     else:
         cabinet = Cabinet(state, user_writer, register, screens, console_url)
     routes = [

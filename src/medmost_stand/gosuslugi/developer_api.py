@@ -51,14 +51,16 @@ class DeveloperApi:
         ok, created, updated = {200: "Готово"}, {201: "Создано"}, {200: "Готово", **_INVALID, **_CONFLICT}
         return [
             _route("GET", f"{BASE}/registration", self.registration, "Что зарегистрировано", ok),
-            _route("PUT", f"{BASE}/organization", self.organization, "Организация", updated, _ORGANIZATION),
+            _route(
+                "PUT", f"{BASE}/organization", self.organization, "Организация", updated, body=_ORGANIZATION
+            ),
             _route(
                 "POST",
                 f"{BASE}/certificates",
                 self.issue,
                 "Выпуск сертификата тестовым центром по запросу",
                 created | _INVALID | _NOT_FOUND,
-                _REQUEST,
+                body=_REQUEST,
             ),
             _route(
                 "PUT",
@@ -66,7 +68,7 @@ class DeveloperApi:
                 self.system,
                 "Информационная система",
                 updated | created | _NOT_FOUND,
-                _SYSTEM,
+                body=_SYSTEM,
             ),
             _route("POST", keys_path, self.new_key, "Новый ключ API", created | _NOT_FOUND | _CONFLICT),
             _route("DELETE", f"{keys_path}/{{id}}", self.drop_key, "Отзыв ключа API", ok | _NOT_FOUND),
@@ -136,6 +138,7 @@ def _route(
     handler: Handler,
     summary: str,
     responses: dict[int, str],
+    *,
     body: Body | None = None,
 ) -> Route:
     return Route(method, path, handler, summary, "account", body=body, answers=responses)

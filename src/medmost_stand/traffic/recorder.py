@@ -69,7 +69,15 @@ class Recorder:
             status = response.status
         path, _, query = request.raw_path.partition("?")
         exchange = tape.masked(
-            self._mask, request.method, path, query, headers, body, status, response_headers, content
+            self._mask,
+            request.method,
+            path,
+            query=query,
+            headers=headers,
+            body=body,
+            status=status,
+            answer_headers=response_headers,
+            answer=content,
         )
         async with self._lock:
             await asyncio.to_thread(self._append, tape.line(exchange))

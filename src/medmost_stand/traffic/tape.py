@@ -40,6 +40,7 @@ def masked(
     mask: Mask,
     method: str,
     path: str,
+    *,
     query: str,
     headers: dict[str, str],
     body: bytes,

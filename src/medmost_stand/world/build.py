@@ -143,9 +143,9 @@ def part_world(
                 entities[collection],
                 system,
                 collection,
-                (people, part.salt),
-                part,
-                serializers[collection](system),
+                id_salt=(people, part.salt),
+                part=part,
+                serialize=serializers[collection](system),
             )
             (world.gosuslugi if system == "gosuslugi" else world.emias)[collection] = seeds
             world.planted[system][collection] = planted
@@ -171,21 +171,28 @@ def _build_entities(
     entities = {"organizations": schedules.organizations(builder, organizations, count, part)}
     builder = builders.make("policies")
     entities["policies"] = policies.entities(
-        builder.rng, builder, citizens, roles, organizations, today, planted_traps
+        builder.rng, builder, citizens, roles=roles, clinics=organizations, today=today, traps=planted_traps
     )
     entities["policies"] += policies.invalid(builder, part, citizens, organizations, today)
     builder = builders.make("schedules")
     schedule_count = max(9, round(count * 0.072))
-    doctor_schedules = clinics.generate_schedules(builder.rng, part, schedule_count, organizations, today, 0)
+    doctor_schedules = clinics.generate_schedules(
+        builder.rng, part, schedule_count, clinics=organizations, today=today, first=0
+    )
     branches = [
         entity.record for entity in entities["organizations"] if entity.mark == "one_sided"
     ] + organizations
     extra = share(schedule_count, 0.11)
     new_schedules = clinics.generate_schedules(
-        builder.rng, part, extra, branches, today, clinics.EXTRA_SCHEDULE_OFFSET
+        builder.rng, part, extra, clinics=branches, today=today, first=clinics.EXTRA_SCHEDULE_OFFSET
     )
     planted_schedules = clinics.generate_schedules(
-        builder.rng, part, 2 * case_count(count, 4), organizations, today, 2 * clinics.EXTRA_SCHEDULE_OFFSET
+        builder.rng,
+        part,
+        2 * case_count(count, 4),
+        clinics=organizations,
+        today=today,
+        first=2 * clinics.EXTRA_SCHEDULE_OFFSET,
     )
     entities["schedules"] = schedules.schedules(
         builder, doctor_schedules, new_schedules, planted_schedules, count
@@ -213,7 +220,12 @@ def _build_entities(
         for slot in clinics.slots(builder.rng, doctor_schedule, today)
     ]
     entities["slots"] = schedules.slots(
-        builder, grid + new_schedule_slots, new_slots + new_schedule_slots, taken, count, doctor_schedules[0]
+        builder,
+        grid + new_schedule_slots,
+        new_slots + new_schedule_slots,
+        double_booked=taken,
+        people=count,
+        doctor_schedule=doctor_schedules[0],
     )
     entities |= _clinical_records(builders, roles, doctor_schedules, count)
     entities["requests"] = bookings.requests(builders.make("requests"), roles, count, part, today)
@@ -231,14 +243,19 @@ def _clinical_records(
     builder = builders.make("results")
     patients = _choose_patients(builder.rng, roles, count)
     results = clinical.results(
-        builder, patients, roles, doctor_schedules, builders.today, (count, builders.seed)
+        builder,
+        patients,
+        roles,
+        doctor_schedules=doctor_schedules,
+        today=builders.today,
+        id_salt=(count, builders.seed),
     )
     builder = builders.make("vaccinations")
     patients = _choose_patients(builder.rng, roles, round(count * 1.2))
     return {
         "results": results,
         "vaccinations": clinical.vaccinations(
-            builder, patients, roles, doctor_schedules, builders.today, count
+            builder, patients, roles, doctor_schedules=doctor_schedules, today=builders.today, people=count
         ),
     }
 
@@ -283,6 +300,7 @@ def _seeds(
     entities: list[Entity],
     system: System,
     collection: str,
+    *,
     id_salt: tuple[int, int],
     part: WorldPart,
     serialize: Callable[[Record], Body],

@@ -61,6 +61,7 @@ def result(
     rng: Random,
     document_id: str,
     policy_number: str,
+    *,
     doctor_schedule: DoctorSchedule,
     taken_at: datetime,
     issued_at: datetime,
@@ -92,6 +93,7 @@ def vaccination(
     birth_date: date,
     doctor_schedule: DoctorSchedule,
     last_day: date,
+    *,
     days: int = 3000,
 ) -> Record:
     """Generate an age-appropriate vaccination from the national schedule, up to `days` before `last_day`."""

@@ -112,7 +112,7 @@ def _contact_details(rng: Random) -> Record:
 
 
 def generate_schedules(
-    rng: Random, part: WorldPart, count: int, clinics: list[Record], today: date, first: int
+    rng: Random, part: WorldPart, count: int, *, clinics: list[Record], today: date, first: int
 ) -> list[DoctorSchedule]:
     """Generate `count` schedules numbered from `first`, one per doctor.
 

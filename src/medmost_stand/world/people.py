@@ -39,7 +39,9 @@ def population(people: int, part: WorldPart, today: date) -> list[Citizen]:
     taken: set[str] = set()
     citizens = []
     for index in range(people):
-        citizen = _citizen(rng, names, today, part.global_index(index), accounts[index], taken, part)
+        citizen = _citizen(
+            rng, names, today, index=part.global_index(index), account=accounts[index], taken=taken, part=part
+        )
         citizen.trusted = confirmed[index]
         citizens.append(citizen)
     return citizens
@@ -50,12 +52,18 @@ def unregistered_person(part: WorldPart, ordinal: int, today: date, taken: set[s
     names = Names(Locale.RU, seed=part.salt + 1 + ordinal)
     rng = Random(f"{part.salt}/stranger/{ordinal}")
     return _citizen(
-        rng, names, today, 900_000 + ordinal, 200_000_000 + part.global_index(ordinal, 10), taken, part
+        rng,
+        names,
+        today,
+        index=900_000 + ordinal,
+        account=200_000_000 + part.global_index(ordinal, 10),
+        taken=taken,
+        part=part,
     )
 
 
 def _citizen(
-    rng: Random, names: Names, today: date, index: int, account: int, taken: set[str], part: WorldPart
+    rng: Random, names: Names, today: date, *, index: int, account: int, taken: set[str], part: WorldPart
 ) -> Citizen:
     sex: Literal["M", "F"] = "M" if rng.random() < 0.46 else "F"
     gender = Gender.MALE if sex == "M" else Gender.FEMALE

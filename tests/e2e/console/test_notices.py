@@ -443,7 +443,7 @@ async def test_console_rejects_private_network_address(tmp_path: Path) -> None:
         cipher = env.backend.context.cipher
         await env.backend.database.write(
             lambda tx: contacts.save(
-                tx, cipher, legacy_contact.name, msgspec.json.encode(legacy_contact), "anna", 0
+                tx, cipher, legacy_contact.name, payload=msgspec.json.encode(legacy_contact), by="anna", at=0
             )
         )
     (other_dir := tmp_path / "named").mkdir()

@@ -111,7 +111,7 @@ async def test_outage_that_ended_while_medmost_was_stopped_is_closed(
 ) -> None:
     started = env.backend.context.clock.now() - 600
     await env.backend.database.write(
-        lambda tx: incidents.record_event(tx, started, "unreachable", "emias", "", "")
+        lambda tx: incidents.record_event(tx, started, "unreachable", system="emias", kind="", code="")
     )
     assert not await end_outage_from_last_run(env.app, Side.EMIAS), "the system has not responded yet"
     health = msgspec.structs.replace(env.backend.emias.health(), last_ok="2026-11-23T07:00:01Z")

@@ -22,7 +22,10 @@ async def env(tmp_path: Path) -> AsyncIterator[ConsoleEnv]:
 
 async def record_event(env: ConsoleEnv, hours_ago: float, *event: str) -> None:
     at = env.app.context.clock.now() - hours_ago * HOUR
-    await env.app.database.write(lambda tx: events.add_event(tx, at, *event))
+    name, system, kind, code = event
+    await env.app.database.write(
+        lambda tx: events.add_event(tx, at, name, system=system, kind=kind, code=code)
+    )
 
 
 async def get_report(env: ConsoleEnv, hours: float = 12.0) -> dict[str, Any]:

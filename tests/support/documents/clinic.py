@@ -62,7 +62,15 @@ async def clinic(
             if remd
             else None
         )
-        channel = RemdChannel(env.context, env.database, drafts, signer, command, registration, emias)
+        channel = RemdChannel(
+            env.context,
+            env.database,
+            drafts,
+            signer,
+            doctor_command=command,
+            registration=registration,
+            emias=emias,
+        )
         router = ChannelRouter(env.gosuslugi, dict.fromkeys(CHANNELS, channel))
         env.engine.deliverers[G].system = env.engine.pollers[G].system = router
         if systems is not None:

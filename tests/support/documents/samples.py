@@ -58,7 +58,13 @@ def make(
     assert edition is not None
     clinic = organization or example("organization", oid=parent_oid(record["organization_oid"]))
     data = document_data(
-        edition, record, PolicyHolder("42", policy or example("policy")), clinic, number, {}, CREATED
+        edition,
+        record,
+        PolicyHolder("42", policy or example("policy")),
+        organization=clinic,
+        number=number,
+        systems={},
+        created=CREATED,
     )
     lookup = samples() if dictionaries is None else dictionaries
     return edition, render(edition, data, lookup, document_titles(KINDS, kind))

@@ -173,11 +173,11 @@ def connect_hub(
         env.context,
         env.database,
         settings or FerSettings(answer_within=within),
-        directory,
-        bookings,
-        renderer,
-        throttle,
-        forward,
+        directory=directory,
+        bookings=bookings,
+        dialect=renderer,
+        guesses=throttle,
+        forward=forward,
     )
     return HubCalls(endpoint, bookings, line)
 

@@ -155,7 +155,9 @@ class Clinic:
     async def erase(self, number: str) -> None:
         cipher, now = self.env.context.cipher, self.clock.now()
         patient = links.patient_index(cipher, number)
-        await self.env.database.write(lambda tx: erasure.erase(tx, cipher, [patient], "1", now, "officer"))
+        await self.env.database.write(
+            lambda tx: erasure.erase(tx, cipher, [patient], name="1", at=now, by="officer")
+        )
 
     async def confirm(self) -> None:
         await confirm_link(self.app, ConfirmLink(1))

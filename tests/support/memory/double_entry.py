@@ -84,7 +84,9 @@ class Clerks:
     async def stage(self, kind: str, stage: str, actor: str = "anna") -> dict[str, Any]:
         env = self.env
         return await env.database.write(
-            lambda tx: transitions.request_change(tx, env.context, self.settings, kind, stage, actor)
+            lambda tx: transitions.request_change(
+                tx, env.context, self.settings, kind=kind, stage_name=stage, actor=actor
+            )
         )
 
     async def gate(self, kind: str) -> ShownGate:

@@ -123,7 +123,9 @@ class Clinic:
         empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
         usual = {"base_url": BASE, "collections": file.collections or {}, "overlap": 1.0}
         options = EmiasSettings(**empty | usual | settings)
-        self.system = connect_emias(options, MemoryVault(), MachineClock(), self.server, system=file)
+        self.system = connect_emias(
+            options, MemoryVault(), MachineClock(), transport=self.server, system=file
+        )
 
     def put(self, *resources: Resource) -> None:
         for resource in resources:

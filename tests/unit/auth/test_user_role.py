@@ -53,5 +53,5 @@ def test_role_is_prompted_for_in_a_terminal(
     inputs = iter(["clerk", "a long password"])
     monkeypatch.setattr(users.typer, "prompt", lambda *_, **__: next(inputs))
     with pytest.raises(users.typer.Exit):
-        users.add("anna")
+        users.add(name="anna")
     assert (captured_request["role"], captured_request["password"]) == ("clerk", "a long password")

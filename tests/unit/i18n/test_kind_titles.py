@@ -30,6 +30,8 @@ def test_notification_uses_the_title_of_a_custom_kind() -> None:
 def test_console_uses_the_title_of_a_custom_kind() -> None:
     at = datetime(2026, 11, 1, 9, tzinfo=UTC)
     waiting = {"what": "conflict", "kind": "prescription", "system": "emias"}
-    view = build_overview({"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", TITLES)  # type: ignore[list-item]  # a plain dict is enough here
+    view = build_overview(
+        {"kinds": {"prescription": {}, "policy": {}}}, [waiting], [], at, "en", titles=TITLES
+    )  # type: ignore[list-item]  # a plain dict is enough here
     assert [kind.title for kind in view.kinds] == ["Prescription", "Policies"]
     assert view.concerns[0].parts[0].name == "EMIAS · Prescription"

@@ -79,7 +79,9 @@ def events(
     async def known(messages: Any) -> set[str]:
         return rejected & set(messages)
 
-    return StatusEvents(full_settings, exchange, Templates(), load_event_codes(), known, lambda: NOW)
+    return StatusEvents(
+        full_settings, exchange, Templates(), codes=load_event_codes(), find_rejection=known, now=lambda: NOW
+    )
 
 
 def name_in(message: etree._Element) -> str:

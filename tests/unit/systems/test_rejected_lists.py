@@ -135,7 +135,7 @@ def emias(pages: PagedServer) -> DeclarativeSystem:
         api_key="k",
         collections={"policy": "policies"},
     )
-    return connect_emias(settings, MemoryVault(), MachineClock(), pages)
+    return connect_emias(settings, MemoryVault(), MachineClock(), transport=pages)
 
 
 FOREIGN = [

@@ -103,7 +103,11 @@ def connect(directory: Path, server: RestServer, text: str = FILE) -> Declarativ
     empty = dict.fromkeys(("client_id", "client_secret", "api_key", "webhook_secret"), "")
     settings = EmiasSettings(base_url="http://clinic.invalid", collections={"policy": "policies"}, **empty)  # type: ignore[arg-type]  # all are strings
     return connect_emias(
-        settings, MemoryVault(), MachineClock(), server, system=load_system(directory / "clinic.yaml")
+        settings,
+        MemoryVault(),
+        MachineClock(),
+        transport=server,
+        system=load_system(directory / "clinic.yaml"),
     )
 
 

@@ -56,6 +56,7 @@ def _check_with_mappings(system: SystemFile, file: Path) -> None:
 @app.command("try")
 def try_(
     system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi or emias")],
+    *,
     kind: Annotated[str, typer.Option("--kind", help="data type to test with")] = "policy",
     write: Annotated[bool, typer.Option("--write", help="create, update and delete a test record")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="allow writes in production")] = False,

@@ -95,6 +95,7 @@ class BookingHandler:
         directory: Directory,
         deliverer: Deliverer,
         wakeup: Wakeup,
+        *,
         basis: str = "",
     ) -> None:
         self._context, self._database, self._directory = context, database, directory

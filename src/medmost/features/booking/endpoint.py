@@ -97,6 +97,7 @@ class FerEndpoint:
         context: Context,
         database: Database,
         settings: FerSettings,
+        *,
         directory: Directory,
         bookings: BookingHandler,
         dialect: ResponseRenderer,

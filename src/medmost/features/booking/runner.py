@@ -41,11 +41,11 @@ class BookingRunner:
             app.context,
             app.database,
             self.settings,
-            self.directory,
-            self.bookings,
-            ResponseRenderer(Templates(templates_dir), load_codes(templates_dir)),
-            AttemptThrottle(app.context.clock.now),
-            self._forward,
+            directory=self.directory,
+            bookings=self.bookings,
+            dialect=ResponseRenderer(Templates(templates_dir), load_codes(templates_dir)),
+            guesses=AttemptThrottle(app.context.clock.now),
+            forward=self._forward,
         )
 
     async def run(self, stop: asyncio.Event) -> None:

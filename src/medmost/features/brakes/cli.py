@@ -55,6 +55,7 @@ def show_held(
 @app.command("release")
 def release(
     ids: Annotated[list[int], typer.Argument(metavar="ID…", help="ID from brakes list")],
+    *,
     reason: Annotated[str | None, typer.Option(help="justification for the audit log")] = None,
     only: Annotated[list[str] | None, typer.Option(help="only this change (an ID from brakes show)")] = None,
     kind: Annotated[str | None, typer.Option(help="only this data type, if all are stopped")] = None,

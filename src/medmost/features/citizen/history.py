@@ -107,7 +107,7 @@ def policy_history(
     rows, withheld = visible_rows(tx, context, choice)
     flowed = describe(tx, context, rows, sync_status)
     why = [
-        _missing_reason(context, kind, flowed, withheld, sync_status, lang)
+        _missing_reason(context, kind, flowed, withheld=withheld, status=sync_status, lang=lang)
         for kind in personal_kinds(context)
     ]
     policy = describe(tx, context, policy_rows(tx, context, choice), sync_status)
@@ -239,6 +239,7 @@ def _missing_reason(
     context: Context,
     kind: str,
     records: list[SentRecord],
+    *,
     withheld: list[PairRow],
     status: dict[str, Any],
     lang: str,

@@ -226,7 +226,9 @@ async def decide_report(app: App, request: DecideReport) -> CitizenReport:
                 "MM-REPORT-NONE", _("report {id} does not exist or has been decided").format(id=request.id)
             )
         state = ReportState.CONFIRMED if request.confirmed else ReportState.REJECTED
-        citizen_reports.decide(tx, context.cipher, report, state, reply, request.actor, context.clock.now())
+        citizen_reports.decide(
+            tx, context.cipher, report, state=state, reply=reply, by=request.actor, at=context.clock.now()
+        )
         work = UnitOfWork(tx, context, f"report.{state}")
         _update_block(work, report.pair)
         commit(work, actor=request.actor, report=report.id)

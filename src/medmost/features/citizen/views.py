@@ -179,7 +179,7 @@ async def report(request: CitizenRequest, ports: Ports) -> Response[Any]:
     except Refused as error:
         if error.code not in ("MM-REPORT-TEXT", "MM-REPORT-LIMIT", "MM-REPORT-UPGRADE"):
             raise
-        return await _report_page(request, ports, at, record, topic, form.get("text", ""), error)
+        return await _report_page(request, ports, at, record, topic, text=form.get("text", ""), error=error)
     return Redirect(f"/link?done={topic}", status_code=303)
 
 
@@ -189,6 +189,7 @@ async def _report_page(
     at: int,
     pair: int,
     topic: Topic,
+    *,
     text: str = "",
     error: Refused | None = None,
 ) -> Response[Any]:

@@ -114,6 +114,7 @@ conflicts_app = typer.Typer(no_args_is_help=True, help="Review and resolve confl
 
 @conflicts_app.command("list")
 def conflicts_list(
+    *,
     config: Config = None,
     state: Annotated[str, typer.Option(help="open, decided, resolved, void")] = "open",
     values: Annotated[bool, typer.Option("--values", help="show values (personal data!)")] = False,
@@ -159,6 +160,7 @@ def conflicts_show(
 @conflicts_app.command("resolve")
 def conflicts_resolve(
     id_: Annotated[int, typer.Argument(metavar="ID", help="ID from conflicts list")],
+    *,
     take: Annotated[str | None, typer.Option(help="system whose value to accept: gosuslugi or emias")] = None,
     set_: Annotated[
         str | None,

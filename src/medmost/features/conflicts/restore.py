@@ -108,6 +108,6 @@ def restore(tx: Transaction, app: App, request: RestoreValue) -> None:
     value = conflict.gosuslugi if request.take == Side.GOSUSLUGI else conflict.emias
     decisions.decide(row.pair, conflict.field, value)
     verdict = {"how": request.take, "reason": request.reason[:MAX_REASON_LENGTH]}
-    conflicts.resolve(tx, app.context.cipher, conflict, request.actor, work.now, verdict)
+    conflicts.resolve(tx, app.context.cipher, conflict, by=request.actor, at=work.now, verdict=verdict)
     replan(work, row)
     commit(work, conflict=request.id, actor=request.actor, field=conflict.field, how=request.take)

@@ -247,7 +247,7 @@ def decide(tx: Transaction, app: App, request: ResolveConflict, *, bulk: int | N
     if request.undo and (seconds := min(app.config.console.undo_seconds, decisions.MAX_UNDO_SECONDS)):
         row.pair.undo_until = work.now + seconds
         verdict |= {"until": row.pair.undo_until, "before": b64encode(snapshot).decode()}
-    conflicts.resolve(tx, app.context.cipher, conflict, request.actor, work.now, verdict)
+    conflicts.resolve(tx, app.context.cipher, conflict, by=request.actor, at=work.now, verdict=verdict)
     work.open_conflicts.get(conflict.pair, {}).pop(conflict.field, None)
     replan(work, row)
     if not work.open_conflicts.get(conflict.pair):

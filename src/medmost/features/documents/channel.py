@@ -52,10 +52,10 @@ class RemdChannel:
         database: Database,
         drafts: DraftBuilder,
         signer: Signer,
+        *,
         doctor_command: Sequence[str] = (),
         registration: Registration | None = None,
         emias: HandsOverDocuments | None = None,
-        *,
         gost_only: bool = False,
     ) -> None:
         """Create the channel. Pass `emias` if EMIAS creates the documents and collects the signatures."""

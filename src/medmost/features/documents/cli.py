@@ -31,6 +31,7 @@ app = typer.Typer()
 
 @app.command("list")
 def list_(
+    *,
     config: Config = None,
     state: Annotated[str, typer.Option(help="unsigned, signed, sent, registered, refused")] = "unsigned",
     kind: Kind = None,

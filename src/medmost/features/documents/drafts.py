@@ -202,10 +202,10 @@ class DraftBuilder:
             edition,
             record,
             self.holder(tx, row),
-            self._load_organization(tx, record),
-            number,
-            self._systems,
-            created,
+            organization=self._load_organization(tx, record),
+            number=number,
+            systems=self._systems,
+            created=created,
         )
         dictionaries = self._dictionaries(tx, self._dictionary_oids(edition))
         rendered = render(edition, data, dictionaries, document_titles(self._kinds(), kind))

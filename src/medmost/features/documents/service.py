@@ -71,7 +71,7 @@ async def list_documents(app: App, request: ListDocuments) -> DocumentList:
             before=request.before,
         )
         page = documents.in_state(
-            tx, cipher, state, min(request.limit, MAX_PAGE_SIZE), request.after or 0, filters
+            tx, cipher, state, min(request.limit, MAX_PAGE_SIZE), after=request.after or 0, chosen=filters
         )
         rows = pairs.by_ids(tx, app.context.cipher, {document.pair for document in page})
         lines = [_list_row(app, document, rows.get(document.pair)) for document in page]

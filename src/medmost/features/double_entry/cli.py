@@ -47,6 +47,7 @@ COLUMN_LABELS: Final = Choices(
 
 @app.command("list")
 def entries_list(
+    *,
     config: Config = None,
     kind: Kind = None,
     verdict: Annotated[

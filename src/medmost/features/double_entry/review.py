@@ -146,6 +146,7 @@ def corrections(
     tx: Transaction,
     context: Context,
     kinds: list[str],
+    *,
     organization: str = "",
     after: int = 0,
     limit: int = MAX_CORRECTIONS,

@@ -96,7 +96,9 @@ async def list_corrections(app: App, request: ListCorrections) -> Corrections:
     target = check_sheet(Path(request.file)) if request.file else None
     after, limit = request.after or 0, request.limit or review.MAX_CORRECTIONS
     rows, more = await app.database.read(
-        lambda tx: review.corrections(tx, app.context, kinds, organization, after, limit)
+        lambda tx: review.corrections(
+            tx, app.context, kinds, organization=organization, after=after, limit=limit
+        )
     )
     if target is not None:
         write_sheet(target, rows, request.lang)

@@ -165,7 +165,7 @@ def _erase(
     ids = list(erasure.pairs_of(tx, patients))
     consent_marks = ended_consents.erasure_marks(tx, cipher, patients)
     ended_consents.add(tx, consent_marks, now)
-    marks = erasure.erase(tx, cipher, patients, certificate.id, now, actor)
+    marks = erasure.erase(tx, cipher, patients, name=certificate.id, at=now, by=actor)
     app.context.pending_pairs.pop(ids)  # also remove the pairs from memory
     cache.clear_caches()
     entry = {"act": "person.erase", "actor": actor, "erasure": certificate.id, "records": len(ids)}

@@ -77,7 +77,7 @@ def apply_response(
         if new_policy is not None:
             snapshot_policy(context, check, new_policy)
             comparison = compare_policy(new_policy.pair.emias.current or {}, person)
-    _store_finding(tx, context, check, comparison, person, every)
+    _store_finding(tx, context, check, comparison=comparison, person=person, interval_seconds=every)
     entry = {"act": "policy.answer", "finding": comparison.finding.value}
     journal.append(tx, context.writer, context.clock.now(), entry, [row.pair.id])
     return comparison.finding
@@ -87,6 +87,7 @@ def _store_finding(
     tx: Transaction,
     context: Context,
     check: PolicyCheck,
+    *,
     comparison: Comparison,
     person: RegisteredPerson,
     interval_seconds: float,
@@ -107,7 +108,9 @@ def _store_finding(
     unknown_status = finding is RegisterFinding.UNKNOWN_STATUS
     if differs and check.told_at is None and (persisted or unknown or unknown_status):
         check.told_at = now
-        events.add_event(tx, now, "insurance", "", POLICY, UNKNOWN_STATUS if unknown_status else DIFFERS)
+        events.add_event(
+            tx, now, "insurance", system="", kind=POLICY, code=UNKNOWN_STATUS if unknown_status else DIFFERS
+        )
     check.request = check.token = None
     check.finding, check.answered_at = finding.value, now
     check.next_at = now + (NOTIFY_AFTER_SECONDS if differs else interval_seconds)

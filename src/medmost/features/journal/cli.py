@@ -41,6 +41,7 @@ def verify(
             help="log exports and checkpoint files (default: this installation's audit log)",
         ),
     ] = None,
+    *,
     keys: Annotated[
         list[Path] | None,
         typer.Option("--key", help="public key in PEM format; repeat for previous keys"),
@@ -90,6 +91,7 @@ def _read_key(path: Path) -> PublicKey:
 
 @app.command("export")
 def export(
+    *,
     config: Config = None,
     act: Annotated[
         str | None, typer.Option("--act", help="only these actions: stage.set, migration.begin …")

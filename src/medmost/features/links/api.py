@@ -44,6 +44,7 @@ class PaperLinks(msgspec.Struct, forbid_unknown_fields=True):
 @get("/api/v1/links", **route_options(ListLinks, "links") | {"responses": response_specs(list[Link])})
 async def links(
     ports: Ports,
+    *,
     after: Annotated[
         int | None, QueryParameter(ge=0, le=2**53, description="Only links after this ID")
     ] = None,

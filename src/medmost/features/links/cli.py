@@ -44,6 +44,7 @@ PART_BYTES = 32 * 1024 * 1024
 
 @app.command("add")
 def add(
+    *,
     oid: Annotated[str, typer.Option(help="ESIA account")],
     policy: Annotated[str, typer.Option(help="policy number")],
     consent: Annotated[Path, typer.Option(help="consent file")],
@@ -104,6 +105,7 @@ def import_(
 
 @app.command("list")
 def list_(
+    *,
     config: Config = None,
     state: Annotated[str | None, typer.Option(help="active, suspended, waiting, refused, revoked")] = None,
     clinic: Annotated[

@@ -116,7 +116,12 @@ async def save_contact(app: App, request: SaveContact) -> dict[str, str]:
 
     def write(tx: Transaction) -> None:
         contacts.save(
-            tx, app.context.cipher, person.name, msgspec.json.encode(person), actor, app.context.clock.now()
+            tx,
+            app.context.cipher,
+            person.name,
+            payload=msgspec.json.encode(person),
+            by=actor,
+            at=app.context.clock.now(),
         )
         append_journal_entry(tx, app, {"act": "contact.save", "actor": actor, "contact": person.name})
 

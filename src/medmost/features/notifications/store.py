@@ -10,7 +10,7 @@ FIRST_CONTACT_ID = 1000
 """The ID of the first stored contact. Lower IDs are the indexes of contacts in the configuration."""
 
 
-def save(tx: Transaction, cipher: Cipher, name: str, payload: bytes, by: str, at: float) -> int:
+def save(tx: Transaction, cipher: Cipher, name: str, *, payload: bytes, by: str, at: float) -> int:
     """Create or update the contact with this name. Return the ID that the notifier uses for it."""
     lock_exclusive(tx)
     existing = tx.execute("SELECT number FROM contact WHERE name = ?", (name,)).fetchone()

@@ -156,6 +156,7 @@ def pairs_show(
 
 @pairs_app.command("list")
 def pairs_list(
+    *,
     config: Config = None,
     json: Json = False,
     kind: Kind = None,

@@ -47,7 +47,9 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
             for row in batch.values():
                 for side in BOTH:
                     for problem in row.pair.side(side).problems:
-                        _add_to_cause(app, causes, row, side, problem, request.values)
+                        _add_to_cause(
+                            app, causes, row, side=side, problem=problem, include_values=request.values
+                        )
         unknown_codes, changes = drift.unknown_codes(tx), amendments(tx)
         for (side_name, kind, field, *_), cause in causes.items():
             cause.moved_to = renamed_fields.get((side_name, kind, field), "")
@@ -68,6 +70,7 @@ def _add_to_cause(
     app: App,
     causes: dict[tuple[str, ...], UnreadCause],
     row: PairRow,
+    *,
     side: Side,
     problem: Problem,
     include_values: bool,

@@ -102,7 +102,7 @@ async def track_run(
     async def finish(state: runs.State, summary: dict[str, Any]) -> None:
         def write(tx: Transaction) -> None:
             runs.save_progress(tx, run.id, run.current_progress(), now())
-            runs.end(tx, run.id, state, summary, run.report, now())
+            runs.end(tx, run.id, state, summary=summary, report=run.report, at=now())
 
         heartbeat.cancel()
         with contextlib.suppress(asyncio.CancelledError):
@@ -153,7 +153,9 @@ def report_stall(tx: Transaction, now: float) -> None:
         return
     reported = settings.setting(tx, "standstill") == str(latest.id)
     if latest.is_stalled(now) != reported:
-        events.add_event(tx, now, "still-ok" if reported else "still", "", "", "MM-RUN-STILL")
+        events.add_event(
+            tx, now, "still-ok" if reported else "still", system="", kind="", code="MM-RUN-STILL"
+        )
         settings.set_setting(tx, "standstill", "" if reported else str(latest.id))
 
 

@@ -110,7 +110,13 @@ def save_summary(tx: Transaction, id_: int, summary: dict[str, Any]) -> None:
 
 
 def end(
-    tx: Transaction, id_: int, state: State, summary: dict[str, Any], report: dict[str, Any] | None, at: float
+    tx: Transaction,
+    id_: int,
+    state: State,
+    *,
+    summary: dict[str, Any],
+    report: dict[str, Any] | None,
+    at: float,
 ) -> None:
     """Store the result of a run, and purge all but the newest `MAX_REPORTS` reports of its type."""
     compressed = None if report is None else zlib.compress(orjson.dumps(report), 6)

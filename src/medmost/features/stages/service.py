@@ -49,7 +49,13 @@ async def set_stage(app: App, request: SetStage) -> dict[str, str]:
     return await _apply_change(
         app,
         lambda tx: transitions.request_change(
-            tx, app.context, settings, kind, request.stage, request.actor, deletes=request.from_cli
+            tx,
+            app.context,
+            settings,
+            kind=kind,
+            stage_name=request.stage,
+            actor=request.actor,
+            deletes=request.from_cli,
         ),
     )
 

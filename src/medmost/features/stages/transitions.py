@@ -36,10 +36,10 @@ def request_change(
     tx: Transaction,
     context: Context,
     gate: GateSettings,
+    *,
     kind: str,
     stage_name: str,
     actor: str,
-    *,
     deletes: bool = True,
 ) -> dict[str, str]:
     """Handle a user's request to change a kind's stage.
@@ -54,11 +54,11 @@ def request_change(
     """
     current, stage = _current_stage(tx, kind), stage_named(stage_name, kind)
     if stage.share <= current.share:
-        _change_stage(tx, context, gate, kind, stage, actor, deletes=deletes)
+        _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
         return {kind: stage}
     _check_promotion(tx, context, gate, kind, stage)
     if gate.people == 1:
-        _change_stage(tx, context, gate, kind, stage, actor, deletes=deletes)
+        _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, deletes=deletes)
         return {kind: stage}
     proposal = Proposal(kind=kind, stage=stage, proposed_by=actor, proposed_at=context.clock.now())
     trials.propose(tx, proposal)
@@ -86,7 +86,7 @@ def approve(tx: Transaction, context: Context, gate: GateSettings, kind: str, ac
         )
     stage = Stage(proposal.stage)
     _check_promotion(tx, context, gate, kind, stage)
-    _change_stage(tx, context, gate, kind, stage, actor, proposal.proposed_by)
+    _change_stage(tx, context, gate, kind=kind, stage=stage, actor=actor, proposed_by=proposal.proposed_by)
     return {kind: stage}
 
 
@@ -143,11 +143,11 @@ def _change_stage(
     tx: Transaction,
     context: Context,
     gate: GateSettings,
+    *,
     kind: str,
     stage: Stage,
     actor: str,
     proposed_by: str = "",
-    *,
     deletes: bool = True,
 ) -> None:
     """Change the stage and write the journal entry in the same transaction.
@@ -172,7 +172,7 @@ def _change_stage(
     brake_checks.release(tx, context, releasable, actor)
     for side in BOTH:
         wakeups.release(tx, side.value, [WaitReason.STAGE])
-    events.add_event(tx, now, "brake-ok", "", kind, ROLLBACK_CODE)
+    events.add_event(tx, now, "brake-ok", system="", kind=kind, code=ROLLBACK_CODE)
     entry = {"act": "stage.set", "kind": kind, "stage": stage, "from": previous, "actor": actor}
     entry |= {"proposed_by": proposed_by} if proposed_by else {}
     entry |= {"gate": trial.digest} if trial is not None else {}
@@ -203,7 +203,7 @@ def roll_back(tx: Transaction, context: Context, gate: GateSettings) -> dict[str
         now, stage = context.clock.now(), _current_stage(tx, kind)
         kind_stages.set_stage(tx, kind, trial_of(kind))
         trials.withdraw(tx, kind)
-        events.add_event(tx, now, "brake", "", kind, ROLLBACK_CODE)
+        events.add_event(tx, now, "brake", system="", kind=kind, code=ROLLBACK_CODE)
         entry = {"act": "stage.back", "kind": kind, "stage": trial_of(kind), "from": stage, "why": reason}
         journal.append(tx, context.writer, now, entry | {"gate": trials.all_trials(tx)[kind].digest}, [])
         stage_gate.start_round(tx, context, gate, kind, "medmost")

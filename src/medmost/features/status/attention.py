@@ -152,7 +152,8 @@ def concerns(
         note = pause_note(item, lang) if item.get("what") == "paused" else ""
         groups.setdefault((item.get("what", "other"), item.get("code", ""), note), []).append(item)
     grouped = [
-        _build_concern(what, code, note, items, lang, titles) for (what, code, note), items in groups.items()
+        _build_concern(what, code, note, items=items, lang=lang, titles=titles)
+        for (what, code, note), items in groups.items()
     ]
     positions = {what: position for position, what in enumerate(SEVERITY)}
     return sorted(
@@ -194,7 +195,7 @@ def _items_from_status(status: Mapping[str, Any]) -> list[Attention]:
 
 
 def _build_concern(
-    what: str, code: str, note: str, items: Sequence[Attention], lang: Lang, titles: Titles
+    what: str, code: str, note: str, *, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
     category = what if what in PROBLEM_LABELS[lang] else "other"
     page, severity = PAGES.get(category, ""), SEVERITY.get(category, SERIOUS)

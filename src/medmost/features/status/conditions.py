@@ -90,5 +90,7 @@ async def end_outage_from_last_run(app: App, side: Side) -> bool:
         return False
     if await app.database.read(lambda tx: incidents.outage_start(tx, side.value)) is not None:
         now = app.context.clock.now()
-        await app.database.write(lambda tx: incidents.record_event(tx, now, "reachable", side.value, "", ""))
+        await app.database.write(
+            lambda tx: incidents.record_event(tx, now, "reachable", system=side.value, kind="", code="")
+        )
     return True

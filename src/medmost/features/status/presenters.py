@@ -109,6 +109,7 @@ def build_overview(
     reasons: Sequence[str],
     now: datetime,
     lang: Lang,
+    *,
     titles: Titles = MappingProxyType({}),
 ) -> View:
     """Build the overview from a status, the items that need attention and the readiness failures."""

@@ -53,7 +53,7 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     status = await ports.status()
     attention, reasons = await maybe_await(ports.attention()), await maybe_await(ports.ready())
     return build_overview(
-        status, filter_for_user(attention, me), reasons, datetime.now(UTC), lang, ports.titles
+        status, filter_for_user(attention, me), reasons, datetime.now(UTC), lang, titles=ports.titles
     )
 
 

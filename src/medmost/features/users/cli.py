@@ -36,6 +36,7 @@ RoleOption = Annotated[str | None, typer.Option("--role", help=", ".join(Role))]
 
 @app.command("add")
 def add(
+    *,
     name: NameArgument,
     role: RoleOption = None,
     config: Config = None,

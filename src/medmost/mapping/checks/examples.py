@@ -76,7 +76,12 @@ def _check_field(errors: RuleErrors, field: RowField, side: Side, where: str) ->
     form = f"{where}.{side}.as"
     if field.example is not None and lens.writes:
         yield from _check_round_trip(
-            errors, field, lens, field.example, errors.preferred_path(f"{where}.example", form), side
+            errors,
+            field,
+            lens,
+            value=field.example,
+            where=errors.preferred_path(f"{where}.example", form),
+            side=side,
         )
     for index, example in enumerate(field.examples):
         at = f"{where}.examples[{index}]"
@@ -93,9 +98,9 @@ def _check_dictionary(
     """Check both lens laws (GetPut and PutGet) for every code. Dictionaries are small enough for that."""
     for code, rule in field.codes.items():
         at = f"{where}.codes.{code}"
-        yield from _check_round_trip(errors, field, lens, code, at, side)
+        yield from _check_round_trip(errors, field, lens, value=code, where=at, side=side)
         for wire in rule.wire(side):
-            yield from _check_read(errors, field, lens, wire, code, at, side)
+            yield from _check_read(errors, field, lens, wire=wire, value=code, where=at, side=side)
 
 
 def _check_example(
@@ -107,7 +112,9 @@ def _check_example(
     assert lens is not None
     wire = example.wire_value(side)
     for other in (*(() if wire is msgspec.UNSET else (wire,)), *example.reads.get(side, ())):
-        yield from _check_read(errors, field, lens, other, example.value, where, side, hint)
+        yield from _check_read(
+            errors, field, lens, wire=other, value=example.value, where=where, side=side, hint=hint
+        )
     if wire is msgspec.UNSET or example.value is None or not lens.writes:
         return
     written = _attempt(lens.write, example.value)
@@ -123,7 +130,7 @@ def _check_example(
 
 
 def _check_round_trip(
-    errors: RuleErrors, field: RowField, lens: Lens, value: Any, where: str, side: Side
+    errors: RuleErrors, field: RowField, lens: Lens, *, value: Any, where: str, side: Side
 ) -> Iterator[Fatal]:
     """Check that a canonical value is unchanged after it is written and read back."""
     read_back = _attempt(lens.read, _attempt(lens.write, value))
@@ -141,6 +148,7 @@ def _check_read(
     errors: RuleErrors,
     field: RowField,
     lens: Lens,
+    *,
     wire: Any,
     value: Any,
     where: str,
@@ -226,7 +234,13 @@ def _check_sample(
     for index, field in enumerate(errors.rule.fields):
         if field.name in changed:
             yield from _check_misplaced(
-                errors, errors.rule.fields, index, side, [doc], [reading.fields], "$.fields"
+                errors,
+                errors.rule.fields,
+                index,
+                side=side,
+                docs=[doc],
+                read=[reading.fields],
+                where="$.fields",
             )
             location, rows = field.location(side), reading.fields.get(field.name) or []
             wire_rows: Any = (
@@ -236,20 +250,27 @@ def _check_sample(
             )
             for row in range(len(field.rows) if wire_rows else 0):
                 yield from _check_misplaced(
-                    errors, field.rows, row, side, wire_rows, rows, f"$.fields[{index}].rows"
+                    errors,
+                    field.rows,
+                    row,
+                    side=side,
+                    docs=wire_rows,
+                    read=rows,
+                    where=f"$.fields[{index}].rows",
                 )
         if field.location(side) is not None and field.name in fields:
             own = field.name in changed
             yield from _check_sample_value(
                 errors, field, side, fields[field.name], f"$.fields[{index}]", changed=own
             )
-    yield from _round_trip(errors, mapping, side, doc, fields, changed)
+    yield from _round_trip(errors, mapping, side, doc=doc, fields=fields, changed=changed)
 
 
 def _check_misplaced(
     errors: RuleErrors,
     rules: Sequence[RowField],
     index: int,
+    *,
     side: Side,
     docs: list[Doc],
     read: list[Fields],
@@ -301,12 +322,16 @@ def _check_sample_value(
         rows = [row[inner.name] for row in read]
         if inner.location(side) is None or inner.example in rows or (changed and not any(rows)):
             continue
-        yield _mismatch_error(errors, f"{field.name}.{inner.name}", side, inner.example, rows, where)
+        yield _mismatch_error(
+            errors, f"{field.name}.{inner.name}", side, example=inner.example, read=rows, where=where
+        )
     if not field.rows and read != field.example:
-        yield _mismatch_error(errors, field.name, side, field.example, read, where)
+        yield _mismatch_error(errors, field.name, side, example=field.example, read=read, where=where)
 
 
-def _mismatch_error(errors: RuleErrors, name: str, side: Side, example: Any, read: Any, where: str) -> Fatal:
+def _mismatch_error(
+    errors: RuleErrors, name: str, side: Side, *, example: Any, read: Any, where: str
+) -> Fatal:
     return errors.error(
         where,
         name,
@@ -318,7 +343,7 @@ def _mismatch_error(errors: RuleErrors, name: str, side: Side, example: Any, rea
 
 
 def _round_trip(
-    errors: RuleErrors, mapping: KindMapping, side: Side, doc: Doc, fields: Fields, changed: frozenset[str]
+    errors: RuleErrors, mapping: KindMapping, side: Side, *, doc: Doc, fields: Fields, changed: frozenset[str]
 ) -> Iterator[Fatal]:
     """Check that rewriting the sample does not change it, and that a new document has the same values."""
     if mapping.write(side, fields, doc) != doc:

@@ -67,6 +67,7 @@ def classify_record(
     rule: KindRule,
     side: Side,
     schema: LearnedSchema,
+    *,
     own: frozenset[str],
     doc: Doc,
     present: dict[str, str],
@@ -80,7 +81,9 @@ def classify_record(
     if schema.records < LEARNED:
         return []
     unknown = [at for at in unknown_paths(rule, side, schema, own, present) if at not in taken]
-    findings = _renamed(rule, side, schema, doc, present, [at for at in unknown if "[]" not in at])
+    findings = _renamed(
+        rule, side, schema, doc=doc, present=present, unknown=[at for at in unknown if "[]" not in at]
+    )
     mapped = {at: field for field in rule.fields for at in source_paths(field, side)}
     named = {finding.to for finding in findings} | set(mapped)
     findings += [
@@ -153,7 +156,13 @@ def sections_of(rule: KindRule, side: Side) -> tuple[str, ...]:
 
 
 def _renamed(
-    rule: KindRule, side: Side, schema: LearnedSchema, doc: Doc, present: dict[str, str], unknown: list[str]
+    rule: KindRule,
+    side: Side,
+    schema: LearnedSchema,
+    *,
+    doc: Doc,
+    present: dict[str, str],
+    unknown: list[str],
 ) -> list[SchemaChange]:
     """Find missing fields whose value may have moved to a new path.
 

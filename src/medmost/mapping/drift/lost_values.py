@@ -57,6 +57,7 @@ def losses(
     rule: KindRule,
     side: Side,
     known: Fields,
+    *,
     current: Fields,
     previous_doc: Doc | None,
     doc: Doc,
@@ -80,7 +81,18 @@ def losses(
             ),
             field_paths[0],
         )
-        to = _new_path(field, side, member, at, known[field.name], previous_doc, doc, unknown, recent, mapped)
+        to = _new_path(
+            field,
+            side,
+            member,
+            at=at,
+            known=known[field.name],
+            previous_doc=previous_doc,
+            doc=doc,
+            unknown=unknown,
+            recent=recent,
+            mapped=mapped,
+        )
         result.append(
             Loss(
                 field,
@@ -141,6 +153,7 @@ def _new_path(
     field: FieldRule,
     side: Side,
     member: str,
+    *,
     at: str,
     known: Any,
     previous_doc: Doc | None,

@@ -84,7 +84,7 @@ def add(
 
 
 def decide(
-    tx: Transaction, cipher: Cipher, report: Report, state: ReportState, reply: str, by: str, at: float
+    tx: Transaction, cipher: Cipher, report: Report, *, state: ReportState, reply: str, by: str, at: float
 ) -> None:
     contents = msgspec.structs.replace(report.contents, reply=reply)
     body = cipher.encrypt(TABLE, report.id, report.patient, msgspec.json.encode(contents))

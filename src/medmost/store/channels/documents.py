@@ -125,7 +125,7 @@ def by_uid(tx: Transaction, cipher: Cipher, uid: str) -> StoredDocument | None:
 
 
 def registered(
-    tx: Transaction, cipher: Cipher, kind: str, after: int, limit: int, since: float = 0.0
+    tx: Transaction, cipher: Cipher, kind: str, after: int, limit: int, *, since: float = 0.0
 ) -> list[StoredDocument]:
     """Return the latest registered document of each record of a data type, ordered by pair ID.
 
@@ -167,6 +167,7 @@ def in_state(
     cipher: Cipher,
     state: DocumentState,
     limit: int,
+    *,
     after: int = 0,
     chosen: DocumentFilter = ALL_DOCUMENTS,
 ) -> list[StoredDocument]:

@@ -140,7 +140,7 @@ def _held_since(tx: Transaction, finding: DriftRow) -> float:
 
 
 # ---------------------------------------------------------------- unknown codes
-def count_unknown_code(tx: Transaction, system: str, kind: str, field: str, code: str, at: float) -> None:
+def count_unknown_code(tx: Transaction, system: str, kind: str, *, field: str, code: str, at: float) -> None:
     """Count an occurrence of a code that is missing from the dictionary."""
     key = (system, kind, field, code[:MAX_CODE_LENGTH])
     tx.execute(

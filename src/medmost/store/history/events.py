@@ -10,11 +10,11 @@ from medmost.store.transaction import Transaction
 
 
 def add_event(
-    tx: Transaction, at: float, event: str, system: str = "", kind: str = "", code: str = ""
+    tx: Transaction, at: float, event: str, *, system: str = "", kind: str = "", code: str = ""
 ) -> None:
     """Queue an event for notification and record it in the incident history."""
     insert(tx, "event", at=at, event=event, system=system, kind=kind, code=code)
-    incidents.record_event(tx, at, event, system, kind, code)
+    incidents.record_event(tx, at, event, system=system, kind=kind, code=code)
 
 
 def events_after(

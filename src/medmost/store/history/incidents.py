@@ -33,7 +33,7 @@ class StoredIncident(msgspec.Struct, frozen=True):
     count: int
 
 
-def record_event(tx: Transaction, at: float, event: str, system: str, kind: str, code: str) -> None:
+def record_event(tx: Transaction, at: float, event: str, *, system: str, kind: str, code: str) -> None:
     """Record an event, which opens an incident, is added to an existing incident, or closes one."""
     scope = (system, kind)
     if event in CLOSING_EVENTS:  # a closing event without a code closes the incidents of all codes

@@ -77,6 +77,7 @@ def append(
     at: float,
     entry: dict[str, Any],
     pairs: list[int],
+    *,
     after: Head | None = None,
 ) -> None:
     """Append an entry to the writer's chain and index it by `pairs`.

@@ -124,7 +124,7 @@ def void(tx: Transaction, keys: Iterable[tuple[int, str]], at: float) -> None:
 
 
 def resolve(
-    tx: Transaction, cipher: Cipher, conflict: StoredConflict, by: str, at: float, verdict: dict[str, Any]
+    tx: Transaction, cipher: Cipher, conflict: StoredConflict, *, by: str, at: float, verdict: dict[str, Any]
 ) -> None:
     """Store an operator's resolution, unless the stored state differs from `conflict.state`.
 

@@ -33,7 +33,7 @@ def versions(tx: Transaction, ids: Sequence[int]) -> list[tuple[Any, ...]]:
     return list(query_in(tx, query, (), ids))
 
 
-def end_after(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: int, size: int) -> int:
+def end_after(tx: Transaction, kind: str, side: Side, *, since_ms: int, until_ms: int, size: int) -> int:
     """Return the end of the range from `since_ms` that contains `size` stored records, at most `until_ms`.
 
     Records with the same modification time cannot be separated, so the range includes all of them.

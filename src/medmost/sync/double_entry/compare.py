@@ -66,9 +66,13 @@ def record_entry(
             work,
             row,
             observation,
-            names,
-            trial,
-            "delete" if observation.gone else "create" if previous_presence != Presence.HERE else "update",
+            names=names,
+            trial=trial,
+            operation="delete"
+            if observation.gone
+            else "create"
+            if previous_presence != Presence.HERE
+            else "update",
         )
 
 
@@ -111,7 +115,13 @@ def _entered_fields(
 
 
 def _open_comparison(
-    work: UnitOfWork, row: PairRow, observation: Observation, names: list[str], trial: Trial, operation: str
+    work: UnitOfWork,
+    row: PairRow,
+    observation: Observation,
+    *,
+    names: list[str],
+    trial: Trial,
+    operation: str,
 ) -> None:
     """Open a comparison that waits for the second entry, if one is expected."""
     current = row.pair.side(observation.side).current

@@ -95,7 +95,9 @@ class Engine:
         self.schedule = PollSchedule(context, poll_interval)
         self.next_poll = self.schedule.next_poll
         self.freshness = Freshness(context, database, poll_interval, stale_grace_seconds)
-        self.outage_monitor = OutageMonitor(context, database, systems, wakeup, self._resume, subscribe)
+        self.outage_monitor = OutageMonitor(
+            context, database, systems, wakeup, self._resume, subscribe=subscribe
+        )
         self.reachable = self.outage_monitor.reachable
         self.pending_reads = context.schema_watch.to_read
         self._clock_monitor = ClockMonitor(

@@ -87,7 +87,7 @@ def _hold_for_approval(
     mapping_versions.save(tx, MappingVersion(current.kind, current.hash, current.rule, "waiting", now, ""))
     transition = f"{approved_version.hash[:12]} → {current.hash[:12]}"
     if brakes.hold(tx, CODE, kind=current.kind, detail=f"mapping {transition}", at=now):
-        events.add_event(tx, now, "brake", "", current.kind, CODE)
+        events.add_event(tx, now, "brake", system="", kind=current.kind, code=CODE)
     journal.append(
         tx, context.writer, now, {"act": "mapping.changed", "kind": current.kind, "step": transition}, []
     )
@@ -102,7 +102,7 @@ def _release_reverted(tx: Transaction, context: Context) -> None:
             continue
         if approved_version.hash == kind_hash(context.mappings[brake.kind].rule):
             brakes.release(tx, [brake], "", now)
-            events.add_event(tx, now, "brake-ok", "", brake.kind, CODE)
+            events.add_event(tx, now, "brake-ok", system="", kind=brake.kind, code=CODE)
             journal.append(tx, context.writer, now, {"act": "mapping.returned", "kind": brake.kind}, [])
 
 
@@ -121,7 +121,7 @@ def approve(tx: Transaction, context: Context, kinds: list[str], actor: str) -> 
     ]
     brakes.release(tx, active_brakes, actor, now)
     for kind in approved_kinds:
-        events.add_event(tx, now, "brake-ok", "", kind, CODE)
+        events.add_event(tx, now, "brake-ok", system="", kind=kind, code=CODE)
         entry = {"act": "mapping.apply", "kind": kind, "to": waiting[kind].hash[:12], "actor": actor}
         journal.append(tx, context.writer, now, entry, [])
     return approved_kinds

@@ -62,6 +62,7 @@ class OutageMonitor:
         systems: Mapping[Side, System],
         wakeup: Wakeup,
         on_recovery: Callable[[Side], Awaitable[None]],
+        *,
         subscribe: Subscribe | None = None,
     ) -> None:
         self._context, self._database, self._systems, self._wakeup = context, database, systems, wakeup
@@ -178,7 +179,9 @@ class OutageMonitor:
 
     async def _emit_event(self, event: str, side: Side, kind: str = "", code: str = "") -> None:
         now = self._context.clock.now()
-        await self._database.write(lambda tx: events.add_event(tx, now, event, side.value, kind, code))
+        await self._database.write(
+            lambda tx: events.add_event(tx, now, event, system=side.value, kind=kind, code=code)
+        )
         self._wakeup.notify("notify")
 
 

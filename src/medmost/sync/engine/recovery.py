@@ -159,7 +159,7 @@ def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None
     patients -= {
         row[0] for row in tx.execute("SELECT policy_index FROM link WHERE created_at > ?", (entry.at,))
     }
-    erasure.erase(tx, cipher, patients, entry.id, entry.at, entry.actor)
+    erasure.erase(tx, cipher, patients, name=entry.id, at=entry.at, by=entry.actor)
     tx.executemany(
         "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(mark,) for mark in entry.marks]
     )

@@ -215,4 +215,4 @@ class Freshness:
 
 def _emit_events(tx: Transaction, now: float, events: list[tuple[str, Side, str]]) -> None:
     for event, side, kind in events:
-        event_log.add_event(tx, now, event, side.value, kind, STALE)
+        event_log.add_event(tx, now, event, system=side.value, kind=kind, code=STALE)

@@ -41,7 +41,7 @@ async def check_waiting_bookings(context: Context, database: Database) -> bool:
     def report(tx: Transaction) -> None:
         for kind, overdue in changes.items():
             event = "booking" if overdue else "booking-ok"
-            events.add_event(tx, context.clock.now(), event, Side.EMIAS.value, kind, CODE)
+            events.add_event(tx, context.clock.now(), event, system=Side.EMIAS.value, kind=kind, code=CODE)
             settings.set_setting(tx, _flag(kind), "1" if overdue else "")
 
     if changes := await database.read(find_changes):

@@ -91,7 +91,7 @@ def trigger_brake(
     system, now = side.value if side is not None else "", context.clock.now()
     if not brakes.hold(tx, verdict.code, system=system, kind=kind, detail=verdict.why, at=now):
         return False
-    events.add_event(tx, now, "brake", system, kind, verdict.code)
+    events.add_event(tx, now, "brake", system=system, kind=kind, code=verdict.code)
     entry = {"act": "brake", "code": verdict.code, "system": system, "kind": kind, "why": verdict.why}
     journal.append(tx, context.writer, now, entry, [])
     return True
@@ -104,7 +104,7 @@ def release(
     now = context.clock.now()
     brakes.release(tx, held, actor, now)
     for brake in held:
-        events.add_event(tx, now, "brake-ok", brake.system, brake.kind, brake.code)
+        events.add_event(tx, now, "brake-ok", system=brake.system, kind=brake.kind, code=brake.code)
         cursors.reset_counters(tx, brake.system, brake.kind)
         if brake.code == RULES:
             accept_rules(tx)
@@ -133,7 +133,9 @@ def _accept_canaries(tx: Transaction, system: str) -> None:
     settings.delete_with_prefix(tx, f"canary.{system}.")
 
 
-def check_emptied(tx: Transaction, context: Context, side: Side, kind: str, listed: int, known: int) -> None:
+def check_emptied(
+    tx: Transaction, context: Context, side: Side, *, kind: str, listed: int, known: int
+) -> None:
     """Trigger a safety stop if a full scan listed far fewer live records than expected.
 
     `known` is the count from before the scan started, because records that medmost created during the scan

@@ -87,7 +87,13 @@ def _check_page(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservat
     moved = _moved_to(work, side_kind) if new_signatures else frozenset()
     for signature, doc in new_signatures.items():
         for finding in classify_record(
-            rule, side, profile.schema, system_members, doc, profile.known[signature], moved
+            rule,
+            side,
+            profile.schema,
+            own=system_members,
+            doc=doc,
+            present=profile.known[signature],
+            taken=moved,
         ):
             record_finding(work, side_kind, finding)
     invalid_docs = [
@@ -98,7 +104,7 @@ def _check_page(work: UnitOfWork, side_kind: SideKind, page: list[MappedObservat
     for doc, paths in [*profile.types(docs), *invalid_docs]:
         for finding in classify_types(rule, side, profile.schema, doc, paths):
             record_finding(work, side_kind, finding)
-    _count_missing(work, side_kind, profile, page, signatures, lost)
+    _count_missing(work, side_kind, profile, page=page, signatures=signatures, lost=lost)
     _count_invalid(work, side_kind, rule, page)
     if work.context.schema_watch.held.get(side_kind):
         _release_returned_fields(work, side_kind, page)
@@ -161,7 +167,12 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
     moved = {
         loss.field.name: loss
         for loss in _record_losses(
-            work, side_kind, profile, observation.doc or {}, (written, reading.fields), state
+            work,
+            side_kind,
+            profile,
+            doc=observation.doc or {},
+            fields=(written, reading.fields),
+            before=state,
         )
         if loss.to
     }
@@ -182,7 +193,7 @@ def check_schema_after_write(work: UnitOfWork, row: PairRow, mapped: MappedObser
         if len(refs) >= MIN_RUN and field in state.dropped_fields:
             record_finding(work, side_kind, _missing_field_finding(rule, observation.side, mapped))
         else:
-            _count_absence(work, side_kind, profile, rule, {observation.ref}, mapped)
+            _count_absence(work, side_kind, profile, rule=rule, refs={observation.ref}, last=mapped)
     _sample_other_records(work, side_kind, profile)
     _save_profile(work, side_kind, profile)
 
@@ -210,7 +221,7 @@ def _page_losses(
             gap.field: known.fields.get(gap.field) for gap in mapped.reading.gaps if gap.reason != "missing"
         }
         doc, fields = mapped.observation.doc or {}, (known.fields, mapped.reading.fields | omitted)
-        found = _record_losses(work, side_kind, profile, doc, fields, known.state)
+        found = _record_losses(work, side_kind, profile, doc=doc, fields=fields, before=known.state)
         observation = mapped.observation
         # A reused version number is a different edit, so it proves no loss (rule: restored-system).
         reused = observation.version == known.state.version and compare_times(
@@ -224,6 +235,7 @@ def _record_losses(
     work: UnitOfWork,
     side_kind: SideKind,
     profile: SchemaLearner,
+    *,
     doc: Doc,
     fields: tuple[Fields, Fields],
     before: SideState,
@@ -242,7 +254,16 @@ def _record_losses(
     unknown = frozenset(unknown_paths(rule, side, shape, _own_members(work, side_kind), typed_paths(doc)))
     # Until enough records are sampled, a path can be unknown even though other records have it.
     learned = shape.records >= LEARNED
-    return losses(rule, side, known, current, before.doc, doc, unknown if learned else (), recent | unknown)
+    return losses(
+        rule,
+        side,
+        known,
+        current=current,
+        previous_doc=before.doc,
+        doc=doc,
+        unknown=unknown if learned else (),
+        recent=recent | unknown,
+    )
 
 
 def _own_members(work: UnitOfWork, side_kind: SideKind) -> frozenset[str]:
@@ -351,6 +372,7 @@ def _count_missing(
     work: UnitOfWork,
     side_kind: SideKind,
     profile: SchemaLearner,
+    *,
     page: list[MappedObservation],
     signatures: list[Hashable],
     lost: list[tuple[MappedObservation, Loss]],
@@ -390,7 +412,7 @@ def _count_missing(
                 profile.schema.asked.append(field)
             if field in profile.schema.asked:
                 watch.sampled_at.pop((side, kind, field), None)
-        _count_absence(work, side_kind, profile, rule, refs, page[-1])
+        _count_absence(work, side_kind, profile, rule=rule, refs=refs, last=page[-1])
     _sample_other_records(work, side_kind, profile)
 
 
@@ -411,6 +433,7 @@ def _count_absence(
     work: UnitOfWork,
     side_kind: SideKind,
     profile: SchemaLearner,
+    *,
     rule: FieldRule,
     refs: set[str],
     last: MappedObservation,
@@ -528,7 +551,7 @@ def _record_unknown_code(
         code = wire_at(code[index], row_place.at) if row_place and isinstance(code, list) else None
         name = f"{row_match[1]}[].{row_match[3]}"
     if isinstance(code, str | int):
-        drift.count_unknown_code(work.tx, side.value, kind, name, str(code), work.now)
+        drift.count_unknown_code(work.tx, side.value, kind, field=name, code=str(code), at=work.now)
         if place is not None:
             path = place.at if row_place is None else f"{place.at}[].{row_place.at}"
             record_finding(work, side_kind, SchemaChange(what="code", risk="risky", field=name, at=path))

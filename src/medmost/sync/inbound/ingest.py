@@ -390,7 +390,9 @@ def _store_version(
         state.unstored_version = -1
     if observation.gone and row.pair.hold == Hold.QUARANTINED:
         end_quarantine(row.pair, observation.side, known=was_known)
-    _count_for_brakes(work, row, observation, old_fields, old_presence, pending_write)
+    _count_for_brakes(
+        work, row, observation, old_fields=old_fields, old_presence=old_presence, pending_write=pending_write
+    )
     row.observed_at[observation.side.value] = work.now
     if observation.gone and old_presence == Presence.HERE:
         review_possible_own_delete(work, row)
@@ -419,6 +421,7 @@ def _count_for_brakes(
     work: UnitOfWork,
     row: PairRow,
     observation: Observation,
+    *,
     old_fields: Fields | None,
     old_presence: Presence,
     pending_write: Sent | None,

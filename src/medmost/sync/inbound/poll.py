@@ -193,7 +193,7 @@ class Poller:
             for side in BOTH:  # after a recovery, writes to the other side wait for this list too
                 wakeups.release(tx, side.value, [WaitReason.FIRST_READING])
         if known is not None:
-            check_emptied(tx, self.context, self.side, kind, listed, known)
+            check_emptied(tx, self.context, self.side, kind=kind, listed=listed, known=known)
         return first
 
     async def _ingest_pages(

@@ -98,6 +98,7 @@ def claim(
     context: Context,
     side: Side,
     limit: int,
+    *,
     choose: DeliverySelector | None = None,
     slots: SlotsSnapshot | None = None,
     active_tokens: Mapped[int, int] = MappingProxyType({}),
@@ -125,7 +126,9 @@ def claim(
     def capacity(kind: str, due_kinds: Iterable[str]) -> int:
         return limit if slots is None else min(limit, slots.claim_capacity(kind, due_kinds, now))
 
-    taken, more = _claim_exempted(tx, context, side, stops, capacity, due) if stops else ([], False)
+    taken, more = (
+        _claim_exempted(tx, context, side, stops=stops, capacity=capacity, due=due) if stops else ([], False)
+    )
     if taken:
         open_kinds = {kind: kind_states[kind].stage for kind in stops}
     else:
@@ -133,10 +136,10 @@ def claim(
             tx,
             context,
             side,
-            open_kinds,
-            capacity,
-            choose,
-            [entry for entry in due if entry[1] in open_kinds],
+            kinds=open_kinds,
+            capacity=capacity,
+            choose=choose,
+            due=[entry for entry in due if entry[1] in open_kinds],
         )
     if not taken:
         return EMPTY_CLAIM  # nothing was written, so an idle iteration needs no commit
@@ -155,7 +158,8 @@ def claim(
     requests = [
         request
         for row in rows
-        if (request := _prepare_request(work, row, side, open_kinds, polls, search)) is not None
+        if (request := _prepare_request(work, row, side, stages=open_kinds, polls=polls, search=search))
+        is not None
     ]
     set_correlation(work, [(request.pair, request.correlation) for request in requests])
     commit(work, side=side.value, claimed=len(requests))
@@ -166,6 +170,7 @@ def _claim_due(
     tx: Transaction,
     context: Context,
     side: Side,
+    *,
     kinds: Collection[str],
     capacity: CapacityFunction,
     choose: DeliverySelector | None,
@@ -192,6 +197,7 @@ def _claim_exempted(
     tx: Transaction,
     context: Context,
     side: Side,
+    *,
     stops: Mapped[str, list[int]],
     capacity: CapacityFunction,
     due: Collection[tuple[int, str]],
@@ -264,6 +270,7 @@ def _prepare_request(
     work: UnitOfWork,
     claimed: Delivery,
     side: Side,
+    *,
     stages: Mapped[str, Stage],
     polls: FirstPolls,
     search: CreateSearch,

@@ -144,7 +144,11 @@ class Deliverer:
     async def _execute(self, request: OutboundRequest) -> None:
         try:
             outcome = await send(
-                request, self.system, self._classify_match, self.context.clock.now, self._schema_check
+                request,
+                self.system,
+                self._classify_match,
+                self.context.clock.now,
+                schema_check=self._schema_check,
             )
             # Access the list only after the await, because a commit may have replaced it.
             self._results.append(outcome)
@@ -163,8 +167,8 @@ class Deliverer:
                 self.system,
                 self._classify_match,
                 self.context.clock.now,
-                self._schema_check,
-                "interactive",
+                schema_check=self._schema_check,
+                purpose="interactive",
             )
 
     async def _classify_match(self, request: OutboundRequest, record: Observation) -> MatchType:
@@ -264,7 +268,9 @@ class Deliverer:
 
         async def hold(outcome: Outcome, cause: Exception) -> None:
             request = outcome.request
-            await hold_delivery(self.context, self.database, self.side, request.pair, cause, request.token)
+            await hold_delivery(
+                self.context, self.database, self.side, request.pair, cause, token=request.token
+            )
 
         if results:
             await failures.in_halves(results, apply, hold)
@@ -293,13 +299,21 @@ class Deliverer:
         tx: Transaction,
         results: list[Outcome],
         capacity: int,
+        *,
         claim_filter: ClaimFilter | None,
         slots: SlotsSnapshot,
         active_tokens: dict[int, int],
     ) -> tuple[set[Side], Claimed]:
         due_sides = apply_results(tx, self.context, results) if results else set()
         return due_sides, EMPTY_CLAIM if claim_filter is None else claim(
-            tx, self.context, self.side, capacity, claim_filter.choose, slots, active_tokens, self._on_taken
+            tx,
+            self.context,
+            self.side,
+            capacity,
+            choose=claim_filter.choose,
+            slots=slots,
+            active_tokens=active_tokens,
+            on_taken=self._on_taken,
         )
 
     async def drain(self) -> None:

@@ -18,7 +18,7 @@ from medmost.sync.pairs.context import Context
 
 
 async def hold_delivery(
-    context: Context, database: Database, side: Side, pair: int, error: Exception, token: int | None = None
+    context: Context, database: Database, side: Side, pair: int, error: Exception, *, token: int | None = None
 ) -> None:
     """Hold a due delivery or, if `token` is given, the delivery that is in flight under that token.
 
@@ -32,6 +32,6 @@ async def hold_delivery(
 def _hold(tx: Transaction, context: Context, side: Side, pair: int, token: int | None) -> None:
     kind, now = deliveries.mark_dead(tx, pair, side.value, RECORD_FAILED, token), context.clock.now()
     if kind is not None:
-        events.add_event(tx, now, "dead", side.value, kind, RECORD_FAILED)
+        events.add_event(tx, now, "dead", system=side.value, kind=kind, code=RECORD_FAILED)
         entry = {"act": "answer", "side": side.value, "code": RECORD_FAILED, "pairs": {str(pair): "dead"}}
         journal.append(tx, context.writer, now, entry, [pair])

@@ -147,7 +147,7 @@ def _apply_result(
         _handle_rejection(work, row, request, delivery, outcome.error)
     else:
         assert isinstance(outcome.error, Transient)
-        _handle_transient_error(work, row, request, delivery, outcome.error, jitter)
+        _handle_transient_error(work, row, request, delivery=delivery, error=outcome.error, jitter=jitter)
 
 
 # ---------------------------------------------------------------- write responses
@@ -477,6 +477,7 @@ def _handle_transient_error(
     work: UnitOfWork,
     row: PairRow,
     request: OutboundRequest,
+    *,
     delivery: Delivery,
     error: Transient,
     jitter: Callable[[], float],
@@ -493,7 +494,14 @@ def _handle_transient_error(
         work.dirty.add(row.pair.id)
         return
     if error.refusal is not None:
-        _handle_possibly_in_progress(work, row, request, delivery, error.refusal, error.retry_after or 0.0)
+        _handle_possibly_in_progress(
+            work,
+            row,
+            request,
+            delivery=delivery,
+            rejection=error.refusal,
+            min_delay_seconds=error.retry_after or 0.0,
+        )
         return
     if not error.arrived and not request.unconfirmed:
         state = row.pair.side(request.side)
@@ -511,6 +519,7 @@ def _handle_possibly_in_progress(
     work: UnitOfWork,
     row: PairRow,
     request: OutboundRequest,
+    *,
     delivery: Delivery,
     rejection: Refused,
     min_delay_seconds: float,

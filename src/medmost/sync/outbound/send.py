@@ -86,6 +86,7 @@ async def send(
     system: System,
     classify: MatchClassifier,
     now: Callable[[], float],
+    *,
     schema_check: SchemaCheck | None = None,
     purpose: Purpose | None = None,
 ) -> Outcome:
@@ -98,7 +99,7 @@ async def send(
     After an unexpected exception, the write counts as unconfirmed and the delivery becomes a dead letter.
     """
     try:
-        return await _send(request, system, classify, now, schema_check, purpose)
+        return await _send(request, system, classify, now=now, schema_check=schema_check, purpose=purpose)
     except OSError as raised:  # a custom connector did not translate a network error or a timeout
         error = lost_response_error(request.side, type(raised).__name__)
     except Exception as raised:
@@ -112,6 +113,7 @@ async def _send(
     request: OutboundRequest,
     system: System,
     classify: MatchClassifier,
+    *,
     now: Callable[[], float],
     schema_check: SchemaCheck | None,
     purpose: Purpose | None,

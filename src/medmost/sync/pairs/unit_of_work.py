@@ -270,8 +270,8 @@ class UnitOfWork(WorkingSet):
             counters.add_counts(
                 tx, [(*key, number) for key, number in self._counters.items()], self.context.writer
             )
-        for event in sorted(self._events):
-            events.add_event(tx, self.now, *event)
+        for event, system, kind, code in sorted(self._events):
+            events.add_event(tx, self.now, event, system=system, kind=kind, code=code)
             if event[0] == "quarantined" and self.action in (
                 "claim",
                 "answer",
@@ -384,7 +384,12 @@ class UnitOfWork(WorkingSet):
                 for conflict in self._resolved_conflicts
             ]
         journal.append(
-            self.tx, self.context.writer, self.now, line, [row.pair.id for row in changed], self._journal
+            self.tx,
+            self.context.writer,
+            self.now,
+            line,
+            [row.pair.id for row in changed],
+            after=self._journal,
         )
 
 

@@ -43,7 +43,7 @@ class BulkWrites:
         self._paused_until: dict[str, float] = {}
 
     async def write(
-        self, kind: str, ref: str | None, values: Values, record: Any, until: float, ok: tuple[int, ...]
+        self, kind: str, ref: str | None, values: Values, *, record: Any, until: float, ok: tuple[int, ...]
     ) -> SystemResponse | None:
         """Return the response to this write, or raise the error that an individual request would raise.
 

@@ -111,7 +111,14 @@ class DeclarativeSystem:
         values = {"id": self._form.id_value(ref)}
         try:
             response = await self._requests.on_record(
-                "read", "GET", config, kind, ref, until, values=values, ok=config.expected_statuses
+                "read",
+                "GET",
+                config,
+                kind=kind,
+                ref=ref,
+                until=until,
+                values=values,
+                ok=config.expected_statuses,
             )
         except Refused as refusal:  # a system may report this with an error code and any status
             if refusal.said in map(str, config.gone):
@@ -134,7 +141,14 @@ class DeclarativeSystem:
         values = {"id": self._form.id_value(ref)}
         try:
             response = await self._requests.on_record(
-                "read", "GET", config, collection, ref, until, values=values, ok=config.expected_statuses
+                "read",
+                "GET",
+                config,
+                kind=collection,
+                ref=ref,
+                until=until,
+                values=values,
+                ok=config.expected_statuses,
             )
         except Refused as refusal:
             if refusal.said in map(str, (*config.missing, *config.gone)):
@@ -151,7 +165,14 @@ class DeclarativeSystem:
             return None
         values = {"id": self._form.id_value(ref)}
         response = await self._requests.on_record(
-            "read", "GET", config, kind, ref, self._end(), values=values, ok=config.expected_statuses
+            "read",
+            "GET",
+            config,
+            kind=kind,
+            ref=ref,
+            until=self._end(),
+            values=values,
+            ok=config.expected_statuses,
         )
         if response.status != OK:
             return None
@@ -247,16 +268,16 @@ class DeclarativeSystem:
         response, is_partial = None, write.ref is not None and write.base is None
         if self._bulk is not None and not is_partial:
             response = await self._bulk.write(
-                write.kind, write.ref, values, sent, until, config.expected_statuses
+                write.kind, write.ref, values, record=sent, until=until, ok=config.expected_statuses
             )
         if response is None:
             response = await self._requests.on_record(
                 "write",
                 method,
                 config,
-                write.kind,
-                write.ref,
-                until,
+                kind=write.kind,
+                ref=write.ref,
+                until=until,
                 values=values,
                 body=sent,
                 ok=config.expected_statuses,
@@ -288,9 +309,9 @@ class DeclarativeSystem:
             "write",
             "DELETE",
             config,
-            kind,
-            ref,
-            until,
+            kind=kind,
+            ref=ref,
+            until=until,
             values=values,
             ok=(*config.expected_statuses, ACCEPTED),
         )

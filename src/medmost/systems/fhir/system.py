@@ -155,7 +155,7 @@ class FhirSystem(DeclarativeSystem):
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
         until = self._end()
         stored = await self._stored(kind, ref, expected, None, until)
-        send = partial(self._conditional, "DELETE", kind, stored, None, key, until)
+        send = partial(self._conditional, "DELETE", kind, stored, body=None, key=key, until=until)
         await self._bookings.write(Change(stored, {}, key), send, until)
         with after_write(self.side):
             record = await self.read(kind, ref)
@@ -171,7 +171,9 @@ class FhirSystem(DeclarativeSystem):
         """Rewrite a test record without reading it first, to test whether the server checks `If-Match`."""
         assert record.doc is not None
         body = {name: value for name, value in record.doc.items() if name != ADDED}
-        await self._conditional("PUT", record.kind, body, pruned(body), "unchecked", self._end())
+        await self._conditional(
+            "PUT", record.kind, body, body=pruned(body), key="unchecked", until=self._end()
+        )
 
     async def _resource_to_write(self, write: Write, until: float) -> tuple[Doc, Doc]:
         """Return the stored resource, which is empty for a create, and the resource to send."""
@@ -239,22 +241,24 @@ class FhirSystem(DeclarativeSystem):
 
     async def _send(self, write: Write, resource: Doc, stored: Doc, until: float) -> SystemResponse:
         if stored:
-            return await self._conditional("PUT", write.kind, stored, resource, write.key, until)
+            return await self._conditional(
+                "PUT", write.kind, stored, body=resource, key=write.key, until=until
+            )
         definition, values = self._system.create, {"key": write.key, "origin": write.origin}
         return await self._requests.on_record(
             "write",
             "POST",
             definition,
-            write.kind,
-            None,
-            until,
+            kind=write.kind,
+            ref=None,
+            until=until,
             values=values,
             body=resource,
             ok=definition.expected_statuses,
         )
 
     async def _conditional(
-        self, method: Any, kind: str, stored: Doc, body: Doc | None, key: str, until: float
+        self, method: Any, kind: str, stored: Doc, *, body: Doc | None, key: str, until: float
     ) -> SystemResponse:
         """Update or delete a resource on the condition that its version is unchanged."""
         if body is not None and HELD in stored:  # writing a placeholder back would delete members
@@ -267,7 +271,7 @@ class FhirSystem(DeclarativeSystem):
         ok = (*definition.expected_statuses, *((202,) if body is None else ()))
         try:
             return await self._requests.on_record(
-                "write", method, definition, kind, ref, until, values=values, body=body, ok=ok
+                "write", method, definition, kind=kind, ref=ref, until=until, values=values, body=body, ok=ok
             )
         except Refused:
             # Status 409 can mean a version conflict or a business rule. The current version shows which.

@@ -40,16 +40,33 @@ def updated(stored: Doc, base: Doc, edited: Doc, graph: Graph) -> Doc:
     for name in [name for name in {**base, **edited} if base.get(name) != edited.get(name)]:
         if name == "telecom":
             _update_entries(
-                result, name, base, edited, _system, lambda s: current_contact(result, s, graph.today)
+                result,
+                name,
+                base,
+                edited=edited,
+                key_of=_system,
+                current=lambda s: current_contact(result, s, graph.today),
             )
         elif name == "identifier":
             _update_entries(
-                result, name, base, edited, _system, lambda s: _identifier(result, base, s, graph)
+                result,
+                name,
+                base,
+                edited=edited,
+                key_of=_system,
+                current=lambda s: _identifier(result, base, s, graph),
             )
         elif name == "name" and stored.get("resourceType") == "Patient":
             _update_name(result, base, edited, graph.today)
         elif name in ("participant", "supportingInformation"):
-            _update_entries(result, name, base, edited, _actor_type, _stored_actor(result, name, base))
+            _update_entries(
+                result,
+                name,
+                base,
+                edited=edited,
+                key_of=_actor_type,
+                current=_stored_actor(result, name, base),
+            )
         else:
             result[name] = _merged(result.get(name), base.get(name), edited.get(name))
     if result.get("resourceType") == "Appointment" and result.get("status") not in ("cancelled", "noshow"):
@@ -111,6 +128,7 @@ def _update_entries(
     result: Doc,
     name: str,
     base: Doc,
+    *,
     edited: Doc,
     key_of: Callable[[Doc], str],
     current: Callable[[str], Doc | None],

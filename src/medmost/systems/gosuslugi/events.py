@@ -55,6 +55,7 @@ class StatusEvents:
         settings: Smev3Settings,
         exchange: Smev3,
         templates: Templates,
+        *,
         codes: dict[str, EventCode],
         find_rejection: RejectionLookup,
         now: Callable[[], float],

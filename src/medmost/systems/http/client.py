@@ -123,6 +123,7 @@ class HttpClient:
         side: Side,
         base_url: str,
         transport: Transport,
+        *,
         limits: CallLimits,
         clock: Clock,
         parse_error: ErrorParser,

@@ -266,6 +266,7 @@ async def build_signed_envelope(
     addressing: Addressing,
     signer: Signer,
     at: datetime,
+    *,
     version: Version = "1.2",
 ) -> bytes:
     """Wrap an element in an envelope for ИПС and sign its body, timestamp and addresses (WS-Security).

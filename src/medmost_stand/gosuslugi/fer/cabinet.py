@@ -36,6 +36,7 @@ class HubCabinet(Cabinet):
         state: SystemState,
         user_writer: UserWriter,
         register: DocumentRegister,
+        *,
         screens: PageRenderer,
         console_url: str,
         hub_faults: HubFaultInjector,

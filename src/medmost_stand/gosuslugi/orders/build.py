@@ -60,11 +60,13 @@ def build_orders(state: SystemState, partners: Partners, orders: Orders, limit: 
     access = OrderAccess(partners, state.tokens, settings, clock)
     factory = OrderFactory(system, orders, clock, lambda: state.population)
     files = OrderFiles(system.storage)
-    processor = OrderProcessor(orders, factory, files, system.storage, clock, settings)
+    processor = OrderProcessor(orders, factory, files, storage=system.storage, clock=clock, settings=settings)
     return OrderApi(
         access=access,
-        calls=OrderCalls(system, orders, access, factory, processor, files),
-        pushes=PushCalls(system, access, factory, processor, files, settings, clock),
+        calls=OrderCalls(system, orders, access, factory=factory, processor=processor, files=files),
+        pushes=PushCalls(
+            system, access, factory, processor=processor, files=files, settings=settings, clock=clock
+        ),
         dictionaries=Dictionaries(system, access.count),
         geps=Geps(access, settings, system.storage, clock),
         admin=OrderAdmin(settings),

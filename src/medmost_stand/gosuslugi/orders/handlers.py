@@ -38,6 +38,7 @@ class OrderCalls:
         system: System,
         orders: Orders,
         access: OrderAccess,
+        *,
         factory: OrderFactory,
         processor: OrderProcessor,
         files: OrderFiles,

@@ -58,6 +58,7 @@ class OrderProcessor:
         orders: Orders,
         factory: OrderFactory,
         files: OrderFiles,
+        *,
         storage: Storage,
         clock: OffsetClock,
         settings: OrderSettings,

@@ -58,6 +58,7 @@ class PushCalls:
         system: System,
         access: OrderAccess,
         factory: OrderFactory,
+        *,
         processor: OrderProcessor,
         files: OrderFiles,
         settings: OrderSettings,

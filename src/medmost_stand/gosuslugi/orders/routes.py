@@ -108,29 +108,67 @@ def order_routes(orders: OrderApi) -> list[Route]:
     order_path = _BASE + "/{id}"
     cancel_responses = {200: "Отменено", **_ERRORS_OR_MISSING, 405: "Отмена невозможна"}
     routes = [
-        _route(orders, "GET", _BASE + "/getOrdersStatus", calls.statuses, "Статусы", ids, schemas=page),
         _route(
-            orders, "GET", _BASE + "/getOrdersStatus/", calls.statuses, "Статусы, с чертой", ids, schemas=page
+            orders, "GET", _BASE + "/getOrdersStatus", calls.statuses, "Статусы", parameters=ids, schemas=page
         ),
         _route(
-            orders, "GET", _BASE + "/getUpdatedAfter", calls.updated_after, "Изменённые", after, schemas=page
+            orders,
+            "GET",
+            _BASE + "/getOrdersStatus/",
+            calls.statuses,
+            "Статусы, с чертой",
+            parameters=ids,
+            schemas=page,
         ),
         _route(
-            orders, "GET", _BASE + "/getUpdatedAfter/", calls.updated_after, "Изменённые", after, schemas=page
+            orders,
+            "GET",
+            _BASE + "/getUpdatedAfter",
+            calls.updated_after,
+            "Изменённые",
+            parameters=after,
+            schemas=page,
         ),
-        _route(orders, "POST", _BASE, calls.create, "Черновик", (), _META, schemas={200: _CREATED}),
+        _route(
+            orders,
+            "GET",
+            _BASE + "/getUpdatedAfter/",
+            calls.updated_after,
+            "Изменённые",
+            parameters=after,
+            schemas=page,
+        ),
+        _route(
+            orders,
+            "POST",
+            _BASE,
+            calls.create,
+            "Черновик",
+            parameters=(),
+            body=_META,
+            schemas={200: _CREATED},
+        ),
         _route(
             orders,
             "POST",
             order_path,
             calls.details,
             "Детали",
-            history,
-            None,
-            {200: "Детали", **_ERRORS_OR_MISSING},
-            {200: _DETAILS},
+            parameters=history,
+            body=None,
+            responses={200: "Детали", **_ERRORS_OR_MISSING},
+            schemas={200: _DETAILS},
         ),
-        _route(orders, "POST", order_path + "/cancel", calls.cancel, "Отмена", (), None, cancel_responses),
+        _route(
+            orders,
+            "POST",
+            order_path + "/cancel",
+            calls.cancel,
+            "Отмена",
+            parameters=(),
+            body=None,
+            responses=cancel_responses,
+        ),
         _push(orders, "/api/gusmev/push", orders.pushes.push, _PUSH, {200: "Отправлено", **_ERRORS}),
         _push(
             orders,
@@ -174,6 +212,7 @@ def _route(
     path: str,
     handler: Handler,
     summary: str,
+    *,
     parameters: tuple[Parameter, ...] = (),
     body: dict[str, Any] | None = None,
     responses: dict[int, str] | None = None,
@@ -243,4 +282,13 @@ def _geps(orders: OrderApi) -> list[Route]:
 
 def _file(orders: OrderApi, path: str, parameters: tuple[Parameter, ...]) -> Route:
     responses = {200: "Файл", **_ERRORS_OR_MISSING, 404: "Такого файла нет"}
-    return _route(orders, "GET", path, orders.calls.download, "Файл заявления", parameters, None, responses)
+    return _route(
+        orders,
+        "GET",
+        path,
+        orders.calls.download,
+        "Файл заявления",
+        parameters=parameters,
+        body=None,
+        responses=responses,
+    )

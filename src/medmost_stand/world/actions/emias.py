@@ -106,7 +106,14 @@ def enter_result(context: ActionContext) -> UserAction | None:
     issued_at = context.now.replace(second=0, microsecond=0)
     taken_at = issued_at - timedelta(minutes=context.rng.randrange(60, 3000))
     number = patient["policyNumber"]
-    record = care.result(context.rng, document_id, number, _doctor_schedule(schedule), taken_at, issued_at)
+    record = care.result(
+        context.rng,
+        document_id,
+        number,
+        doctor_schedule=_doctor_schedule(schedule),
+        taken_at=taken_at,
+        issued_at=issued_at,
+    )
     return UserAction("POST", "results", None, wire.results_emias(record))
 
 
@@ -117,7 +124,7 @@ def vaccinate(context: ActionContext) -> UserAction | None:
         return None
     birth_date, today = date.fromisoformat(patient["birthDate"]), context.now.date()
     record = care.vaccination(
-        context.rng, patient["policyNumber"], birth_date, _doctor_schedule(schedule), today, 0
+        context.rng, patient["policyNumber"], birth_date, _doctor_schedule(schedule), today, days=0
     )
     body = wire.vaccinations_emias(record)
     key = {name: body[name] for name in ("policyNumber", "infectionName", "dateVaccination", "doseNumber")}

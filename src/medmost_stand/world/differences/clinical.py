@@ -72,6 +72,7 @@ def results(
     builder: EntityBuilder,
     citizens: list[Citizen],
     roles: Roles,
+    *,
     doctor_schedules: list[DoctorSchedule],
     today: date,
     id_salt: tuple[int, int],
@@ -87,7 +88,12 @@ def results(
         taken_at = care.random_past_time(rng, today, 5, 400)
         issued_at = taken_at + timedelta(days=rng.randrange(0, 4), minutes=rng.randrange(20, 50))
         return care.result(
-            rng, document_id, citizen.policy_number, rng.choice(doctor_schedules), taken_at, issued_at
+            rng,
+            document_id,
+            citizen.policy_number,
+            doctor_schedule=rng.choice(doctor_schedules),
+            taken_at=taken_at,
+            issued_at=issued_at,
         )
 
     entities = personal(
@@ -111,6 +117,7 @@ def vaccinations(
     builder: EntityBuilder,
     citizens: list[Citizen],
     roles: Roles,
+    *,
     doctor_schedules: list[DoctorSchedule],
     today: date,
     people: int,

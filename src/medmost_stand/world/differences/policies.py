@@ -23,6 +23,7 @@ def entities(
     rng: Random,
     builder: EntityBuilder,
     citizens: list[Citizen],
+    *,
     roles: Roles,
     clinics: list[Record],
     today: date,

@@ -117,6 +117,7 @@ def slots(
     builder: EntityBuilder,
     records: list[Record],
     new_slots: list[Record],
+    *,
     double_booked: list[Record],
     people: int,
     doctor_schedule: DoctorSchedule,

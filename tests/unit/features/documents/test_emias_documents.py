@@ -107,7 +107,7 @@ async def test_signed_file_is_requested_as_the_system_file_specifies() -> None:
     settings = EmiasSettings(
         base_url="https://emias.example.org", collections={"result": "results"}, **credentials
     )
-    emias = connect_emias(settings, MemoryVault(), MachineClock(), FakeTransport())
+    emias = connect_emias(settings, MemoryVault(), MachineClock(), transport=FakeTransport())
     assert await emias.signed_file("result", "r-1") == SignedFile(b"<x/>", b"d")
     assert await emias.signed_file("result", "unsigned") is None
     assert urls[0] == "https://emias.example.org/api/v1/results/r-1/document"

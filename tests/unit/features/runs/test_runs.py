@@ -52,7 +52,7 @@ def test_old_reports_are_deleted_but_their_summaries_remain(
     monkeypatch.setattr(runs, "MAX_REPORTS", 2)
     ids = [runs.start(tx, "audit", "", {}, float(at)) for at in range(4)]
     for id_ in ids:
-        runs.end(tx, id_, "done", {"findings": id_}, {"kinds": {"policy": id_}}, 10.0 + id_)
+        runs.end(tx, id_, "done", summary={"findings": id_}, report={"kinds": {"policy": id_}}, at=10.0 + id_)
     assert [runs.report(tx, id_) for id_ in ids] == [
         None,
         None,

@@ -30,11 +30,11 @@ def lost(
         mapping.rule,
         side,
         mapping.read(side, previous).fields,
-        mapping.read(side, doc).fields,
-        previous,
-        doc,
-        () if known_paths else unknown,
-        unknown,
+        current=mapping.read(side, doc).fields,
+        previous_doc=previous,
+        doc=doc,
+        unknown=() if known_paths else unknown,
+        recent=unknown,
     )
     return [(loss.field.name, loss.at, loss.to, loss.emptied) for loss in detected]
 
@@ -168,7 +168,16 @@ def test_path_seen_in_other_records_must_match_by_value_and_name(
     doc = copy.deepcopy(previous)
     change(doc)
     known, current = (mapping.read(Side.EMIAS, version).fields for version in (previous, doc))
-    (loss,) = losses(mapping.rule, Side.EMIAS, known, current, previous, doc, (), ())
+    (loss,) = losses(
+        mapping.rule,
+        Side.EMIAS,
+        known,
+        current=current,
+        previous_doc=previous,
+        doc=doc,
+        unknown=(),
+        recent=(),
+    )
     assert (loss.field.name, loss.to) == ("valid_to", to)
 
 

@@ -158,7 +158,7 @@ async def test_one_of_many_processes_holds_polling_lease(tmp_path: Path) -> None
 
         async def acquire(holder: str, now: float, token: int | None = None) -> int | None:
             return await env.database.write(
-                lambda tx: leader.acquire_lease(tx, "poll.emias", holder, now, 180, token)
+                lambda tx: leader.acquire_lease(tx, "poll.emias", holder, now, 180, token=token)
             )
 
         assert await acquire("one", 0) == 1

@@ -51,7 +51,7 @@ async def erase_anna(env: MemoryEnv) -> None:
     await env.synchronize()
     cipher, now = env.context.cipher, env.context.clock.now()
     patient = links.patient_index(cipher, ANNA)
-    await env.database.write(lambda tx: erasure.erase(tx, cipher, [patient], "1", now, "officer"))
+    await env.database.write(lambda tx: erasure.erase(tx, cipher, [patient], name="1", at=now, by="officer"))
 
 
 async def link_anna(env: MemoryEnv) -> None:

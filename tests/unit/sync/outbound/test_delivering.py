@@ -210,7 +210,9 @@ async def test_commit_without_filter_claims_nothing(tmp_path: Path) -> None:
         async def claimed(claim_filter: ClaimFilter | None) -> int:
             slots = deliverer._slots.snapshot()
             _, result = await env.database.write(
-                lambda tx: deliverer._apply_and_claim(tx, [], 5, claim_filter, slots, {})
+                lambda tx: deliverer._apply_and_claim(
+                    tx, [], 5, claim_filter=claim_filter, slots=slots, active_tokens={}
+                )
             )
             return len(result.requests)
 

@@ -68,6 +68,7 @@ def document_data(
     edition: Edition,
     record: Fields,
     holder: PolicyHolder,
+    *,
     organization: Fields | None,
     number: DocumentNumber,
     systems: Mapping[str, str],

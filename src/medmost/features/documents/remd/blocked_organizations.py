@@ -80,7 +80,7 @@ def block_organization(
     if block is not None and (not block.ended or sent_at <= block.ended):
         return
     if all(other.ended for other in blocks.values()):
-        events.add_event(tx, now, EVENT, Side.GOSUSLUGI, "", CODE)
+        events.add_event(tx, now, EVENT, system=Side.GOSUSLUGI, kind="", code=CODE)
     blocks[organization] = OrganizationBlock(code=code, since=now, next_try=now + FIRST_PROBE_SECONDS)
     _save_blocks(tx, blocks)
     journal.append(tx, context.writer, now, {"act": "document.stopped", "code": code}, [])
@@ -96,5 +96,5 @@ def unblock_organization(tx: Transaction, context: Context, organization: str, s
     _save_blocks(tx, blocks)
     wakeups.release(tx, Side.GOSUSLUGI, [WaitReason.ORGANIZATION])
     if all(other.ended for other in blocks.values()):
-        events.add_event(tx, now, f"{EVENT}-ok", Side.GOSUSLUGI, "", CODE)
+        events.add_event(tx, now, f"{EVENT}-ok", system=Side.GOSUSLUGI, kind="", code=CODE)
     journal.append(tx, context.writer, now, {"act": "document.go_on"}, [])

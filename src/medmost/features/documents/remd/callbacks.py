@@ -70,6 +70,7 @@ class RemdEndpoint:
         templates: Templates,
         advice: Mapping[str, ErrorAction],
         wake_up: Callable[[], None],
+        *,
         allow: Sequence[str] = (),
         trusted: Sequence[bytes] = (),
     ) -> None:

@@ -15,7 +15,7 @@ FIRST_RECENT_MS: Final = 24 * 3600 * 1000
 """The period that counts as recent if a list has never been audited."""
 
 
-def mark_verified(tx: Transaction, kind: str, side: Side, since_ms: int, until_ms: int, at: float) -> None:
+def mark_verified(tx: Transaction, kind: str, side: Side, *, since_ms: int, until_ms: int, at: float) -> None:
     """Record that a range was audited, replacing the parts of earlier ranges that it overlaps."""
     overlapping = "FROM audit_coverage WHERE kind = ? AND side = ? AND until_ms > ? AND since_ms < ?"
     values = (kind, side.value, since_ms, until_ms)

@@ -16,7 +16,7 @@ NUMBERS = ("audits", "healthy_audits", "objects_last", "level_share", "found", "
 
 
 def write_period(
-    days: int, previous: Period, current: Period, path: Path, kinds: Mapping[str, Kind], lang: Lang = "ru"
+    days: int, previous: Period, current: Period, path: Path, kinds: Mapping[str, Kind], *, lang: Lang = "ru"
 ) -> None:
     """Write the comparison in the format that the suffix of `path` selects.
 

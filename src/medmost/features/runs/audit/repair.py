@@ -170,13 +170,14 @@ def _repair_and_roll_back(
     records: Sequence[MappedObservation],
     lost: Sequence[RecordLocation],
 ) -> None:
-    raise _RollbackPlan(_repair_batch(tx, context, batch, records, lost, ""))
+    raise _RollbackPlan(_repair_batch(tx, context, batch, records=records, lost=lost, correlation=""))
 
 
 def _repair_batch(
     tx: Transaction,
     context: Context,
     batch: Sequence[AuditFinding],
+    *,
     records: Sequence[MappedObservation],
     lost: Sequence[RecordLocation],
     correlation: str,

@@ -128,7 +128,9 @@ def _record_result(
     for kind, counts in report.kinds.items():
         if stages[kind].stage == Stage.FULL:
             failed = counts.unlisted or kind in out_of_sync
-            events.add_event(tx, now, "audit" if failed else "audit-ok", "", kind, "MM-AUDIT-APART")
+            events.add_event(
+                tx, now, "audit" if failed else "audit-ok", system="", kind=kind, code="MM-AUDIT-APART"
+            )
     entry = {"act": "audit", "run": run.id, "actor": actor}
     entry |= {
         name: run.summary[name]
@@ -153,6 +155,6 @@ async def show_period(app: App, request: ShowPeriod) -> ComparedPeriods:
     result = ComparedPeriods(days, current, previous)
     if target is not None:
         titles = {name: mapping.kind for name, mapping in app.context.mappings.items()}
-        write_period(days, previous, current, target, titles, request.lang)
+        write_period(days, previous, current, target, titles, lang=request.lang)
         result.report = target.name
     return result

@@ -72,7 +72,9 @@ async def audit_in_full(
 
     def record(tx: Transaction) -> None:
         for kind, side in product(kinds, BOTH):
-            coverage.mark_verified(tx, kind, side, 0, _system_time_ms(app, side, started_at), started_at)
+            coverage.mark_verified(
+                tx, kind, side, since_ms=0, until_ms=_system_time_ms(app, side, started_at), at=started_at
+            )
 
     await app.database.write(record)
     return report
@@ -188,7 +190,10 @@ async def _ranges(app: App, kind: str, side: Side, list_size: int | None) -> lis
         recent = coverage.recent_since(tx, kind, side, now_ms)
         start = coverage.rotation_start(tx, kind, side)
         start = start if start < recent else 0
-        return [(start, pair_queries.end_after(tx, kind, side, start, recent, share)), (recent, now_ms)]
+        return [
+            (start, pair_queries.end_after(tx, kind, side, since_ms=start, until_ms=recent, size=share)),
+            (recent, now_ms),
+        ]
 
     return await app.database.read(query)
 
@@ -263,7 +268,7 @@ def _record_coverage(tx: Transaction, parts: Sequence[Slice], scope: Scope, at: 
         if scope == "nightly":  # a share that has reached the recent range completes the rotation
             coverage.set_rotation_start(tx, kind, side, joined[0][1] if len(joined) > 1 else 0)
         for since_ms, until_ms in joined:
-            coverage.mark_verified(tx, kind, side, since_ms, until_ms, at)
+            coverage.mark_verified(tx, kind, side, since_ms=since_ms, until_ms=until_ms, at=at)
     slices.delete(tx, slices.of_run(parts[0].run))
 
 

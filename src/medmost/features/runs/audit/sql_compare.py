@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -364,7 +364,7 @@ class SqlComparison:
             "'rejected') ORDER BY what, g, e"
         )
         while rows := connection.fetchmany(BATCH):
-            yield [self._mismatch_from_row(*row) for row in rows]
+            yield [self._mismatch_from_row(row) for row in rows]
         connection.execute(DUPLICATES)
         while rows := connection.fetchmany(BATCH):
             yield [
@@ -374,9 +374,8 @@ class SqlComparison:
                 for side, refs in rows
             ]
 
-    def _mismatch_from_row(
-        self, what: str, g: str | None, gv: int | None, e: str | None, ev: int | None, mask: int
-    ) -> ComparedObject:
+    def _mismatch_from_row(self, row: Sequence[Any]) -> ComparedObject:
+        what, g, gv, e, ev, mask = row
         fields = tuple(name for index, name in enumerate(self._names) if int(mask) >> index & 1)
         refs, versions = {Side.GOSUSLUGI: g, Side.EMIAS: e}, {Side.GOSUSLUGI: gv, Side.EMIAS: ev}
         return ComparedObject(what, refs, versions, fields if what == "differing" else ())

@@ -28,6 +28,7 @@ from medmost.translation import gettext as _
 
 
 def migrate(
+    *,
     config: Config = None,
     kind: Kind = None,
     dry_run: Annotated[
@@ -58,6 +59,7 @@ def migrate(
 
 
 def audit(
+    *,
     config: Config = None,
     kind: Kind = None,
     repair: Annotated[bool, typer.Option("--repair", help="fix the differences")] = False,

@@ -105,7 +105,8 @@ performance: setup-dev ## measure and update the tables of the Performance page;
 	$(BIN)/python -m benchmarks.performance $(ARGS)
 
 chaos: setup-dev ## repeatedly kill several workers that use PostgreSQL and each broker; ARGS="--broker NAME --seconds S --seed N", --alone, --faults, --maintenance
-	PYTHONPATH=tests $(BIN)/python -m chaos $(ARGS)
+	$(if $(filter --maintenance,$(ARGS)),$(MAKE) $(FORMER)/medmost)
+	MEDMOST_FORMER=$(FORMER) PYTHONPATH=tests $(BIN)/python -m chaos $(ARGS)
 
 migration: setup-dev ## migrate 200,000 objects with 20 kills and verify the result externally; ARGS="--people N --kills N --seed N"
 	PYTHONPATH=tests $(BIN)/python -m support.e2e.migration_kills $(ARGS)

@@ -39,7 +39,6 @@ def _postgresql_program(name: str) -> str:
 
 def _start_nginx(folder: Path, entry: Entry) -> None:
     """Start nginx with the shipped configuration, in front of a free port that is recorded as `upstream`."""
-    nginx = program_path("nginx", "nginx", "/usr/sbin")
     run_as = unprivileged()
     home = make_home("nginx", run_as)
     port, upstream = free_port(), free_port()
@@ -58,12 +57,30 @@ def _start_nginx(folder: Path, entry: Entry) -> None:
         if shipped not in site:
             raise ServiceError(f"deploy/nginx/medmost.conf no longer contains {shipped!r}")
         site = site.replace(shipped, local)
+    _serve_nginx("nginx", folder, entry, site)
+
+
+def _start_gateway(folder: Path, entry: Entry) -> None:
+    """Start nginx as a system's gateway. The caller writes `routes.conf` in its home and reloads it."""
+    home, port = make_home("gateway", unprivileged()), free_port()
+    entry |= {"home": str(home), "port": port, "url": f"http://127.0.0.1:{port}"}
+    (home / "routes.conf").write_text("return 404;\n")
+    site = f"access_log off;\nserver {{ listen 127.0.0.1:{port}; include {home}/routes.conf; }}\n"
+    _serve_nginx("gateway", folder, entry, site)
+
+
+def _serve_nginx(name: str, folder: Path, entry: Entry, site: str) -> None:
+    nginx, home, run_as = program_path("nginx", "nginx", "/usr/sbin"), Path(entry["home"]), unprivileged()
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     temporary = "".join(f"{kind}_temp_path {home}/{kind};\n" for kind in kinds)
     config = home / "nginx.conf"
     config.write_text(f"daemon off;\npid {home}/pid;\nevents {{}}\nhttp {{\n{temporary}{site}}}\n")
-    serve(entry, [nginx, "-e", "stderr", "-c", str(config)], folder / "nginx.log", cwd=str(home), **run_as)
-    wait("nginx", folder, entry, HEALTH_CHECKS["nginx"])
+    serve(entry, [nginx, "-e", "stderr", "-c", str(config)], folder / f"{name}.log", cwd=str(home), **run_as)
+    wait(name, folder, entry, _responds_to_http)
+
+
+def _responds_to_http(entry: Entry) -> bool:
+    return first_response(entry["port"], b"GET / HTTP/1.0\r\n\r\n") is not None
 
 
 def _start_compose_postgresql(folder: Path, entry: Entry) -> None:
@@ -118,12 +135,14 @@ def _accepts_queries(url: str) -> bool:
 
 
 HEALTH_CHECKS: Mapping[str, Callable[[Entry], bool]] = {
-    "nginx": lambda entry: first_response(entry["port"], b"GET / HTTP/1.0\r\n\r\n") is not None,
+    "nginx": _responds_to_http,
+    "gateway": _responds_to_http,
     "compose_postgresql": lambda entry: _accepts_queries(entry["admin"]),
     "pgbouncer": lambda entry: _accepts_queries(entry["url"]),
 }
 STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
     "nginx": _start_nginx,
+    "gateway": _start_gateway,
     "compose_postgresql": _start_compose_postgresql,
     "pgbouncer": _start_pgbouncer,
 }

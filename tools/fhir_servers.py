@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Callable, Mapping
 from contextlib import contextmanager
 from fcntl import LOCK_EX, flock
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
 BUILT = ROOT / ".services"
 HAPI, MEDPLUM = ROOT / "tools" / "hapi", ROOT / "tools" / "medplum"
-START_SECONDS = {"hapi": 600.0}
+START_SECONDS = {"hapi": 600.0, "hapi_on_disk": 600.0}
 """HAPI takes 45 seconds to start on an idle core, and longer while tests are running."""
 MIN_NODE_VERSION = 20
 
@@ -74,7 +75,7 @@ def build_hapi() -> Path:
         return libraries
 
 
-def _hapi(folder: Path, entry: Entry) -> None:
+def _hapi(folder: Path, entry: Entry, name: str = "hapi") -> None:
     java = program_path("java", "Java, which HAPI FHIR runs on,")
     libraries = build_hapi()
     port = free_port()
@@ -83,9 +84,10 @@ def _hapi(folder: Path, entry: Entry) -> None:
     options = ["-Xms1200m", "-Xmx1200m", "-XX:MetaspaceSize=300m", "-XX:+UseSerialGC"]
     options += ["-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote"]
     options += ["-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
+    options += ["-Dhapi.disk=true"] if name == "hapi_on_disk" else []
     command = [java, *options, "-cp", f"{libraries}/*", "ServeHapi", str(port)]
-    serve(entry, command, folder / "hapi.log", cwd=entry["home"])
-    wait("hapi", folder, entry, is_responding, START_SECONDS["hapi"])
+    serve(entry, command, folder / f"{name}.log", cwd=entry["home"])
+    wait(name, folder, entry, is_responding, START_SECONDS[name])
 
 
 # ---------------------------------------------------------------- Medplum
@@ -128,4 +130,8 @@ def _medplum(folder: Path, entry: Entry) -> None:
     wait("medplum", folder, entry, is_responding)
 
 
-STARTS: Mapping[str, Callable[[Path, Entry], None]] = {"hapi": _hapi, "medplum": _medplum}
+STARTS: Mapping[str, Callable[[Path, Entry], None]] = {
+    "hapi": _hapi,
+    "hapi_on_disk": partial(_hapi, name="hapi_on_disk"),
+    "medplum": _medplum,
+}

@@ -3,6 +3,7 @@
 make chaos ARGS="--broker rabbitmq --seconds 60 --workers 2 --seed 7"
 make chaos ARGS="--alone --kills 100"    repeatedly kill a single process that uses SQLite
 make chaos ARGS=--faults                 inject each fault of the two systems in turn
+make chaos ARGS=--maintenance            upgrade, restart and switch over every component
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from chaos import maintenance
 from chaos.driver import run_chaos
 from chaos.servers import TOOL, engines
 from support.e2e import every_fault, kills
@@ -59,7 +61,12 @@ async def run_with_broker(broker: str, args: argparse.Namespace, seed: int) -> i
 
 
 def main() -> int:
-    for flag, entry_point in (("--faults", every_fault.main), ("--alone", lambda: asyncio.run(kills.main()))):
+    modes = {
+        "--faults": every_fault.main,
+        "--alone": lambda: asyncio.run(kills.main()),
+        "--maintenance": maintenance.main,
+    }
+    for flag, entry_point in modes.items():
         if flag in sys.argv:
             sys.argv.remove(flag)
             return entry_point() or 0

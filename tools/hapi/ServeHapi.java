@@ -16,6 +16,7 @@ import ca.uhn.fhir.rest.server.RestfulServer;
 import ca.uhn.fhir.rest.server.provider.ResourceProviderFactory;
 import ca.uhn.fhir.rest.server.provider.ServerCapabilityStatementProvider;
 import jakarta.persistence.EntityManagerFactory;
+import java.io.File;
 import java.net.InetSocketAddress;
 import java.util.Properties;
 import javax.sql.DataSource;
@@ -32,9 +33,12 @@ import org.springframework.context.annotation.Primary;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 
-/** A HAPI FHIR R4 server with an in-memory H2 database. It listens on the loopback port given as its argument. */
+/** A HAPI FHIR R4 server with an H2 database. It listens on the loopback port given as its argument. */
 public class ServeHapi {
   private static final int CONNECTIONS = 20;
+  /** With -Dhapi.disk=true, the data is stored in the working directory and survives a restart. */
+  private static final String DATABASE = Boolean.getBoolean("hapi.disk") ? "./fhir;WRITE_DELAY=0" : "mem:fhir";
+  private static final boolean HAS_SCHEMA = new File("fhir.mv.db").exists();
 
   /** The beans that HAPI's configurations expect the application to provide. */
   @Configuration
@@ -68,7 +72,7 @@ public class ServeHapi {
 
     @Bean
     DataSource dataSource() {
-      JdbcConnectionPool pool = JdbcConnectionPool.create("jdbc:h2:mem:fhir;DB_CLOSE_DELAY=-1", "sa", "");
+      JdbcConnectionPool pool = JdbcConnectionPool.create("jdbc:h2:" + DATABASE + ";DB_CLOSE_DELAY=-1", "sa", "");
       pool.setMaxConnections(CONNECTIONS);
       return pool;
     }
@@ -81,7 +85,7 @@ public class ServeHapi {
       factory.setDataSource(source);
       Properties properties = new Properties();
       properties.put("hibernate.dialect", HapiFhirH2Dialect.class.getName());
-      properties.put("hibernate.hbm2ddl.auto", "create");
+      properties.put("hibernate.hbm2ddl.auto", HAS_SCHEMA ? "none" : "create");
       properties.put("hibernate.search.enabled", "false");
       factory.setJpaProperties(properties);
       return factory;

@@ -90,9 +90,17 @@ class Process:
     """A child process that runs a module. Its output goes to a file, because a pipe could fill up."""
 
     def __init__(
-        self, name: str, arguments: list[str], log: Path, environ: Mapping[str, str], *, alone: bool = False
+        self,
+        name: str,
+        arguments: list[str],
+        log: Path,
+        environ: Mapping[str, str],
+        *,
+        alone: bool = False,
+        python: str = sys.executable,
     ) -> None:
-        """If `alone` is true, start a new interpreter instead of forking the preloaded one."""
+        """If `alone` is true, start `python` instead of forking the preloaded interpreter."""
+        self._python = python
         self.name, self.log, self._alone = name, log, alone
         self._arguments, self._environ = arguments, dict(environ)
         self._process: prefork.Program | asyncio.subprocess.Process | None = None
@@ -118,7 +126,7 @@ class Process:
         with self.log.open("ab") as log:
             if self._alone:
                 self._process = await asyncio.create_subprocess_exec(
-                    sys.executable, "-m", module, *arguments, env=self._environ, stdout=log, stderr=log
+                    self._python, "-m", module, *arguments, env=self._environ, stdout=log, stderr=log
                 )
             else:
                 self._process = await prefork.start(

@@ -246,7 +246,7 @@ class ConfigValidator:
         for name in ("client_entity_id", "reply_to"):
             if not getattr(remd, name):
                 self._report(
-                    (*key, name), _("this setting is required if the РЭМД url is set"), "MM-CFG-MISSING"
+                    (*key, name), _("this setting is required if the REMD url is set"), "MM-CFG-MISSING"
                 )
         self._check_callers(key, remd.allow, "РЭМД")
         self._check_service_url((*key, "url"), remd.url)

@@ -168,12 +168,12 @@ class DocumentState(DescribedEnum):
     )
     SENT = (
         "sent",
-        _("РЭМД has received it, until РЭМД reports whether it is registered"),
+        _("REMD has received it, until REMD reports whether it is registered"),
     )
-    REGISTERED = ("registered", _("it is permanently registered in РЭМД"))
+    REGISTERED = ("registered", _("it is permanently registered in REMD"))
     REFUSED = (
         "refused",
-        _("РЭМД rejected it, until the record or the cause is fixed"),
+        _("REMD rejected it, until the record or the cause is fixed"),
     )
 
 

@@ -82,13 +82,13 @@ class WaitReason(DescribedEnum):
     REGISTRY = (
         "registry",
         _(
-            "the document is signed, but the РЭМД address is not configured or РЭМД has not responded about "
+            "the document is signed, but the REMD address is not configured or REMD has not responded about "
             "the previous version"
         ),
     )
     ORGANIZATION = (
         "organization",
-        _("РЭМД is rejecting this organization's documents, so the others wait until it accepts them"),
+        _("REMD is rejecting this organization's documents, so the others wait until it accepts them"),
     )
     DUPLICATE_KEY = (
         "twin",

@@ -21,7 +21,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "gap": Label("with a gap"),
         "withheld": Label("withheld from the patient"),
         "closed": Label("closed"),
-        "insurance": Label("ФЕРЗЛ differs"),
+        "insurance": Label("FERZL differs"),
     }
 )
 """The states of a pair, and the `insurance` filter of the review list."""
@@ -87,14 +87,14 @@ VERDICT_LABELS: Final = Choices(
 
 INSURANCE_LABELS: Final = Choices(
     {
-        "agrees": Label("ФЕРЗЛ confirms the policy"),
-        "ended": Label("ФЕРЗЛ says that the policy is not in force"),
-        "in_force": Label("ФЕРЗЛ says that the policy is in force"),
-        "nobody": Label("policy not found in ФЕРЗЛ"),
-        "other_clinic": Label("ФЕРЗЛ says that the person is attached to another clinic"),
-        "other_policy": Label("ФЕРЗЛ says that another policy of this person is in force"),
-        "unclear": Label("the ФЕРЗЛ response is inconsistent"),
-        "unknown_status": Label("ФЕРЗЛ reports an unknown policy status"),
+        "agrees": Label("FERZL confirms the policy"),
+        "ended": Label("FERZL says that the policy is not in force"),
+        "in_force": Label("FERZL says that the policy is in force"),
+        "nobody": Label("policy not found in FERZL"),
+        "other_clinic": Label("FERZL says that the person is attached to another clinic"),
+        "other_policy": Label("FERZL says that another policy of this person is in force"),
+        "unclear": Label("the FERZL response is inconsistent"),
+        "unknown_status": Label("FERZL reports an unknown policy status"),
     }
 )
 """The findings of a policy check."""
@@ -139,7 +139,7 @@ EVENT_LABELS: Final = Choices(
         "not-withdrawn": Label("a copy cannot be withdrawn"),
         "disputed": Label("a citizen reported another person's record"),
         "drift": Label("format change"),
-        "insurance": Label("a policy differs from ФЕРЗЛ"),
+        "insurance": Label("a policy differs from FERZL"),
         "link": Label("a link needs review"),
         "outage": Label("system not responding"),
         "page": Label("invalid responses"),
@@ -148,7 +148,7 @@ EVENT_LABELS: Final = Choices(
         "reading": Label("unusually many records opened"),
         "reassigned": Label("record reassigned to another patient"),
         "refused": Label("rejections"),
-        "registry": Label("РЭМД is not accepting documents"),
+        "registry": Label("REMD is not accepting documents"),
         "secret": Label("a key or password expires soon"),
         "stale": Label("data out of date"),
         "still": Label("a run has stalled"),

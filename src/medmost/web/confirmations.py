@@ -45,7 +45,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "retried": Label("Being sent again."),
         "revoked": Label(
             "Consent withdrawn. Medical records are no longer sent, and document files are no longer "
-            "provided, even to РЭМД."
+            "provided, even to REMD."
         ),
         "run_asked": Label("Queued. It will start as soon as synchronization is idle."),
         "sessions": Label("The other sessions have ended."),

@@ -32,7 +32,7 @@ async def test_review_export_names_the_record_field_reason_and_clinic(tmp_path: 
     async with console_env(tmp_path) as env:
         ref = env.backend.emias.put(
             "policy",
-            policy(1) | {"birthDate": "1980-02-31", "attachment.lpuOid": "1.2.643.5.1.13.13.12.2.77.1"},
+            policy(1) | {"birthDate": "1980-02-31", "attachment": {"lpuOid": "1.2.643.5.1.13.13.12.2.77.1"}},
         )
         await env.backend.synchronize()
         async with env.browser("viewer") as client:

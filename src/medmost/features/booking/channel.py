@@ -58,7 +58,7 @@ def _error_in(response: SoapMessage) -> Refused | None:
         return None
     return Refused(
         "MM-FER-REFUSED",
-        _("КУ ФЭР rejected the visit status ({code})").format(code=code),
+        _("FER rejected the visit status ({code})").format(code=code),
         said=code,
         reason=text,
     )
@@ -97,7 +97,7 @@ class FerChannel:
         The hub has no operation for other fields, so changes to them count as delivered.
         """
         if write.ref is None:
-            message = _("КУ ФЭР does not accept new records; it queries them instead")
+            message = _("FER does not accept new records; it queries them instead")
             raise Refused("MM-FER-REFUSED", message, said="create", reason=message.ru)
         await self._check_version(write.kind, write.ref, write.expected)
         before = self._fields_of(write.kind, write.base or {})

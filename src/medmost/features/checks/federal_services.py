@@ -48,12 +48,12 @@ async def _check_insurance_register(app: App) -> list[CheckFinding]:
                 "MM-CHECK-FERZL",
                 Message.of(error),
                 "warning",
-                _("check url and token under ferzl in systems.toml; synchronization continues without ФЕРЗЛ"),
+                _("check url and token under ferzl in systems.toml; synchronization continues without FERZL"),
             )
         ]
     finally:
         await register.close()
-    return [_finding("MM-CHECK-FERZL", _("ФЕРЗЛ responds"))]
+    return [_finding("MM-CHECK-FERZL", _("FERZL responds"))]
 
 
 async def _check_status_events(app: App) -> list[CheckFinding]:
@@ -69,7 +69,7 @@ async def _check_status_events(app: App) -> list[CheckFinding]:
         ]
     finally:
         await events.close()
-    return [_finding("MM-CHECK-SMEV", _("СМЭВ 3 responds"))]
+    return [_finding("MM-CHECK-SMEV", _("SMEV 3 responds"))]
 
 
 async def _check_remd(app: App) -> list[CheckFinding]:
@@ -83,7 +83,7 @@ async def _check_remd(app: App) -> list[CheckFinding]:
     try:
         await remd.search(Search(organization=organization, edition=edition, since=now - 1, until=now), now)
     except Refused as error:
-        message = _("РЭМД rejected the test search: {error}").format(error=error)
+        message = _("REMD rejected the test search: {error}").format(error=error)
         advice = _("check url, client_entity_id and organizations under gosuslugi.remd in systems.toml")
         return [_finding("MM-CHECK-REMD", message, "warning", advice)]
     except MedmostError as error:
@@ -91,12 +91,12 @@ async def _check_remd(app: App) -> list[CheckFinding]:
         return [_finding("MM-CHECK-REMD", verbatim("РЭМД: {error}").format(error=error), "problem", message)]
     finally:
         await remd.close()
-    return [_finding("MM-CHECK-REMD", _("РЭМД responds"))]
+    return [_finding("MM-CHECK-REMD", _("REMD responds"))]
 
 
 async def _check_editions(app: App) -> list[CheckFinding]:
     read = partial(visibility_warnings, drafts=app.drafts, kinds=document_kinds(app.context))
-    advice = _("load the current dictionaries (medmost dictionaries load), or contact the operator of РЭМД")
+    advice = _("load the current dictionaries (medmost dictionaries load), or contact the operator of REMD")
     return [
         _finding("MM-CHECK-EDITION", Message.from_dict(warning), "warning", advice)
         for warning in await app.database.read(read)

@@ -82,12 +82,12 @@ SENT_KIND_LABELS: Final = Choices(
         ),
         "result": CitizenLabel("Test results: sent to Gosuslugi when the clinic issues them."),
         "result_remd": CitizenLabel(
-            "Test results: sent to РЭМД after the doctor signs them. Gosuslugi decides which "
-            "documents from РЭМД it shows."
+            "Test results: sent to REMD after the doctor signs them. Gosuslugi decides which "
+            "documents from REMD it shows."
         ),
         "vaccination": CitizenLabel("Vaccinations: sent to Gosuslugi."),
         "vaccination_remd": CitizenLabel(
-            "Vaccinations: sent to РЭМД after the doctor signs them. They may not appear on Gosuslugi."
+            "Vaccinations: sent to REMD after the doctor signs them. They may not appear on Gosuslugi."
         ),
         "visit": CitizenLabel("Appointments: synchronized both ways as soon as they are booked or changed."),
         "visit_fer": CitizenLabel("Appointments: only those booked through Gosuslugi, with their status."),
@@ -118,8 +118,8 @@ RECORD_STATE_LABELS: Final = Choices(
         "paused": CitizenLabel("Sending is paused"),
         "portal_only": CitizenLabel("On Gosuslugi only"),
         "refused": CitizenLabel("Rejected by the recipient"),
-        "registered": CitizenLabel("Registered in РЭМД"),
-        "registry": CitizenLabel("Awaiting registration in РЭМД"),
+        "registered": CitizenLabel("Registered in REMD"),
+        "registry": CitizenLabel("Awaiting registration in REMD"),
         "signature": CitizenLabel("Awaiting the doctor's signature"),
         "waiting": CitizenLabel("Sending is not enabled yet"),
     }
@@ -164,7 +164,7 @@ STATUS_LABELS: Final = Choices(
         "coming": CitizenLabel("Records waiting to be sent: {detail}."),
         "held": CitizenLabel("Sending is paused. The records will be sent when it resumes."),
         "not_final": CitizenLabel(
-            "Records without a final result: {detail}. Only final results are sent to РЭМД."
+            "Records without a final result: {detail}. Only final results are sent to REMD."
         ),
         "not_sent": CitizenLabel("These records are not sent to Gosuslugi."),
         "signature": CitizenLabel("Documents awaiting the doctor's signature: {detail}."),

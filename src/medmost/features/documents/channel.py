@@ -225,7 +225,7 @@ class RemdChannel:
         if response.what == "stopped":
             return Unready(WaitReason.ORGANIZATION, blocked_organizations.FIRST_PROBE_SECONDS)
         if outdated and response.what == "registered":
-            raise Stale("MM-SYS-STALE", _("РЭМД has a newer document"))
+            raise Stale("MM-SYS-STALE", _("REMD has a newer document"))
         if outdated:
             return Unready(WaitReason.REGISTRY, 1.0)
         if response.error is not None:
@@ -269,6 +269,6 @@ def _wait_for_registry(seconds: float, *, outdated: bool) -> Accepted | Unready:
 def cannot_cancel_error() -> Refused:
     """Return the error for a document that stays registered although its record is canceled or deleted."""
     message = _(
-        "the document is registered, but its record was canceled or deleted; contact the РЭМД operator"
+        "the document is registered, but its record was canceled or deleted; contact the REMD operator"
     )
     return Refused("MM-DOC-CANCEL", message, said="MM-DOC-CANCEL", reason=message.ru)

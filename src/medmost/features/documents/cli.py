@@ -121,7 +121,7 @@ def sign(
 def show(response: DocumentList) -> None:
     for block in response.stopped:
         since = at(block.since)
-        message = localized(_("РЭМД is rejecting all documents of organization"))
+        message = localized(_("REMD is rejecting all documents of organization"))
         out.print(f"{message} {block.organization}: {block.code} ({since})", style="red")
     if withheld := response.withheld:
         out.print(localized(_("Consent withdrawn, files withheld: {withheld}").format(withheld=withheld)))

@@ -29,9 +29,9 @@ DOCUMENT_STATE_LABELS: Final = Choices(
     {
         "unsigned": Label("awaiting signature"),
         "signed": Label("signed", context="document filter"),
-        "sent": Label("sent to РЭМД"),
+        "sent": Label("sent to REMD"),
         "registered": Label("registered"),
-        "refused": Label("rejected by РЭМД"),
+        "refused": Label("rejected by REMD"),
     }
 )
 

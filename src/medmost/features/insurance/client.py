@@ -122,7 +122,7 @@ class FerzlClient:
         if response.status in (401, 403):
             raise Fatal(
                 "MM-FERZL-TOKEN",
-                _("ФЕРЗЛ rejected the token (status {status})").format(status=response.status),
+                _("FERZL rejected the token (status {status})").format(status=response.status),
             )
         try:
             return read_message(response.body, response.headers)
@@ -167,7 +167,7 @@ def read_person(message: SoapMessage, statuses: Statuses) -> RegisteredPerson | 
 def _rejection(code: str, detail: str) -> Refused:
     return Refused(
         "MM-FERZL-REFUSED",
-        _("ФЕРЗЛ rejected the request ({code})").format(code=code),
+        _("FERZL rejected the request ({code})").format(code=code),
         said=code,
         reason=detail,
     )

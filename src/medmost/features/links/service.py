@@ -99,7 +99,7 @@ async def find_links(app: App, request: FindLinks) -> list[Link]:
             "MM-CLI-SEARCH",
             _(
                 "search for a link by policy number (16 digits, or 9 for a temporary certificate), SNILS or "
-                "ЕСИА account number"
+                "ESIA account number"
             ),
         )
 

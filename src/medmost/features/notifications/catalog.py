@@ -128,12 +128,12 @@ NOTIFICATIONS: Final = {
         NotificationText("{kind} were not read from {since} to {until} ({length}). No action is needed."),
     ),
     "insurance": (
-        NotificationText("policies differ from ФЕРЗЛ ({count})"),
+        NotificationText("policies differ from FERZL ({count})"),
         NotificationText(
-            "Since {since}, ФЕРЗЛ and EMIAS have reported different data for linked policies: {count} "
+            "Since {since}, FERZL and EMIAS have reported different data for linked policies: {count} "
             "({code}).\n"
             "Synchronization continues.\n"
-            "What to do: in the web console, open Needs review and the tab “ФЕРЗЛ differs”, and check "
+            "What to do: in the web console, open Needs review and the tab “FERZL differs”, and check "
             "the policy with its holder."
         ),
     ),
@@ -183,13 +183,13 @@ NOTIFICATIONS: Final = {
         ),
     ),
     "registry": (
-        NotificationText("РЭМД is rejecting an organization's documents"),
+        NotificationText("REMD is rejecting an organization's documents"),
         NotificationText(
-            "{since}: РЭМД is rejecting an organization's documents ({code}). Signed documents are "
+            "{since}: REMD is rejecting an organization's documents ({code}). Signed documents are "
             "queued, and none are lost.\n"
             "medmost retries with one document at least every 15 minutes and will resume "
             "automatically.\n"
-            "What to do: correct the organization's registration with РЭМД. `medmost documents list` "
+            "What to do: correct the organization's registration with REMD. `medmost documents list` "
             "shows the cause."
         ),
     ),

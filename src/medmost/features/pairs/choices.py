@@ -20,7 +20,7 @@ SENT_BY_LABELS: Final = Choices(
     {
         "exchange": Label("through the exchange API"),
         "nobody": Label("not sent by medmost"),
-        "smev3": Label("as an event through СМЭВ 3"),
+        "smev3": Label("as an event through SMEV 3"),
     }
 )
 """The channel through which the status of a request was sent."""

@@ -68,8 +68,8 @@ AUDIT_LABELS: Final = Choices(
     {
         "differing": Label("differing"),
         "document_erased": Label("document of an erased patient"),
-        "document_lost": Label("document not found in РЭМД"),
-        "document_unknown": Label("registered in РЭМД outside medmost"),
+        "document_lost": Label("document not found in REMD"),
+        "document_unknown": Label("registered in REMD outside medmost"),
         "duplicate": Label("possible duplicates"),
         "emias": Label("in EMIAS"),
         "expired": Label("past"),

@@ -27,7 +27,7 @@ PROBLEM_LABELS: Final = Choices(
         "dead": Label("failed delivery"),
         "drift": Label("field held"),
         "duplicate": Label("possible duplicate"),
-        "insurance": Label("a policy differs from ФЕРЗЛ"),
+        "insurance": Label("a policy differs from FERZL"),
         "invalid": Label("invalid data"),
         "link": Label("a link is suspended"),
         "other": Label("needs review"),

@@ -99,7 +99,7 @@ class StatusEvents:
                 return
             except StaleMessageId:
                 continue
-        message = _("СМЭВ rejected the message ID as stale: check the clock")
+        message = _("SMEV rejected the message ID as stale: check the clock")
         raise Refused("MM-SMEV-REFUSED", message, said="StaleMessageId", reason=message.ru)
 
     async def next_response(self) -> Smev3Response | None:

@@ -70,7 +70,7 @@ class Smev3:
             return
         if fault == STALE_ID_FAULT:
             raise StaleMessageId
-        text = _("СМЭВ did not accept the message ({fault})").format(fault=fault)
+        text = _("SMEV did not accept the message ({fault})").format(fault=fault)
         if fault in TRANSIENT_FAULTS:
             raise Transient("MM-SMEV-LATER", text, retry_after=RETRY_DELAY_SECONDS, arrived=False)
         raise Refused("MM-SMEV-REFUSED", text, said=fault, reason=text.ru)
@@ -87,7 +87,7 @@ class Smev3:
             if fault := _fault_name(message):
                 raise Transient(
                     "MM-SMEV-LATER",
-                    _("cannot fetch responses from СМЭВ ({fault})").format(fault=fault),
+                    _("cannot fetch responses from SMEV ({fault})").format(fault=fault),
                     retry_after=RETRY_DELAY_SECONDS,
                 )
             return None

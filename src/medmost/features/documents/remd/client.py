@@ -87,7 +87,7 @@ class ErrorAction(msgspec.Struct, frozen=True):
     en: str
 
 
-_UNKNOWN_CODE_ADVICE: Final = ErrorAction("", *_("РЭМД returned an unknown code"))
+_UNKNOWN_CODE_ADVICE: Final = ErrorAction("", *_("REMD returned an unknown code"))
 
 
 class Search(msgspec.Struct, frozen=True, kw_only=True):
@@ -100,7 +100,7 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     snils: str = ""  # the patient's СНИЛС (11 digits), or empty for all patients
 
 
-_SEARCH_REJECTED_ADVICE: Final = ErrorAction("", *_("РЭМД rejected the document search"))
+_SEARCH_REJECTED_ADVICE: Final = ErrorAction("", *_("REMD rejected the document search"))
 
 
 class RemdResponse(msgspec.Struct, frozen=True):
@@ -287,7 +287,7 @@ def _classify_errors(errors: Iterable[tuple[str, str]], advice: Mapping[str, Err
         return rejected
     if transient is not None:
         return RemdResponse("refused" if transient.code == NUMBER_TAKEN else "later", error=transient)
-    no_reason = ErrorAction("", *_("РЭМД rejected the request without a reason"))
+    no_reason = ErrorAction("", *_("REMD rejected the request without a reason"))
     return RemdResponse("refused", error=_rejection(_FALLBACK_CODE, "", no_reason))
 
 

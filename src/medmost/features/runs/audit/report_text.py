@@ -102,7 +102,7 @@ _LABELS: Final[dict[str, Message]] = {
     # Open states that explain a difference
     "conflict": _("conflict"),
     "refused": _("rejected by the system"),
-    "document": _("document is awaiting a signature or РЭМД"),
+    "document": _("document is awaiting a signature or REMD"),
     "gap": _("a value is omitted"),
     "withheld": _("withheld from the patient"),
     "ambiguous": _("possible duplicate"),

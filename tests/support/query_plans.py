@@ -46,6 +46,7 @@ def growing_tables(now: float) -> dict[str, Callable[[int], dict[str, Any]]]:
         "alias": lambda _: {"kind": "result", "side": "emias"},
         "former_key": lambda _: {"kind": "result"},
         "former_patient": lambda _: {},
+        "number_assignment": lambda _: {"side": "emias"},
         "number_history": lambda _: {},
         "known_snils": lambda _: {},
         "person_policy": lambda _: {"state": "another"},

@@ -13,6 +13,7 @@ import pytest
 from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
+owner_candidates visibility
 domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text

@@ -81,6 +81,13 @@ class WithdrawalEffects(msgspec.Struct, frozen=True):
     retained: list[str]
 
 
+_RETRACTIONS = _(
+    "canceling or removing records that were already sent, if they are canceled, corrected or found to "
+    "be another person's. No new medical data is sent"
+)
+"""Not a phrase of the template, because a new phrase would change the digest of every custom template."""
+
+
 class _Writer:
     """A builder of the lists for one language."""
 
@@ -115,6 +122,7 @@ class _Writer:
         policy_is_sent = any(kind.name == POLICY and kind.channel != "none" for kind in terms.kinds)
         policy = "continues_policy" if policy_is_sent else "continues_policy_stored"
         continues = [self.phrase(policy, basis=self._basis(terms.legal.policy_basis))]
+        continues += [_RETRACTIONS.text(self._lang)] if transferred else []
         retained = [self.phrase("retained_policy")]
         if "remd" in services:
             retained.append(self.phrase("retained_documents", period=period(keep.documents, self._lang)))
@@ -168,14 +176,7 @@ def consequences_of(terms: Terms) -> dict[Lang, WithdrawalEffects]:
     except Fatal:
         log.warning("the consent template is invalid; using the built-in withdrawal terms")
         template = builtin_template()
-    effects = {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
-    retractions = _(
-        "canceling or removing records that were already sent, if they are canceled, corrected or found to "
-        "be another person's. No new medical data is sent"
-    )
-    for lang in LANGUAGES:  # not a phrase of the template, because a deployment cannot turn it off
-        effects[lang].continues.append(retractions.text(lang))
-    return effects
+    return {lang: _Writer(terms, template, lang).consequences() for lang in LANGUAGES}
 
 
 def store_receipt(tx: Transaction, link_id: int, consequences: Mapping[Lang, WithdrawalEffects]) -> None:

@@ -123,7 +123,7 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
     assert await scenario.records() == []
     assert (await scenario.pages.export(scenario.anna))["policies"][0]["records"] == []
     assert [item.record for item in await scenario.pages.reports(scenario.anna)] == [None]
-    assert [fields["conclusion"] for fields in records(env, G, "result")] == ["Первое"]
+    assert records(env, G, "result") == [], "the correction is held, so the outdated copy is withdrawn"
     assert await scenario.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
     assert [item["count"] for item in await env.database.read(pending_attention_items)] == [1]
 

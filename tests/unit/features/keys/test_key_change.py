@@ -52,6 +52,8 @@ INDEXES = (
     ("former_key", "key_index"),
     ("former_patient", "patient_index"),
     ("known_snils", "snils_index"),
+    ("number_assignment", "patient_index"),
+    ("number_assignment", "holder_index"),
     ("number_history", "patient_index"),
     ("link", "policy_index"),
     ("link", "account_index"),

@@ -1,0 +1,104 @@
+"""What the citizen should see, and the retraction that makes the copy agree with it."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from medmost.domain import pairing
+from medmost.domain.record import BOTH, Pair, SideState
+from medmost.domain.retractions import plan_retractions, rejection_of_booking
+from medmost.domain.states import Hold, Presence
+from medmost.domain.summaries import summary_of
+from medmost.domain.visibility import Consent, visibility
+from support.memory.app import mappings
+
+G, E = BOTH
+RESULT, VISIT = (mappings()[name].kind for name in ("result", "visit"))
+FIELDS = {
+    "result": {"status": "final", "conclusion": "4.1"},
+    "visit": {"status": "booked", "starts_at": "2027-01-11T09:00:00+03:00"},
+}
+CANCELLED, MOVED = {"status": "cancelled"}, {"starts_at": "2027-01-11T10:00:00+03:00"}
+
+
+def delivered(kind, *, emias=(), gosuslugi=(), stored=True, **flags):
+    """Return a pair that was in sync before these changes. If it is not `stored`, it has only summaries."""
+    pair, fields = Pair(id=1, kind=kind.name, **flags), FIELDS[kind.name]
+    for side, changes in zip(BOTH, (gosuslugi, emias), strict=True):
+        state = SideState(
+            version=2, presence=Presence.HERE, current=fields | dict(changes or ()), baseline=dict(fields)
+        )
+        if not stored:
+            state.summary, state.current = summary_of(kind, state), None
+        pair.put(side, SideState(presence=Presence.GONE) if changes is None else state)
+    return pair
+
+
+def outcome(pair, kind):
+    visible = visibility(pair, kind, Consent.SUSPENDED)
+    assert visible.is_blocked
+    writes = plan_retractions(pair, kind, visible)
+    return visible.display, {side: write.fields or write.op for side, write in writes.items()}
+
+
+@pytest.mark.parametrize("stored", [True, False])
+@pytest.mark.parametrize(
+    ("kind", "changes", "display", "writes"),
+    [
+        (RESULT, {}, "current", {}),
+        (RESULT, {"emias": {"doctor_name": "Иванова"}}, "current", {}),
+        (RESULT, {"emias": {"conclusion": "6.9"}}, "correcting", {G: "delete"}),
+        (RESULT, {"gosuslugi": None, "superseded": True}, "correcting", {}),
+        (RESULT, {"gosuslugi": None}, "nothing", {}),
+        (RESULT, {"emias": None}, "nothing", {G: "delete"}),
+        (RESULT, {"disowned": True}, "nothing", {G: "delete"}),
+        (RESULT, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
+        (RESULT, {"emias": CANCELLED, "holds": {Hold.QUARANTINED}}, "cancelled", {}),
+        (replace(RESULT, channel="remd"), {"emias": CANCELLED}, "cancelled", {G: "delete"}),
+        (VISIT, {}, "current", {}),
+        (VISIT, {"misplaced": True}, "nothing", {G: "delete"}),
+        (VISIT, {"emias": CANCELLED}, "cancelled", {G: CANCELLED}),
+        (VISIT, {"emias": CANCELLED, "gosuslugi": CANCELLED}, "cancelled", {}),
+        (VISIT, {"gosuslugi": CANCELLED}, "current", {E: CANCELLED}),
+        (VISIT, {"gosuslugi": CANCELLED, "owner_unclear": True}, "current", {}),
+        (VISIT, {"emias": MOVED}, "correcting", {G: "delete"}),
+        (replace(VISIT, channel="fer"), {"emias": MOVED}, "correcting", {}),
+    ],
+)
+def test_blocked_record(kind, changes, display, writes, stored):
+    assert outcome(delivered(kind, stored=stored, **changes), kind) == (display, writes)
+
+
+def test_copy_without_a_baseline_is_compared_with_its_source():
+    pair = delivered(RESULT, emias={"conclusion": "6.9"})
+    pair.emias.baseline = pair.gosuslugi.baseline = None
+    assert outcome(pair, RESULT) == ("correcting", {}), "medmost did not make this copy"
+    pair.gosuslugi.origin = "own"
+    assert outcome(pair, RESULT) == ("correcting", {G: "delete"})
+
+
+@pytest.mark.parametrize("field", ["comment", None])
+def test_blocked_move_is_reverted(field):
+    written = outcome(delivered(VISIT, gosuslugi=MOVED), replace(VISIT, rejected_move_field=field))[1][G]
+    assert written["starts_at"] == FIELDS["visit"]["starts_at"]
+    assert ("Перенос отклонён" in written.get("comment", "")) is bool(field)
+
+
+def test_only_an_upcoming_booking_that_the_clinic_lacks_is_rejected():
+    pair = delivered(VISIT)
+    assert rejection_of_booking(pair, VISIT, 0) is None
+    pair.emias = SideState()
+    assert rejection_of_booking(pair, VISIT, 0)["status"] == "rejected"
+    assert rejection_of_booking(pair, VISIT, 2e9) is None
+
+
+@pytest.mark.parametrize(("shown", "baseline"), [(CANCELLED, "cancelled"), (MOVED, "booked")])
+def test_retraction_is_resolved_without_the_values_of_the_record(shown, baseline):
+    pair = delivered(VISIT, emias=CANCELLED, gosuslugi=shown, stored=False)
+    sent = pairing.record_pending_write(
+        pair, G, op="put", fields=CANCELLED, doc=None, key="", origin=None, until=0
+    )
+    sent.for_retraction, sent.expected = True, 1
+    pairing.resolve_unconfirmed_write(pair, VISIT, G, in_flight=False, deadline_passed=False)
+    assert (pair.gosuslugi.sent, pair.emias.baseline["status"]) == (None, baseline)

@@ -224,6 +224,8 @@ def _release(tx: Transaction, env: MemoryEnv) -> None:
     work.load(pairs.ids_in_states(tx, list(TEXTS), ["refused"], 100))
     for row in work.rows.values():
         row.pair.rejection = None
+        if row.pair.retraction == "failed" and not work.linked(row.patient_index):
+            row.pair.retraction = "confirmed"  # corrected after the consent ended, and withdrawn by hand
         replan(work, row)
     work.commit()
 

@@ -78,7 +78,12 @@ def test_consent_matches_every_combination_of_channels(lang: Lang) -> None:
         assert [("РЭМД" in line) for line in retained if documents in line] == [True] * ("remd" in enabled)
         assert all(any(text in line for line in retained) for text in (journal, decisions))
         assert len(retained) == 4 + len(enabled & {"remd", "fer"}), channels
-        assert [line[-7:] for line in continues] == ["basis 1", "basis 2"][: 1 + ("fer" in enabled)]
+        bases = [
+            line for line in continues if not re.match("отмена или удаление|canceling or removing", line)
+        ]
+        sends_records = any(channels[kind] not in ("none", "fer") for kind in RECORDS[lang])
+        assert len(continues) - len(bases) == sends_records, channels
+        assert [line[-7:] for line in bases] == ["basis 1", "basis 2"][: 1 + ("fer" in enabled)]
         assert bool(re.search("без передачи|without sending", continues[0])) == (channels["policy"] == "none")
         receipt = consequences_of(terms)[lang]
         assert (receipt.continues, receipt.retained) == (continues, retained)

@@ -34,9 +34,11 @@ from medmost.sync.engine.live_settings import LiveSettings
 from medmost.sync.engine.mapping_amendments import AmendedMappings
 from medmost.sync.engine.outages import Subscribe
 from medmost.sync.engine.token_store import TokenStore, up_to_date_refs
+from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.smev_replies import rejected_events
 from medmost.sync.pairs.context import Context
+from medmost.systems.adapter.kind_router import KindRouter
 from medmost.systems.connect import SecretsCallback, connect, create_transport
 from medmost.systems.contract import System
 from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes
@@ -125,7 +127,7 @@ async def connect_exchanges(
     send deliveries. `changes` overrides settings for these clients only. `renewals` is passed to `connect`.
     """
     gosuslugi, emias = _effective_system_settings(config, _collections(context))
-    return await connect(
+    systems = await connect(
         msgspec.structs.replace(gosuslugi, **changes),
         msgspec.structs.replace(emias, **changes),
         TokenStore(database, context.cipher, leaders),
@@ -135,6 +137,10 @@ async def connect_exchanges(
         events=status_events(config, context, database),
         renewals=renewals,
     )
+    clinic = systems[Side.EMIAS]
+    if isinstance(clinic, KindRouter):
+        clinic.patients = LinkedPatients(context, database)
+    return systems
 
 
 def soap_client(config: Config, url: str) -> SoapClient:

@@ -209,7 +209,7 @@ def _build_context(
         normalized_kinds=frozenset(
             mappings.keys() & {"result", "vaccination"} if systems[Side.EMIAS].fhir else ()
         ),
-        own_members={side: own_members(system.record) for side, system in systems.items()},
+        own_members={side: own_members(system) for side, system in systems.items()},
     )
 
 

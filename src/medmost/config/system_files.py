@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 from functools import reduce
 from pathlib import Path
 
+import msgspec
+
 from medmost.config.settings import Config
 from medmost.domain.errors import Fatal
 from medmost.domain.record import Side
@@ -95,7 +97,17 @@ def kind_folders(folder: Path, systems: Mapping[Side, SystemFile]) -> KindFolder
             for side, system in systems.items()
             if system.record != shipped(side.value).record
         },
+        read_only=tuple(side for side, system in systems.items() if system.read_only),
+        by_kind={
+            kind: kind_folders(folder, {side: _only(other, kind) for side, other in systems.items()})
+            for system in systems.values()
+            for kind in system.kinds
+        },
     )
+
+
+def _only(system: SystemFile, kind: str) -> SystemFile:
+    return msgspec.structs.replace(system.for_kind(kind), kinds={})
 
 
 def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[str, KindMapping]) -> None:
@@ -116,10 +128,15 @@ def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[s
             if kind not in mappings and all(kind in collections for collections in declared):
                 message = _('collections: unknown data type "{kind}"').format(kind=kind)
                 errors.append(_definition_error(system, message))
-        key = system.find.key
+        for kind in sorted(system.kinds.keys() - (system.collections or mappings).keys()):
+            message = _('kinds: the data type "{kind}" is unknown or not listed in `collections`')
+            errors.append(_definition_error(system, message.format(kind=kind)))
         for kind, mapping in mappings.items():
+            definition = system.for_kind(kind)
+            errors += [_definition_error(system, message) for message in _kind_errors(side, system, mapping)]
+            key = definition.find.key
             created_here = side in mapping.rule.creates and mapping.rule.source is not side
-            if created_here and (key is None or not key.finds(kind)):
+            if created_here and not definition.lists_per_patient and (key is None or not key.finds(kind)):
                 message = _(
                     'find.key: medmost creates "{kind}" records in this system but cannot search for them by '
                     "key; define the search, or set creates: [{other}] in the data type's file"
@@ -127,10 +144,33 @@ def validate_definitions(systems: Mapping[Side, SystemFile], mappings: Mapping[s
                 errors.append(_definition_error(system, message))
         for mapping in mappings.values() if not system.python else ():
             errors += [
-                _definition_error(system, message) for message in _mapping_errors(side, system, mapping)
+                _definition_error(system, message)
+                for message in _mapping_errors(side, system.for_kind(mapping.rule.kind), mapping)
             ]
     if errors:
         raise combine_errors(errors)
+
+
+def _kind_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[Message]:
+    """Yield errors for settings that this kind or this system cannot have."""
+    kind = mapping.rule.kind
+    definition = system.for_kind(kind)
+    if definition.read_only and mapping.rule.source is not side:
+        yield _('"{kind}" cannot be read-only, because its records come from the other system').format(
+            kind=kind
+        )
+    if system.fhir is not None and (
+        definition.lists_per_patient or msgspec.to_builtins(system.kinds.get(kind, {})).keys() - {"read_only"}
+    ):
+        yield _("a FHIR server supports neither per-patient lists nor settings in `kinds` except `read_only`")
+    if not definition.lists_per_patient:
+        return
+    if side is not Side.EMIAS or (mapping.rule.patient is None and kind != "policy"):
+        yield _('"{kind}" cannot be listed per patient in this system').format(kind=kind)
+    elif kind == "policy" and (definition.nested_in_patient or "patient_id" in definition.list_placeholders):
+        yield _("a per-patient list of policies must use {policy_number}, and `read` must use only {id}")
+    elif system.collections is not None and "policy" not in system.collections:
+        yield _("a per-patient list requires the data type policy in `collections`")
 
 
 def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Iterator[Message]:
@@ -149,7 +189,12 @@ def _mapping_errors(side: Side, system: SystemFile, mapping: KindMapping) -> Ite
                 "find.key.personal_data_in_url is true"
             ).format(kind=kind, title=field.title)
         prefix, __, name = path.at.partition(".")
-        names = (*system.ids, *system.times, *system.signs)
+        names = (
+            *system.ids,
+            *system.times,
+            *system.signs,
+            *(("patient",) if system.nested_in_patient else ()),
+        )
         if prefix == ADDED and name not in names:
             available = ", ".join(f"{ADDED}.{member}" for member in names) or "–"
             yield _(

@@ -353,7 +353,8 @@ def _merge_change(pair: Pair, kind: Kind, field: Field, result: MergeResult) -> 
             g_changed, e_changed = e_late, g_late
     if not (g_changed or e_changed):
         return  # the values differ but neither has changed; the audit reports this
-    if authority is not None:
+    # Two policies with different names may describe two patients, so not even a source overwrites the other.
+    if authority is not None and not (g_changed and e_changed and field.owner is Owner.PERSON):
         result.add_write(authority.other, name, (pair.side(authority).current or {}).get(name))
         if (g_changed, e_changed)[authority is Side.GOSUSLUGI]:
             result.decided.append(

@@ -264,6 +264,8 @@ def _amounts(rule: FieldRule) -> tuple[str, ...]:
 
 def owner_of(field: FieldRule, kind: KindRule) -> Owner:
     """Return the source of a one-way field, or else the declared owner. The default is `Owner.PERSON`."""
+    if field.owner is Owner.PERSON and kind.kind == "policy":  # also if the clinic system is read-only
+        return Owner.PERSON
     source = field.source or kind.source
     return Owner(source.value) if source is not None else field.owner or Owner.PERSON
 

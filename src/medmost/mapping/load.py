@@ -33,6 +33,8 @@ class KindFolders(msgspec.Struct, frozen=True, kw_only=True):
     supported: frozenset[str] | None = None  # the kinds that both systems support, or None for all
     # The metadata paths of each system that replaces a built-in one.
     metadata_paths: dict[Side, frozenset[str]] = {}
+    read_only: tuple[Side, ...] = ()  # the systems that accept no writes
+    by_kind: dict[str, KindFolders] = {}  # the same, for kinds that have their own settings in a system
 
 
 def load_mappings(overlay: Path | KindFolders | None = None) -> dict[str, KindMapping]:
@@ -83,7 +85,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
     # A built-in file compiles to the same mapping unless the systems or the crosswalk tables differ.
     reusable = (
         folders.supported is None
-        and not folders.metadata_paths
+        and not (folders.metadata_paths or folders.read_only or folders.by_kind)
         and all(table.file.parent == crosswalk.BUILTIN_DIR for table in tables.values())
     )
     for name in names:
@@ -92,7 +94,7 @@ def try_mappings(overlay: Path | KindFolders | None = None) -> tuple[dict[str, K
                 loaded[name] = _load_builtin(files[name])
                 continue
             others = tuple(path for path in below.get(name, ()) if path != files[name])
-            loaded[name] = _load(files[name], names, tables, others, folders)
+            loaded[name] = _load(files[name], names, tables, others, folders.by_kind.get(name, folders))
         except Fatal as error:
             errors.append(error)
     errors += check_across_kinds((mapping.rule, source) for mapping, source in loaded.values())
@@ -126,9 +128,21 @@ def _load(
     if (supported := folders.supported) is not None:  # do not wait for a parent kind that is not synchronized
         parents = {field: parent for field, parent in rule.parents.items() if parent in supported}
         rule = msgspec.structs.replace(rule, parents=parents)
-    return KindChecker(
-        with_codes(rule, source, tables), source, kinds, folders.metadata_paths
-    ).check(), source
+    mapping = KindChecker(with_codes(rule, source, tables), source, kinds, folders.metadata_paths).check()
+    for side in folders.read_only:
+        if mapping.rule.source is None:
+            mapping = KindMapping(_one_way(mapping.rule, side))
+    return mapping, source
+
+
+def _one_way(rule: KindRule, source: Side) -> KindRule:
+    """Return a two-way rule as one that never writes to `source`."""
+    return msgspec.structs.replace(
+        rule,
+        source=source,
+        creates=tuple(side for side in rule.creates if side is not source),
+        fields=tuple(msgspec.structs.replace(field, source=None) for field in rule.fields),
+    )
 
 
 def with_in_person_services(

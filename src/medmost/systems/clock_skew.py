@@ -20,25 +20,25 @@ class RemoteClock:
     """An estimate of one system's clock, based on the timestamps in its responses."""
 
     def __init__(self, clock: Clock) -> None:
-        self._clock = clock
+        self.clock = clock
         self._cycle_starts: dict[str, tuple[datetime, float]] = {}
         # Remote time minus local time. It is displayed to users and used by the `latest` ownership rule.
         self.skew_seconds: float | None = None
 
     def observe(self, remote_time: datetime) -> None:
         """Update the skew from a timestamp that the system just returned."""
-        self.skew_seconds = round((remote_time - self._clock.now()).total_seconds(), 1)
+        self.skew_seconds = round((remote_time - self.clock.now()).total_seconds(), 1)
 
     def now(self) -> datetime:
         """Return the system's current time, estimated from previous responses."""
-        return self._clock.now() + timedelta(seconds=self.skew_seconds or 0.0)
+        return self.clock.now() + timedelta(seconds=self.skew_seconds or 0.0)
 
     def backward_jump(self, kind: str, remote_time: datetime) -> timedelta:
         """Return how far the remote clock was set back since the last completed polling cycle of `kind`."""
         if kind not in self._cycle_starts:
             return timedelta(0)
         remote_start, local_start = self._cycle_starts[kind]
-        lost_seconds = (self._clock.monotonic() - local_start) - (remote_time - remote_start).total_seconds()
+        lost_seconds = (self.clock.monotonic() - local_start) - (remote_time - remote_start).total_seconds()
         return (
             timedelta(seconds=lost_seconds + TOLERANCE_SECONDS)
             if lost_seconds > TOLERANCE_SECONDS

@@ -19,6 +19,7 @@ from medmost.systems.adapter.body_errors import envelope_of
 from medmost.systems.adapter.custom_class import connect_by_class
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped
+from medmost.systems.adapter.kind_router import client_class
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.adapter.templates import filled_all
 from medmost.systems.adapter.url_overrides import with_set_paths
@@ -162,7 +163,7 @@ def connect_gosuslugi(
 
     if renewals is not None:
         renewals.append(renew)
-    exchange = DeclarativeSystem(http, system, settings, tokens, signer)
+    exchange = client_class(system)(http, system, settings, tokens, signer)
     return Gosuslugi(http, settings, exchange, known, events) if system.wrapped else exchange
 
 
@@ -216,7 +217,7 @@ def connect_emias(
     if renewals is not None:
         renewals.append(renew)
     if system.fhir is None and system.system != "fhir-r4":  # copies of the earlier file have no `fhir`
-        return DeclarativeSystem(http, system, settings, tokens)
+        return client_class(system)(http, system, settings, tokens)
     from medmost.systems.fhir.system import FhirSystem  # only needed for FHIR servers
 
     return FhirSystem(http, system, settings, tokens)

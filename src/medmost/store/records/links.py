@@ -469,6 +469,11 @@ def age_limited(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list
     )
 
 
+def active_after(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredLink]:
+    """Return the next active links, including suspended ones."""
+    return _read(tx, cipher, "WHERE id > ? AND state = 'active' ORDER BY id LIMIT ?", after, limit)
+
+
 def count_suspended(tx: Transaction) -> int:
     query = (
         "SELECT COUNT(*) FROM link WHERE suspension != '' AND suspension != 'unchecked' AND state = 'active'"

@@ -182,6 +182,11 @@ def record_layout_fingerprint(system: SystemFile) -> str:
     parts: list[Any] = [system.record, system.collections, system.records]
     if system.ids or system.times or system.signs:
         parts += [system.ids, system.times, system.signs]
+    if system.nested_in_patient:
+        parts.append("nested")
+    shared = fingerprint(msgspec.json.encode(parts, order="deterministic"))
+    layouts = {kind: record_layout_fingerprint(system.for_kind(kind)) for kind in system.kinds}
+    parts += sorted(item for item in layouts.items() if item[1] != shared)
     return fingerprint(msgspec.json.encode(parts, order="deterministic"))
 
 

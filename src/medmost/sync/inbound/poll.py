@@ -33,6 +33,7 @@ from medmost.sync.inbound.ingest import (
     sample,
 )
 from medmost.sync.pairs.context import Context
+from medmost.systems.adapter.kind_router import lists_per_patient
 from medmost.systems.adapter.paging.guards import EmptyPages
 from medmost.systems.adapter.record_headers import headers_only_for
 from medmost.systems.contract import Page, System
@@ -145,7 +146,8 @@ class Poller:
         side, now = self.side.value, self.context.clock.now
         await self._write(leadership, lambda tx: cursors.start_cycle(tx, side, kind, now()))
         position = await self.database.read(lambda tx: cursors.cursor(tx, side, kind))
-        full_read = mode == "everything" or position is None
+        # Per-patient lists omit the stored records of patients who are no longer linked.
+        full_read = (mode == "everything" or position is None) and not lists_per_patient(self.system, kind)
         known = (
             await self.database.read(partial(count_at_side, side=self.side, kind=kind)) if full_read else None
         )
@@ -235,7 +237,8 @@ class Poller:
             result.new += ingested.new_count
             on_progress(result.read, page.total)
             self.wakeup.notify(*delivery_topics(ingested.due_sides))
-            empty_pages.count(page.scanned + page.unchanged + len(page.observations))
+            if not lists_per_patient(self.system, kind):
+                empty_pages.count(page.scanned + page.unchanged + len(page.observations))
 
     async def _unchanged(self, kind: str, versions: Mapping[str, int]) -> set[str]:
         """Return the IDs of listed records that can be skipped because they are in sync at this version.

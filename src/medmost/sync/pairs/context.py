@@ -80,7 +80,7 @@ class Limits(msgspec.Struct):
 
 
 def default_system_members() -> dict[Side, frozenset[str]]:
-    return {side: own_members(shipped(side.value).record) for side in Side}
+    return {side: own_members(shipped(side.value)) for side in Side}
 
 
 class PendingPairCache:

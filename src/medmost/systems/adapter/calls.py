@@ -9,6 +9,7 @@ from urllib.parse import unquote, urlencode
 
 from medmost.domain.errors import Refused
 from medmost.domain.record import Doc, Side
+from medmost.systems.adapter.body_errors import envelope_of
 from medmost.systems.adapter.definition.language import (
     ROOT_PATH,
     Body,
@@ -19,6 +20,7 @@ from medmost.systems.adapter.definition.language import (
     SystemFile,
 )
 from medmost.systems.adapter.paths import keys_at, path_reader, sign_reader
+from medmost.systems.adapter.patients import PATIENT
 from medmost.systems.adapter.templates import Values, filled_all, filled_body, names_in
 from medmost.systems.error_mapping import invalid_response_error
 from medmost.systems.http.client import (
@@ -48,6 +50,7 @@ class RequestBuilder:
         self._http = http
         self._system = system
         self._names = collections
+        self._envelope = envelope_of(system)
         self._records = {
             kind: system.records.replace("{collection}", name) for kind, name in collections.items()
         }
@@ -92,7 +95,7 @@ class RequestBuilder:
             body = filled_body(request.body, self._known(kind, {**values, "record": body}))
         path = route if ref is None else route.replace("{id}", segment(ref))
         if "{" in path:
-            path = _filled_path(path, values)
+            path = _filled_path(path, self._known(kind, values))
         return await self._http.call(
             Call(
                 operation=operation,
@@ -107,6 +110,7 @@ class RequestBuilder:
                 content_type=self._system.accepts,
                 ok=ok,
                 kind=kind,
+                rules=self._envelope,
                 record_depth=None if request is self._system.document else self._single_depth,
             )
         )
@@ -126,6 +130,7 @@ class RequestBuilder:
             body=self._encoded(body),
             content_type=self._system.accepts,
             ok=(200, 207),
+            rules=self._envelope,
         )
         results = path_reader(definition.answers)((await self._http.call(call)).object())
         if not isinstance(results, list) or len(results) != len(writes):
@@ -172,6 +177,7 @@ class RequestBuilder:
         if path is None:
             known = self._known(kind, values or {})
             path = route if ref is None else route.replace("{id}", segment(ref))
+            path = _filled_path(path, known)
             if method == "GET":
                 path += query(filled_all(parameters or {}, known))
             else:
@@ -183,8 +189,9 @@ class RequestBuilder:
     ) -> SystemResponse:
         """Search by natural key, in the format that the definition specifies for the kind."""
         route = self._route(definition.at, kind)
+        path = _filled_path(route, self._known(kind, {}))
         if kind in definition.form:
-            return await self.post_form(route, _key_members(definition.form[kind], natural), until)
+            return await self.post_form(path, _key_members(definition.form[kind], natural), until)
         if definition.method == "GET":
             return await self.search(
                 kind, until, at=definition.at, parameters=_key_members(definition.fields[kind], natural)
@@ -193,7 +200,7 @@ class RequestBuilder:
         if isinstance(definition.body, dict):
             key = filled_body(definition.body, self._known(kind, {"key": key}))
         return await self._read(
-            definition.method, route, route, until, self._encoded(key), self._system.accepts
+            definition.method, route, path, until, self._encoded(key), self._system.accepts
         )
 
     async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> SystemResponse:
@@ -211,6 +218,7 @@ class RequestBuilder:
             body=body,
             content_type=content_type,
             ok=self._ok_statuses,
+            rules=self._envelope,
             record_depth=self._list_depth,
         )
         try:
@@ -288,6 +296,8 @@ class RequestBuilder:
 
     def _known(self, kind: str, values: Values) -> Values:
         """Return `values` together with the placeholders that are available in every request."""
+        if (patient := PATIENT.get()) is not None:
+            values = {**values, **patient._asdict()}
         return {**values, "collection": self._names[kind], "session": TOKEN_PLACEHOLDER}
 
     def _reader(self, kind: str, path: str) -> Any:

@@ -16,7 +16,7 @@ from medmost.systems.adapter.calls import RequestBuilder
 from medmost.systems.adapter.composite_fields import CompositeFields
 from medmost.systems.adapter.definition.language import NamedRecord
 from medmost.systems.adapter.paths import keys_at, path_reader
-from medmost.systems.adapter.record import ADDED, RecordForm
+from medmost.systems.adapter.record import ADDED
 from medmost.systems.contract import Page
 from medmost.systems.error_mapping import RemoteError, rejection_error
 from medmost.translation import gettext as _
@@ -48,7 +48,7 @@ class NamedRecords:
         self,
         requests: RequestBuilder,
         definition: Mapping[str, NamedRecord],
-        form: RecordForm,
+        id_value: Callable[[str, str], str | int | None],
         list_all: ListAll,
         read: ReadRecord,
         now: Callable[[], float],
@@ -57,7 +57,7 @@ class NamedRecords:
         """Initialize the resolver. `now` is monotonic. `composites` provides the composite fields."""
         self.enabled = bool(definition or composites.names)
         self._composites = composites
-        self._requests, self._configs, self._form = requests, definition, form
+        self._requests, self._configs, self._id_value = requests, definition, id_value
         self._list_all, self._read, self._now = list_all, read, now
         self._known = {name: _NumberCache() for name in definition}
 
@@ -99,7 +99,7 @@ class NamedRecords:
                 raise rejection_error(
                     self._requests.side, RemoteError("unknown_record", reason, name, "unknown_parent")
                 )
-            path_writer.put(copy, keys, self._form.id_value(ref))
+            path_writer.put(copy, keys, self._id_value(config.of, ref))
         for name in self._composites.names:
             if added.get(name) != previous.get(name):
                 self._composites.put(copy, name, added.get(name))

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from medmost.domain.errors import Transient
 from medmost.domain.record import Doc, Observation, Side
 from medmost.domain.values import path_writer
-from medmost.systems.adapter.definition.language import MetadataKey, Record
+from medmost.systems.adapter.definition.language import MetadataKey, Record, SystemFile
 from medmost.systems.adapter.paths import ReaderAt, keys_at, path_reader, sign_reader
 from medmost.systems.adapter.times import BEGINNING, time_form
 from medmost.systems.error_mapping import invalid_response_error
@@ -22,9 +22,10 @@ LAST_VERSION = 2**53 - 1
 """The version of a deletion that has none. No later version can supersede it."""
 
 
-def own_members(record: Record) -> frozenset[str]:
-    """Return the top-level members that contain system metadata."""
-    keys = [keys_at(path)[0] for path in metadata_paths(record)]
+def own_members(system: SystemFile) -> frozenset[str]:
+    """Return the top-level members that contain system metadata in the records of any kind."""
+    records = [system.record, *(system.for_kind(kind).record for kind in system.kinds)]
+    keys = [keys_at(path)[0] for record in records for path in metadata_paths(record)]
     return frozenset(key for key in keys if isinstance(key, str))
 
 

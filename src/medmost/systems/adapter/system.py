@@ -5,12 +5,11 @@ from __future__ import annotations
 import base64
 from collections.abc import AsyncIterator
 from datetime import datetime
-from functools import partial
 from typing import Any
 
 import msgspec
 
-from medmost.domain.errors import Refused, Stale
+from medmost.domain.errors import Fatal, Refused, Stale
 from medmost.domain.record import Doc, Observation
 from medmost.systems.adapter.bulk import BulkWrites
 from medmost.systems.adapter.calls import RequestBuilder
@@ -23,7 +22,9 @@ from medmost.systems.adapter.paging.by_token import TokenPaginator
 from medmost.systems.adapter.paging.lists import PageReader
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.record import RecordForm, with_retained_cleared
+from medmost.systems.adapter.record_headers import KNOWN
 from medmost.systems.adapter.references import ReferenceExpander
+from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Accepted, Cursor, Health, Page, SignedFile, Write
 from medmost.systems.error_mapping import (
     RemoteError,
@@ -34,6 +35,7 @@ from medmost.systems.error_mapping import (
 )
 from medmost.systems.health import HealthView
 from medmost.systems.http.client import Call, HttpClient, SystemResponse, encode_json
+from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.gateway import ErrorForm, health_check
 from medmost.systems.http.tokens import TokenManager
 from medmost.systems.settings import SystemSettings
@@ -60,23 +62,33 @@ class DeclarativeSystem:
         settings: SystemSettings,
         tokens: TokenManager | None,
         signer: Signer | None = None,
+        *,
+        parent: DeclarativeSystem | None = None,
     ) -> None:
-        """Initialize the client. `settings.collections` lists the kinds that the system supports."""
+        """Initialize the client. `settings.collections` lists the kinds that the system supports.
+
+        `parent` is the client of the entire system, if this one serves only some of its collections.
+        """
+        self._parent = parent
+        self._peers: dict[str, DeclarativeSystem] = parent._peers if parent else {}  # by collection
+        self._remote_clock: RemoteClock = parent._remote_clock if parent else RemoteClock(http.clock)
+        self.write_block: Fatal | None = None  # the error that every write raises
         self.side = http.side
         self._http = http
-        self._system = system
+        self._system = self.definition = system
         self._settings = settings
         self._form = RecordForm(self.side, system.record)
         named = {reference.of: reference.of for reference in system.ids.values()}
         self._requests = RequestBuilder(http, system, {**named, **settings.collections})
         self._bulk = BulkWrites(http, self._requests, system.bulk) if system.bulk is not None else None
         references = ReferenceExpander(self._requests, system.references, system.records)
-        self._named = NamedRecords(
+        self._raw_pages = _pages(self._lists_with(references))
+        self._named: NamedRecords = NamedRecords(
             self._requests,
             system.ids,
-            self._form,
-            partial(_pages(self._lists_with(references)).pages, cursor=None, until_end=True),
-            self._read_named,
+            lambda name, ref: self._peers.get(name, self)._form.id_value(ref),
+            lambda name: self._peers.get(name, self)._raw_pages.pages(name, None, until_end=True),
+            lambda name, ref, until: self._peers.get(name, self)._read_named(name, ref, until),
             http.clock.monotonic,
             CompositeFields(self.side, system),
         )
@@ -84,10 +96,13 @@ class DeclarativeSystem:
         self._lists = lists = self._lists_with(self._references)
         self._pages = _pages(lists)
         self._health_view = HealthView(http, tokens, lists.remote_clock, signer)
-        http.set_error_form(ErrorForm(bool(system.errors.code), system.errors.strict), self._probe_request)
+        if parent is None:
+            http.set_error_form(
+                ErrorForm(bool(system.errors.code), system.errors.strict), self._probe_request
+            )
 
     def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
-        clock = self._http.clock
+        clock = self._remote_clock
         return PageReader(
             self._requests, self._system, self._form, references, self._settings, clock, self.read
         )
@@ -95,7 +110,8 @@ class DeclarativeSystem:
     # Reading
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         async for page in self._pages.pages(kind, cursor):
-            self._named.cache_numbers(self._settings.collections[kind], page.observations)
+            for client in {self, *self._peers.values()}:
+                client._named.cache_numbers(self._settings.collections[kind], page.observations)
             yield page
 
     async def everything(self, kind: str) -> AsyncIterator[Page]:
@@ -108,6 +124,8 @@ class DeclarativeSystem:
     async def read(self, kind: str, ref: str, until: float | None = None) -> Observation | None:
         until = until or self._end()
         config = self._system.read
+        if config.source == "list":
+            return await self._read_from_list(kind, ref)
         values = {"id": self._form.id_value(ref)}
         try:
             response = await self._requests.on_record(
@@ -134,6 +152,11 @@ class DeclarativeSystem:
         if self._references.enabled:
             await self._references.expand([record], until)
         return self._form.observation(kind, record)
+
+    async def _read_from_list(self, kind: str, ref: str) -> Observation | None:
+        with set_temporarily(KNOWN, None):
+            listed = {row.ref: row async for page in self.everything(kind) for row in page.observations}
+        return listed.get(ref, self._form.tombstone(kind, ref, None) if self._system.read.gone else None)
 
     async def _read_named(self, collection: str, ref: str, until: float) -> Doc | None:
         """Return the raw document of a referenced record, or None if it does not exist."""
@@ -221,6 +244,7 @@ class DeclarativeSystem:
 
         If the system rejects the null, the first response is returned, and the engine reports a conflict.
         """
+        self._check_writable(write.kind)
         until = until or self._end()
         written = await self._write(write, until)
         if not isinstance(written, Observation) or written.doc is None or write.base is None:
@@ -236,6 +260,14 @@ class DeclarativeSystem:
                 return await self._write(retry, until)
             except (Refused, Stale):
                 return written
+
+    def _check_writable(self, kind: str, *, delete: bool = False) -> None:
+        """Raise `Fatal` if all writes are blocked, or `Refused` if the definition does not allow this one."""
+        if (block := (self._parent or self).write_block) is not None:
+            raise block.with_traceback(None)
+        if self._system.for_kind(kind).read_only or (delete and not self._system.can_delete):
+            reason = _("The system file does not allow this change: make it in the system itself").ru
+            raise rejection_error(self.side, RemoteError("not_supported", reason))
 
     async def _write(self, write: Write, until: float) -> Observation | Accepted:
         doc, method = write.doc, _METHODS[write.ref is None]
@@ -299,6 +331,7 @@ class DeclarativeSystem:
         return written
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
+        self._check_writable(kind, delete=True)
         until, config = self._end(), self._system.delete
         current_doc = None
         if config.guard is not None or self._form.tagged:
@@ -341,7 +374,7 @@ class DeclarativeSystem:
 
     async def subscribe(self, url: str, secret: str, collections: list[str]) -> None:
         webhooks = self._system.webhooks
-        if webhooks is None:
+        if webhooks is None or self.write_block is not None:
             return
         body = encode_json({"url": url, "secret": secret, "collections": collections})
         call = Call(
@@ -433,9 +466,8 @@ class DeclarativeSystem:
     ) -> Observation:
         """Return a tombstone, with the version from the response body or from the deletion list."""
         if self._lists.tombstones is None:
-            record = (
-                self._requests.record_of(kind, response) if response is not None and response.body else None
-            )
+            has_record = response is not None and response.body and self._system.record.deleted is not None
+            record = self._requests.record_of(kind, response) if response and has_record else None
             return self._form.observation_if_valid(kind, record) or self._form.tombstone(kind, ref, record)
         gone = await self._lists.tombstones.of_record(kind, ref, until)
         if gone is None:

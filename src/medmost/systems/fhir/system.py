@@ -141,6 +141,7 @@ class FhirSystem(DeclarativeSystem):
 
     # ------------------------------------------------------------ writing
     async def write(self, write: Write, until: float | None = None) -> Observation | Accepted:
+        self._check_writable(write.kind)
         until = until or self._end()
         await self._reader.prepare(until)
         stored, resource = await self._resource_to_write(write, until)
@@ -153,6 +154,7 @@ class FhirSystem(DeclarativeSystem):
             return await self._written(write, response, until)
 
     async def delete(self, kind: str, ref: str, expected: int, key: str) -> Observation:
+        self._check_writable(kind, delete=True)
         until = self._end()
         stored = await self._stored(kind, ref, expected, None, until)
         send = partial(self._conditional, "DELETE", kind, stored, body=None, key=key, until=until)

@@ -60,6 +60,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     ok: tuple[int, ...] = (200,)  # the statuses that the caller handles
     record_depth: int | None = None  # see `HttpRequest.record_depth`
     kind: str = ""  # for a request about one record, the kind whose list shows that the route works
+    rules: ResponseRules | msgspec.UnsetType | None = msgspec.UNSET  # replaces the client's, for one kind
 
     @property
     def reads_one_record(self) -> bool:
@@ -346,9 +347,8 @@ class HttpClient:
 
     def check_response(self, call: Call, response: SystemResponse) -> SystemResponse:
         """Return the response if the caller can handle it. Otherwise, raise the corresponding error."""
-        failed = self._response_rules is not None and self._response_rules.failed(
-            _decode_json(response.body, response.record_depth)
-        )
+        rules = self._response_rules if call.rules is msgspec.UNSET else call.rules
+        failed = rules is not None and rules.failed(_decode_json(response.body, response.record_depth))
         if response.status in call.ok and not failed:
             return response
         raise self._error_for(call, response)

@@ -28,10 +28,13 @@ from medmost.store.database import Database
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
+from medmost.sync.inbound.linked_patients import LinkedPatients
 from medmost.sync.inbound.poll import Poller
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.planning import drop_past_creates
+from medmost.systems.adapter.patients import DIRECTORY
 from medmost.systems.contract import System
+from medmost.systems.http.context_vars import set_temporarily
 
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")
 MAX_EXAMPLES = 10
@@ -118,7 +121,8 @@ async def _build_plan(
             def on_progress(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
                 progress(step, done, total)
 
-            result = await poller.poll_once(kind, "everything", on_progress=on_progress)
+            with set_temporarily(DIRECTORY, LinkedPatients(context, scratch)):
+                result = await poller.poll_once(kind, "everything", on_progress=on_progress)
             plan.read[side.value] += result.read
             if result.error is not None:
                 plan.errors[f"{kind} {side}"] = result.error.code

@@ -10,6 +10,7 @@ from medmost.app import App
 from medmost.config.system_files import systems_of
 from medmost.domain.record import Observation, Side
 from medmost.features.runs.slices.store import Slice
+from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.contract import Cursor, Page, System
 
 ROUNDING_MS: Final = 1000
@@ -26,10 +27,13 @@ def sorted_lists(app: App) -> SortedLists:
     return {
         side: getattr(app.config.systems, side.value).overlap
         for side, system in systems_of(app.config).items()
-        if system.list.order == "changed"
-        and system.list.pages.by != "whole"
+        if all(_is_sorted(system.for_kind(kind)) for kind in app.context.mappings)
         and not (system.python or system.fhir or system.system == "fhir-r4")
     }
+
+
+def _is_sorted(system: SystemFile) -> bool:
+    return system.lists_changes and system.list.order == "changed" and system.list.pages.by != "whole"
 
 
 def start_of(part: Slice, system: System, overlap_seconds: float) -> Cursor | None:

@@ -6,12 +6,26 @@ from collections.abc import Iterator
 
 from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.systems.adapter.definition.language import SystemFile
-from medmost.translation import Message
+from medmost.translation import Message, verbatim
 from medmost.translation import gettext as _
 
 
 def limits_of(system: SystemFile) -> Iterator[Message]:
-    """Yield a message for each capability that the system is missing, including the consequence."""
+    """Yield a message for each capability that the system is missing, including the consequence.
+
+    A message that does not apply to all kinds starts with their names.
+    """
+    kinds = list(system.collections or dict.fromkeys((*BUILTIN_KINDS, *system.kinds)))
+    affected: dict[Message, list[str]] = {}
+    for kind in kinds:
+        for message in _limits(system.for_kind(kind)):
+            affected.setdefault(message, []).append(kind)
+    for message, names in affected.items():
+        prefix = "" if names == kinds else f"{', '.join(names)}: "
+        yield verbatim("{prefix}{reason}").format(prefix=prefix, reason=message)
+
+
+def _limits(system: SystemFile) -> Iterator[Message]:
     if system.python:
         yield _(
             "The system is connected through a custom class. Run `medmost system try` to see which "
@@ -25,22 +39,15 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
             "The system does not support the data types {omitted}, so they are neither read nor transferred "
             "in either direction."
         ).format(omitted=omitted)
-    if "read" in (system.change.guard, system.delete.guard):
+    yield from _write_limits(system)
+    if system.lists_per_patient:
         yield _(
-            "The system does not support conditional writes (guard: read), so a change that a user saves "
-            "between the read and the write is overwritten."
+            "Records are listed per patient, so a polling cycle grows with the number of linked patients."
         )
-    if not repeats_creates_safely(system):
-        yield _(
-            "Creates are not idempotent: medmost searches for the record before it retries. "
-            "If the first request arrives later, the audit reports the duplicate."
-        )
-    if system.find.origin is None:
-        yield _("The system cannot search by origin ID, so records are found only by their natural key.")
-    if system.find.key is None:
-        yield _("The system cannot search by key, so medmost creates no records in it.")
-    elif system.find.key.personal_data_in_url:
-        yield _("Searches send personal data in the URL, so it may appear in server and proxy logs.")
+    elif not system.lists_changes:
+        yield _("The list cannot be filtered by modification time, so every polling cycle reads it in full.")
+    if system.nested_in_patient and not system.read.gone:
+        yield _("A record that is moved to another patient is not withdrawn unless `read.gone` is set.")
     if system.record.version.order == "time":
         yield _(
             "The modification time is used as the version, so two changes within one tick of the system's "
@@ -57,6 +64,33 @@ def limits_of(system: SystemFile) -> Iterator[Message]:
         yield _("There are no webhooks: medmost detects changes by polling.")
     if system.environment == "not shown":
         yield _("The system does not report its environment: verify the address before you allow writes.")
+
+
+def _write_limits(system: SystemFile) -> Iterator[Message]:
+    if system.read_only:
+        yield _(
+            "The system is read-only: changes in the other system are overwritten, and records that are "
+            "created there are not transferred."
+        )
+        return
+    if not system.can_delete:
+        yield _("`delete` is not defined, so a deletion in the other system is held for an operator.")
+    if "read" in (system.change.guard, system.delete.guard):
+        yield _(
+            "The system does not support conditional writes (guard: read), so a change that a user saves "
+            "between the read and the write is overwritten."
+        )
+    if not repeats_creates_safely(system):
+        yield _(
+            "Creates are not idempotent: medmost searches for the record before it retries. "
+            "If the first request arrives later, the audit reports the duplicate."
+        )
+    if system.find.origin is None:
+        yield _("The system cannot search by origin ID, so records are found only by their natural key.")
+    if system.find.key is None:
+        yield _("The system cannot search by key, so medmost creates no records in it.")
+    elif system.find.key.personal_data_in_url:
+        yield _("Searches send personal data in the URL, so it may appear in server and proxy logs.")
 
 
 def repeats_creates_safely(system: SystemFile) -> bool:

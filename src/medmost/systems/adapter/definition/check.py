@@ -13,7 +13,12 @@ from medmost.domain.errors import Fatal
 from medmost.domain.values import paths
 from medmost.files.validation import suggest_spelling
 from medmost.files.yaml_source import YamlSource
-from medmost.systems.adapter.definition.language import ROOT_PATH, RequestTemplate, SystemFile
+from medmost.systems.adapter.definition.language import (
+    PATIENT_PLACEHOLDERS,
+    ROOT_PATH,
+    RequestTemplate,
+    SystemFile,
+)
 from medmost.systems.adapter.templates import names_in, names_in_body
 from medmost.translation import Message
 from medmost.translation import gettext as _
@@ -48,7 +53,7 @@ class _LineError(Fatal):
 class _Validator:
     def __init__(self, system: SystemFile, source: YamlSource) -> None:
         self._system = system
-        self._located = source
+        self._source = source
 
     def all(self) -> Iterator[_LineError]:
         yield from self._check_paths()
@@ -56,6 +61,7 @@ class _Validator:
         yield from self._placeholders()
         yield from self._login()
         yield from self._pages()
+        yield from self._per_patient()
         yield from self._writes()
         yield from self._bulk()
         yield from self._find()
@@ -67,8 +73,8 @@ class _Validator:
         listed = ", ".join(allowed)
         if listed:
             message = _("{reason}; allowed: {listed}").format(reason=message, listed=listed)
-        line = self._located.line(where)
-        error = self._located.error(self._located.codes.rule, line, "", message)
+        line = self._source.line(where)
+        error = self._source.error(self._source.codes.rule, line, "", message)
         failure = _LineError(error.code, Message.of(error))
         failure.line = line
         return failure
@@ -225,6 +231,12 @@ class _Validator:
                 yield self._error(f"{where}.{name}", _("invalid header name or value"))
 
     def _names(self, where: str, text: str, allowed: tuple[str, ...]) -> Iterator[_LineError]:
+        section = where.split(".")[1]
+        if section in ("records", "list") or (
+            (section in ("create", "find") and self._system.lists_per_patient)
+            or (section in ("read", "document", "change", "delete") and self._system.nested_in_patient)
+        ):
+            allowed += PATIENT_PLACEHOLDERS if "collection" in allowed else ()
         for name in names_in(text):
             if name not in allowed:
                 message = suggest_spelling(name, allowed)
@@ -252,7 +264,11 @@ class _Validator:
     def _pages(self) -> Iterator[_LineError]:
         config = self._system.list
         names, pages = {*names_in_body(config.ask)}, config.pages
-        required = ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
+        required: tuple[str, ...] = (
+            ("since",) if isinstance(pages.size, int) or pages.by == "whole" else ("since", "size")
+        )
+        if self._system.lists_per_patient or config.order == "any" or pages.by == "whole":
+            required = required[1:] if pages.by == "border" else ()  # such a list can be read in full
         for name in required:
             if name not in names:
                 yield self._error(
@@ -271,9 +287,32 @@ class _Validator:
         if pages.by == "token" and "token" not in names_in_body(config.next):
             yield self._error("$.list", _("`next` must use the placeholder {token}"))
 
+    def _per_patient(self) -> Iterator[_LineError]:
+        system, config = self._system, self._system.list
+        if system.nested_in_patient and not system.lists_per_patient:
+            yield self._error("$.list", _("`read` needs the patient, so `list` must use {patient_id} too"))
+        if system.lists_per_patient and system.tombstones is not None:
+            yield self._error(
+                "$.tombstones", _("a per-patient list cannot have `tombstones`: use `read.gone` instead")
+            )
+        in_urls = [
+            [address for __, address in self._texts("address")],
+            [request.ask for __, request in self._requests()],
+            [config.ask, config.next] if config.method == "GET" else [],
+        ]
+        if "policy_number" in names_in_body(in_urls) and not config.personal_data_in_url:
+            yield self._error(
+                "$.list",
+                _("{policy_number} must not appear in a URL unless list.personal_data_in_url is true"),
+            )
+
     def _writes(self) -> Iterator[_LineError]:
         record = self._system.record
-        for name in ("change", "delete"):
+        if self._system.read_only:
+            return
+        if "change" not in self._source.plain:
+            yield self._error("$", _("`change` is missing: describe the update, or set `read_only: true`"))
+        for name in sorted({"change", "delete"} & self._source.plain.keys()):
             write = getattr(self._system, name)
             placeholders = {
                 *names_in_body(write.headers),
@@ -346,7 +385,8 @@ class _Validator:
 
     def _deletes(self) -> Iterator[_LineError]:
         system = self._system
-        if system.read.gone and system.tombstones is None and system.record.deleted is None:
+        has_versions = system.tombstones is not None or system.record.deleted is not None
+        if system.read.gone and not has_versions and not system.lists_per_patient:
             yield self._error(
                 "$.read.gone",
                 _(

@@ -18,6 +18,7 @@ from msgspec import Meta
 
 from medmost.domain.errors import Meaning
 from medmost.systems.adapter.paths import Value, path_reader
+from medmost.systems.adapter.templates import names_in_body
 from medmost.systems.error_mapping import RemoteError
 
 _STATUS_WITH_TEXT = re.compile(r"([1-5]\d\d) (.+)", re.DOTALL)
@@ -33,6 +34,8 @@ Entry = int | str
 """An HTTP status, a system's error code, or a status and part of the reason, such as `409 HAPI-0989`."""
 Body = dict[str, Any]
 """A request template. A string that is a single placeholder preserves the type of its value."""
+PATIENT_PLACEHOLDERS = ("patient_id", "policy_number")
+"""The ID of the patient's policy record in the system, and the policy number."""
 MetadataKey = Literal["id", "version", "origin"]
 
 
@@ -148,9 +151,9 @@ class Pages(FileSection, frozen=True):
 
 
 class ListRequest(FileSection, frozen=True):
-    ask: Body
     items: FieldPath  # ROOT_PATH if the response body is the list
     pages: Pages
+    ask: Body = {}
     method: Method = "GET"  # POST sends the parameters in the body
     at: Address = "{records}"
     next: Body = {}
@@ -162,6 +165,7 @@ class ListRequest(FileSection, frozen=True):
     order: Literal["changed", "any"] = "changed"  # any: the list is not sorted by modification time
     clock: FieldPath | None = None  # the server time; defaults to the Date header
     empty: tuple[Entry, ...] = ()  # statuses or codes that indicate an empty result
+    personal_data_in_url: bool = False  # allows {policy_number} in a URL, which access logs may record
 
 
 class Tombstones(FileSection, frozen=True):
@@ -193,6 +197,11 @@ class Read(RequestTemplate, frozen=True):
     def expected_statuses(self) -> tuple[int, ...]:
         """The statuses that are not errors."""
         return (200, *_statuses_in((*self.missing, *self.gone)))
+
+
+class ReadRecord(Read, frozen=True):
+    # list: the API cannot return one record, so it is looked up in its patient's list
+    source: Literal["record", "list"] = msgspec.field(name="from", default="record")
 
 
 class SignedDocument(Read, frozen=True):
@@ -356,6 +365,31 @@ class FhirOptions(FileSection, frozen=True):
     ignored_modifiers: tuple[NonEmptyString, ...] = ()
 
 
+Override = dict[str, Any] | None | msgspec.UnsetType
+
+
+class KindSettings(FileSection, frozen=True):
+    """The settings of one data type that differ from the top level. Keys are merged, and null removes one."""
+
+    read_only: bool | msgspec.UnsetType = msgspec.UNSET
+    records: NonEmptyString | msgspec.UnsetType = msgspec.UNSET
+    accepts: NonEmptyString | msgspec.UnsetType = msgspec.UNSET
+    record: Override = msgspec.UNSET
+    list: Override = msgspec.UNSET
+    read: Override = msgspec.UNSET
+    create: Override = msgspec.UNSET
+    change: Override = msgspec.UNSET
+    delete: Override = msgspec.UNSET
+    find: Override = msgspec.UNSET
+    answer: Override = msgspec.UNSET
+    bulk: Override = msgspec.UNSET
+    document: Override = msgspec.UNSET
+    tombstones: Override = msgspec.UNSET
+    ids: Override = msgspec.UNSET
+    times: Override = msgspec.UNSET
+    signs: Override = msgspec.UNSET
+
+
 class SystemFile(FileSection, frozen=True):
     """The top level of the file."""
 
@@ -365,12 +399,14 @@ class SystemFile(FileSection, frozen=True):
     records: Address
     record: Record
     list: ListRequest
-    change: Change
-    delete: Write
+    change: Change = Change()
+    delete: Write = Write()
+    read_only: bool = False  # medmost writes nothing, and this system is the source of the records
+    kinds: dict[str, KindSettings] = {}  # after loading, each section is complete
     create: Create = Create()
     errors: Errors = Errors()
     extends: NonEmptyString | None = None  # the shipped file that this one is merged into
-    read: Read = Read()
+    read: ReadRecord = ReadRecord()
     document: SignedDocument | None = None
     find: Find = Find()
     bulk: Bulk | None = None
@@ -392,6 +428,38 @@ class SystemFile(FileSection, frozen=True):
     )
     """Kinds that need additional built-in code. Only valid on the Gosuslugi side."""
     python: str = ""  # `package.module:Class` of a custom connector (`ClassFile`)
+
+    def for_kind(self, kind: str) -> SystemFile:
+        """Return the definition with the settings of one kind at its top level."""
+        if kind not in self.kinds:
+            return self
+        plain = msgspec.to_builtins(self) | msgspec.to_builtins(self.kinds[kind]) | {"kinds": None}
+        return msgspec.convert({key: value for key, value in plain.items() if value is not None}, SystemFile)
+
+    @property
+    def can_delete(self) -> bool:
+        """Whether `delete` is defined. A valid definition is never empty, because it needs a precondition."""
+        return self.delete != Write()
+
+    @property
+    def list_placeholders(self) -> frozenset[str]:
+        return frozenset(names_in_body([self.list.at.replace("{records}", self.records), self.list.ask]))
+
+    @property
+    def lists_per_patient(self) -> bool:
+        return not self.list_placeholders.isdisjoint(PATIENT_PLACEHOLDERS)
+
+    @property
+    def lists_changes(self) -> bool:
+        """Whether a polling cycle requests only the records that have changed."""
+        return "since" in self.list_placeholders and not self.lists_per_patient
+
+    @property
+    def nested_in_patient(self) -> bool:
+        """Whether a single record can be read only if its patient is known."""
+        route = (self.read.at or "{records}").replace("{records}", self.records)
+        names = names_in_body([route, self.read.ask, self.read.body])
+        return self.read.source == "list" or not set(names).isdisjoint(PATIENT_PLACEHOLDERS)
 
 
 class ClassFile(FileSection, frozen=True):

@@ -6,12 +6,14 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from medmost.domain.errors import Fatal
 from medmost.files.validation import combine_errors, validate_file
 from medmost.files.yaml_source import SYSTEM_FILE, YamlSource
 from medmost.systems.adapter.custom_class import find_class
 from medmost.systems.adapter.definition.check import errors_in
-from medmost.systems.adapter.definition.language import ClassFile, SystemFile
+from medmost.systems.adapter.definition.language import ClassFile, KindSettings, SystemFile
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -21,11 +23,90 @@ SHIPPED = Path(__file__).parents[2]
 
 def load_system(path: Path) -> SystemFile:
     """Parse and validate a definition. Raises a single Fatal MM-SYSTEM-… that lists all errors."""
+    source = _extended(path)
+    if "python" in source.plain:
+        return _of_class(source)
+    return _with_kinds(source) if source.plain.get("kinds") else _validated(source)
+
+
+def effective_keys(path: Path, kind: str | None = None) -> dict[str, Any]:
+    """Return the keys of a valid file after `extends` and, optionally, the settings of a kind are applied."""
+    plain = {key: value for key, value in _extended(path).plain.items() if key != "extends"}
+    return plain if kind is None else _keys_of_kind(plain, kind)
+
+
+def _extended(path: Path) -> YamlSource:
     source = YamlSource(path, SYSTEM_FILE)
     if "extends" in source.plain:
         _extend(source)
-    if "python" in source.plain:
-        return _of_class(source)
+    return source
+
+
+class _Kinds(msgspec.Struct, forbid_unknown_fields=True):
+    kinds: dict[str, KindSettings]
+
+
+class _DerivedSource(YamlSource):
+    """Keys that are derived from a file. An error refers to the line under `kinds` that overrides its key."""
+
+    def __init__(self, file: YamlSource, plain: dict[str, Any], kind: str | None = None) -> None:
+        self.path, self.codes, self.plain = file.path, file.codes, plain
+        self._file, self._kind = file, kind
+
+    def _in_file(self, path: str, child: str = "") -> str:
+        overriding = f"$.kinds.{self._kind}{path[1:]}"
+        is_shared = self._file.has(path + child) and not self._file.has(overriding + child)
+        return path if self._kind is None or is_shared else overriding
+
+    def line(self, path: str) -> int:
+        return self._file.line(self._in_file(path))
+
+    def line_of_key(self, path: str, key: str) -> int:
+        return self._file.line_of_key(self._in_file(path, f".{key}"), key)
+
+    def has(self, path: str) -> bool:
+        return self._file.has(self._in_file(path))
+
+
+def _keys_of_kind(plain: dict[str, Any], kind: str) -> dict[str, Any]:
+    own = plain.get("kinds", {}).get(kind, {})
+    merged: dict[str, Any] = _merged(plain, own | {"kinds": None})
+    pages = (own.get("list") or {}).get("pages")
+    if isinstance(pages, dict) and "by" in pages:  # the paths of another pagination method do not apply
+        merged["list"] = merged["list"] | {"pages": _merged({}, pages)}
+    return merged
+
+
+def _with_kinds(source: YamlSource) -> SystemFile:
+    """Validate the settings of each kind. The top level may be incomplete if no kind uses it as it is."""
+    names = validate_file(_DerivedSource(source, {"kinds": source.plain["kinds"]}), _Kinds).kinds
+    keys = {kind: _keys_of_kind(source.plain, kind) for kind in names}
+    errors = []
+    for kind, plain in keys.items():
+        try:
+            _validated(_DerivedSource(source, plain, kind))
+        except Fatal as error:
+            errors.append(error)
+    if errors:
+        raise combine_errors(errors)
+    shared = _merged(source.plain, {"kinds": None})
+    try:
+        system = _validated(_DerivedSource(source, shared))
+    except Fatal:
+        if not shared.get("collections") or shared["collections"].keys() - keys.keys():
+            raise
+        shared = keys.get("policy") or next(iter(keys.values()))
+        system = msgspec.convert(shared, SystemFile)
+    differences = {
+        kind: KindSettings(
+            **{key: plain.get(key) for key in plain | shared if plain.get(key) != shared.get(key)}
+        )
+        for kind, plain in keys.items()
+    }
+    return msgspec.structs.replace(system, kinds=differences)
+
+
+def _validated(source: YamlSource) -> SystemFile:
     system = validate_file(source, SystemFile)
     if errors := errors_in(system, source):
         raise combine_errors(errors)
@@ -45,9 +126,7 @@ def _extend(source: YamlSource) -> None:
                 name=name, allowed=allowed
             ),
         )
-    base = YamlSource(SHIPPED / f"{name}.yaml", SYSTEM_FILE)
-    if "extends" in base.plain:
-        _extend(base)
+    base = _extended(SHIPPED / f"{name}.yaml")
     # A login and a set of collections are replaced, because a mixture of two makes no sense.
     replaced = {"login", "collections"} & source.plain.keys()
     source.plain = _merged({key: v for key, v in base.plain.items() if key not in replaced}, source.plain)
@@ -86,11 +165,17 @@ def find_system(name: str, folder: Path | None) -> SystemFile:
 
     Raises Fatal MM-SYSTEM-… if the file is invalid, and MM-SYSTEM-UNKNOWN if it does not exist.
     """
+    path = system_path(name, folder)
+    return shipped(name) if path.parent == SHIPPED else load_system(path)
+
+
+def system_path(name: str, folder: Path | None) -> Path:
+    """Return the file that `find_system` loads."""
     custom = folder / f"{name}.yaml" if folder is not None else None
     if custom is not None and custom.is_file():
-        return load_system(custom)
+        return custom
     if name in shipped_names():
-        return shipped(name)
+        return SHIPPED / f"{name}.yaml"
     custom_names = [path.stem for path in folder.glob("*.yaml")] if folder is not None else []
     available = ", ".join(sorted({*shipped_names(), *custom_names}))
     raise Fatal(

@@ -20,7 +20,6 @@ from medmost.systems.adapter.record import RecordForm, Row
 from medmost.systems.adapter.record_headers import KNOWN, RecordHeaderReader, decoded
 from medmost.systems.adapter.references import ReferenceExpander
 from medmost.systems.adapter.times import BEGINNING
-from medmost.systems.clock import Clock
 from medmost.systems.clock_skew import RemoteClock
 from medmost.systems.contract import Cursor, KnownRecords, Page
 from medmost.systems.error_mapping import invalid_response_error
@@ -54,15 +53,15 @@ class PageReader:
         form: RecordForm,
         references: ReferenceExpander | NamedRecords,
         settings: SystemSettings,
-        clock: Clock,
+        remote_clock: RemoteClock,
         read: ReadRecord,
     ) -> None:
         """Initialize the reader. `read` fetches the full record if the list contains only summaries."""
         self.side = requests.side
         self.definition = system.list
         self.form = form.time
-        self.clock = clock
-        self.remote_clock = RemoteClock(clock)
+        self.clock = remote_clock.clock
+        self.remote_clock = remote_clock
         size = system.list.pages.size
         self.page_size = size if isinstance(size, int) else settings.page_size
         self.overlap = timedelta(seconds=settings.overlap)

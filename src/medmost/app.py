@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from medmost.config import Config
+from medmost.config.guesses import unconfirmed_error
 from medmost.config.secrets import resolve_master_key
 from medmost.config.system_files import systems_of
 from medmost.crypto.cipher import Cipher
@@ -39,6 +40,7 @@ from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.outbound.smev_replies import rejected_events
 from medmost.sync.pairs.context import Context
 from medmost.systems.adapter.kind_router import KindRouter
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.connect import SecretsCallback, connect, create_transport
 from medmost.systems.contract import System
 from medmost.systems.gosuslugi.events import StatusEvents, load_event_codes
@@ -140,6 +142,8 @@ async def connect_exchanges(
     clinic = systems[Side.EMIAS]
     if isinstance(clinic, KindRouter):
         clinic.patients = LinkedPatients(context, database)
+    if context.guesses and isinstance(clinic, DeclarativeSystem):
+        clinic.write_block = unconfirmed_error(context.guesses)
     return systems
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 
 from medmost.app import (
@@ -18,6 +19,7 @@ from medmost.app import (
     soap_client,
 )
 from medmost.config import Config
+from medmost.config.guesses import configured_guesses
 from medmost.config.horizons import horizons_of
 from medmost.config.system_files import (
     kind_folders,
@@ -30,6 +32,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.consent import AgeLimits
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Doc, Fields, Side
+from medmost.domain.wait_reasons import WaitReason
 from medmost.features.booking.channel import FerChannel, Hub
 from medmost.features.booking.codes import load_codes
 from medmost.features.booking.local_visits import LocalRecords
@@ -56,7 +59,7 @@ from medmost.store.controls import stages
 from medmost.store.database import Database
 from medmost.store.history.throughput import Throughput
 from medmost.store.leader import Leaders
-from medmost.store.records import deliveries, pairs
+from medmost.store.records import deliveries, pairs, wakeups
 from medmost.store.recovery_files import RecoveryFiles
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.channel_changes import verify_channels
@@ -170,6 +173,9 @@ async def _apply_config_changes(app: App, *, rereads: bool) -> None:
     await app.live_settings.check()
     await app.amended_mappings.check()
     await _set_initial_stages(app)
+    if not context.guesses and (config.folder / "systems").is_dir():
+        for side in Side:
+            await database.write(partial(wakeups.release, side=side.value, reasons=[WaitReason.DRAFT]))
     await database.write(lambda tx: apply_horizons(tx, context))
     await check_mapping_versions(context, database, reads=rereads)
     await database.write(lambda tx: import_from_config(tx, context, config.folder))
@@ -209,6 +215,7 @@ def _build_context(
         normalized_kinds=frozenset(
             mappings.keys() & {"result", "vaccination"} if systems[Side.EMIAS].fhir else ()
         ),
+        guesses=configured_guesses(config, systems[Side.EMIAS].system),
         own_members={side: own_members(system) for side, system in systems.items()},
     )
 

@@ -46,6 +46,11 @@ def systems_in(folder: Path) -> dict[Side, SystemFile]:
 
     This allows mappings to be validated without a valid configuration.
     """
+    return {side: find_system(name, folder / "systems") for side, name in system_names_in(folder).items()}
+
+
+def system_names_in(folder: Path) -> dict[Side, str]:
+    """Return the name of the system file that each side uses."""
     try:
         tables = parse_toml(read_limited_text(folder / "systems.toml"))
     except (OSError, ValueError):
@@ -57,7 +62,7 @@ def systems_in(folder: Path) -> dict[Side, SystemFile]:
             table.get("system") if isinstance(table, dict) else None
         )
         names[side] = name if isinstance(name, str) and name else side.value
-    return {side: find_system(name, folder / "systems") for side, name in names.items()}
+    return names
 
 
 def use_titles(systems: Mapping[Side, SystemFile]) -> None:

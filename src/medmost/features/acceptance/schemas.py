@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from medmost.domain.record import Side
+from medmost.features.mappings.schemas import Coverage
 from medmost.operations.base import WriteOperation, operation
 from medmost.operations.rights import Right
 
@@ -56,6 +57,20 @@ class AcceptSystems(WriteOperation[Acceptance]):
         return 0 if response.passed else 1
 
 
+class TracedRequest(Struct, frozen=True, kw_only=True):
+    """A request, the key of the system file that defines it, and the response.
+
+    `expected` maps keys of the file to the paths that they specify. `sent` and `received` describe the bodies.
+    """
+
+    request: str
+    key: str
+    sent: str
+    expected: dict[str, str]
+    status: int | None
+    received: str
+
+
 class Step(Struct, frozen=True):
     """The result of checking one capability of a system, with the reason if the check failed.
 
@@ -68,6 +83,8 @@ class Step(Struct, frozen=True):
     why: str = ""
     promised: bool = True
     why_ru: str = ""
+    kind: str = ""
+    requests: list[TracedRequest] = []
 
     @property
     def broken(self) -> bool:
@@ -76,19 +93,23 @@ class Step(Struct, frozen=True):
 
 class SystemProbeResult(Struct):
     side: Side
-    kind: str
+    kind: str  # the first of `kinds`
     steps: list[Step]
+    kinds: list[str]
+    coverage: dict[str, Coverage]
 
 
 @operation("system.try", Right.SETTINGS)
 class TrySystem(WriteOperation[SystemProbeResult]):
     """Check that a system behaves as its system file declares
 
-    `write` also writes a test record. In production, this requires `yes`.
+    `write` also writes a test record. In production, this requires `yes`. Without `kind`, every kind is
+    read, and the test record is a policy. `values` includes personal data in the result.
     """
 
     side: Side
-    kind: str = "policy"
+    kind: str | None = None
+    values: bool = False
     write: bool = False
     yes: bool = False
 

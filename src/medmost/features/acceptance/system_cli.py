@@ -6,10 +6,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
-from rich.text import Text
 
+from medmost.domain.errors import Fatal
+from medmost.domain.kinds import BUILTIN_KINDS
 from medmost.domain.record import Side
-from medmost.features.acceptance.schemas import SystemProbeResult, TrySystem
+from medmost.features.acceptance.probe_cli import print_probe
+from medmost.features.acceptance.schemas import TrySystem
+from medmost.terminal.config import config_folder
 from medmost.terminal.execute import finish, run_and_print
 from medmost.terminal.options import Config, Json
 from medmost.terminal.output import localized, out, print_localized
@@ -30,6 +33,7 @@ def check(
     """Validate a system file and list the guarantees that medmost cannot provide with it. No requests are
     sent.
     """
+    from medmost.config.guesses import guesses_of
     from medmost.systems.adapter.definition.capabilities import limits_of
     from medmost.systems.adapter.definition.load import load_system
 
@@ -37,7 +41,12 @@ def check(
     _check_with_mappings(system, file)
     limits = [message.as_dict() for message in limits_of(system)]
     title = {"ru": system.title.ru, "en": system.title.en}
-    finish((0, {"system": system.system, "title": title, "limits": limits}), json, _print_validation)
+    guesses = guesses_of(file, system.system)
+    finish(
+        (0, {"system": system.system, "title": title, "limits": limits, "guesses": guesses}),
+        json,
+        _print_validation,
+    )
 
 
 def _check_with_mappings(system: SystemFile, file: Path) -> None:
@@ -53,24 +62,62 @@ def _check_with_mappings(system: SystemFile, file: Path) -> None:
         validate_definitions(systems, mappings)
 
 
+@app.command("show")
+def show(
+    system: Annotated[
+        str, typer.Argument(metavar="SYSTEM", help="gosuslugi, emias, a system's name or a file")
+    ] = "emias",
+    kind: Annotated[str | None, typer.Option("--kind", help="apply the settings of this data type")] = None,
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Print the effective system file, including the keys that it inherits through `extends`."""
+    import yaml
+
+    from medmost.config.guesses import MARK, guesses_in
+    from medmost.config.system_files import system_names_in
+    from medmost.systems.adapter.definition.load import effective_keys, load_system, system_path
+
+    folder, path = config_folder(config), Path(system)
+    if path.suffix not in (".yaml", ".yml"):
+        name = system_names_in(folder)[Side(system)] if system in tuple(Side) else system
+        path = system_path(name, folder / "systems")
+    definition = load_system(path)
+    known = definition.collections or dict.fromkeys((*BUILTIN_KINDS, *definition.kinds))
+    if kind is not None and kind not in known:
+        message = _("unknown data type {kind}; available: {allowed}")
+        raise Fatal("MM-CLI-KIND", message.format(kind=kind, allowed=", ".join(known)))
+    keys = effective_keys(path, kind)
+    text = yaml.safe_dump(keys, allow_unicode=True, sort_keys=False, default_flow_style=None, width=110)
+    marks = "".join(
+        f"{MARK} {location}\n" for location in guesses_in([path])
+    )  # a saved copy is still a draft
+    finish((0, keys), json, lambda __: out.out(marks + text, end=""))
+
+
 @app.command("try")
 def try_(
     system: Annotated[str, typer.Argument(metavar="SYSTEM", help="gosuslugi or emias")],
     *,
-    kind: Annotated[str, typer.Option("--kind", help="data type to test with")] = "policy",
+    kind: Annotated[
+        str | None, typer.Option("--kind", help="data type to test (default: read all, write a policy)")
+    ] = None,
+    values: Annotated[
+        bool, typer.Option("--values", help="print received values, including personal data")
+    ] = False,
     write: Annotated[bool, typer.Option("--write", help="create, update and delete a test record")] = False,
     yes: Annotated[bool, typer.Option("--yes", help="allow writes in production")] = False,
     config: Config = None,
     json: Json = False,
 ) -> None:
-    """Test a system's guarantees with real requests.
+    """Test a system with real requests, and print the responses and the field coverage.
 
     Exit with 1 if a test fails.
     """
     if system not in tuple(Side):
         raise typer.BadParameter(localized(_("specify gosuslugi or emias")))
-    request = TrySystem(side=Side(system), kind=kind, write=write, yes=yes)
-    run_and_print(config, request, json, _print_probe)
+    request = TrySystem(side=Side(system), kind=kind, values=values, write=write, yes=yes)
+    run_and_print(config, request, json, print_probe)
 
 
 def _print_validation(result: dict[str, Any]) -> None:
@@ -78,12 +125,11 @@ def _print_validation(result: dict[str, Any]) -> None:
     print_localized(_("{title}: the file is valid").format(title=title))
     for limit in result["limits"]:
         out.print(f"– {localized(Message.from_dict(limit))}")
+    _print_guesses(result)
 
 
-def _print_probe(result: SystemProbeResult) -> None:
-    for step in result.steps:
-        mark = ("✓", "green") if step.kept else ("✗", "red") if step.promised else ("–", "yellow")
-        reason = localized(Message(step.why_ru, step.why))
-        why = f": {reason}" if reason else ""
-        why += "" if step.promised or step.kept else localized(_(" (not declared in the system file)"))
-        out.print(Text.assemble(mark, f" {localized(Message.of(step))}{why}"))
+def _print_guesses(result: dict[str, Any]) -> None:
+    from medmost.config.guesses import unconfirmed_error
+
+    if result["guesses"]:
+        print_localized(Message.of(unconfirmed_error(result["guesses"])), style="yellow")

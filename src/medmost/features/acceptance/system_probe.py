@@ -16,14 +16,18 @@ from medmost.domain.errors import MedmostError, Refused, Stale
 from medmost.domain.record import Fields, Observation
 from medmost.features.acceptance.sample_records import CHANGES, TestRecords
 from medmost.features.acceptance.schemas import Step
+from medmost.features.acceptance.trace import Tracer
+from medmost.features.mappings.coverage import SAMPLE_SIZE, Sample
 from medmost.mapping.compiler import KindMapping
 from medmost.systems.adapter.definition.capabilities import repeats_creates_safely, reports_deletes
 from medmost.systems.adapter.definition.language import SystemFile
-from medmost.systems.contract import Cursor, System, Write
+from medmost.systems.contract import Cursor, System, Write, complete_record
+from medmost.systems.error_mapping import GatewayError
 from medmost.systems.fhir.system import FhirSystem
 from medmost.translation import EMPTY, Message, verbatim
 from medmost.translation import gettext as _
 
+NO_ACCESS_CODES: Final = ("MM-SYS-UNREACHABLE", "MM-SYS-LOST", "MM-SYS-CREDENTIALS", "MM-SYS-TOKEN")
 MAX_PAGES: Final = 50
 PAGE_SIZE: Final = 3
 """The page size for pagination tests. It is small because few systems have enough records for a full page."""
@@ -46,6 +50,7 @@ class SystemProbe:
         file: SystemFile | None = None,
         in_small_pages: System | None = None,
         now: datetime | None = None,
+        tracer: Tracer | None = None,
     ) -> None:
         """Prepare the test.
 
@@ -55,7 +60,10 @@ class SystemProbe:
         self.steps: list[Step] = []
         self._system, self._mapping, self._kind = system, mapping, mapping.kind.name
         self._in_small_pages = in_small_pages or system
-        self._file = file
+        self._file = file.for_kind(self._kind) if file is not None else None
+        self._tracer = tracer
+        self._lists_changes = self._file is None or bool(self._file.python) or self._file.lists_changes
+        self._per_patient = self._file is not None and self._file.lists_per_patient
         self._tag = secrets.token_hex(4)
         self._start = (now or datetime.now(UTC)) - OVERLAP
         records = TestRecords(self._tag, now or datetime.now(UTC))
@@ -63,24 +71,77 @@ class SystemProbe:
 
     async def read_only(self) -> None:
         """Run the steps that need no test record."""
+        if await self.check_health() and not self.steps[-1].broken:
+            await self.check_lists()
+
+    async def check_health(self) -> bool:
+        """Make one request. Return False if it shows that no other request can succeed."""
         health = await self._system.probe()
         error = health.trouble
-        reason = _why(error)
+        reason = self._why_read_failed(error)
         self._note(
             _("the system responds and reports its time"),
             health.reachable and not error,
             reason,
         )
-        if error is not None or not health.reachable:
-            return
+        if error is None:
+            return health.reachable
+        return isinstance(error, GatewayError) or error.code not in NO_ACCESS_CODES
+
+    async def check_lists(self) -> None:
         await self._lists(None, _("the list of changes can be read"))
-        await self._pages_follow()
+        if not self.steps[-1].broken:
+            await self._pages_follow()
         await self._key_filters()
+
+    async def sample(self) -> Sample:
+        """Return the first records of the list, and check that one of them can be read by its ID."""
+        sample, first, pages = Sample(self._mapping, self._system.side), None, 0
+        message = _("a listed record can be read by its ID")
+        try:
+            async for page in self._system.everything(self._kind):
+                live = [row for row in page.observations if not row.gone][:SAMPLE_SIZE]
+                sample.add(filter(None, [await complete_record(self._system, row) for row in live]))
+                first, pages = first or next(iter(live), None), pages + 1
+                if len(sample.docs) >= SAMPLE_SIZE or pages == FIRST_PAGES:
+                    break
+            if self._tracer is not None:
+                self._tracer.exchanges.clear()  # the earlier steps show the list
+            if first is not None:
+                read = await self._system.read(self._kind, first.ref)
+                self._note(message, read is not None and read.ref == first.ref)
+        except MedmostError as error:
+            if first is not None or not any(step.broken for step in self.steps):
+                self._note(message, False, self._why_read_failed(error))
+        return sample
+
+    def _why_read_failed(self, error: MedmostError | None) -> Message:
+        """Describe an error. The system's own message is omitted if it may name a real patient."""
+        if error is None or self._tracer is None or self._tracer.values:
+            return _why(error)
+        if error.code == "MM-SYS-DENIED":
+            return verbatim("{code}: {reason}").format(code=error.code, reason=_("access is denied"))
+        return Message(error.text("ru"), error.text("en"))
 
     async def run_all(self) -> None:
         """Run all steps, using a test record that is deleted afterward."""
         await self.read_only()
+        await self.check_writes()
+
+    async def check_writes(self) -> None:
+        """Create, update and delete a test record, unless an earlier step failed."""
         if not all(step.kept for step in self.steps):
+            return
+        file = self._file
+        if (
+            file is not None
+            and not file.python
+            and (file.read_only or self._per_patient or not file.can_delete)
+        ):
+            why = _(
+                "not tested, because the data type is read-only, is listed per patient or has no `delete`"
+            )
+            self._note(_("a record can be created"), False, why, promised=False)
             return
         record = await self._probe_create()
         if record is None:
@@ -252,7 +313,11 @@ class SystemProbe:
             async for page in system.changes(self._kind, position):
                 pages += 1
                 for record in page.observations:
-                    if record.stamp is not None and record.stamp < self._start - MAX_RECORD_AGE:
+                    if (
+                        self._lists_changes
+                        and record.stamp is not None
+                        and record.stamp < self._start - MAX_RECORD_AGE
+                    ):
                         why = _("the list ignores the requested start time")
                         self._note(message, False, why)
                         return
@@ -260,7 +325,7 @@ class SystemProbe:
                 if listed or ref is None or pages == MAX_PAGES:
                     break
         except MedmostError as error:
-            self._note(message, False, _why(error))
+            self._note(message, False, self._why_read_failed(error))
             return
         self._note(message, listed or ref is None, _("{pages} pages").format(pages=pages), promised=promised)
 
@@ -281,7 +346,7 @@ class SystemProbe:
                 boundary = boundary or next((row for row in reversed(page.observations) if row.stamp), None)
                 records = {(record.ref, record.version) for record in page.observations}
                 idle += records <= seen
-                if idle > 1:
+                if idle > 1 and not self._per_patient:
                     why = _("page {pages} contains only records from earlier pages").format(pages=pages)
                     self._note(message, False, why)
                     return
@@ -289,9 +354,9 @@ class SystemProbe:
                 if pages == FIRST_PAGES:
                     total = None  # the rest of the list is not read
                     break
-            is_repeated = boundary is None or await self._is_listed_again(boundary)
+            is_repeated = boundary is None or not self._lists_changes or await self._is_listed_again(boundary)
         except MedmostError as error:
-            self._note(message, False, _why(error))
+            self._note(message, False, self._why_read_failed(error))
             return
         if not is_repeated:
             why = _(
@@ -316,7 +381,7 @@ class SystemProbe:
     async def _key_filters(self) -> None:
         """Search for a fictional key. A server that ignores the parameter returns other records."""
         key = self._file.find.key if self._file is not None else None
-        if key is None or not key.finds(self._kind):
+        if key is None or not key.finds(self._kind) or self._per_patient or not self._is_searched():
             return
         values = {name: self._fields.get(name) for name in self._mapping.kind.key}
         natural = self._mapping.write(self._system.side, values, None)
@@ -325,6 +390,10 @@ class SystemProbe:
             lambda: self._system.find(self._kind, natural=natural),
             lambda rows: rows == [],
         )
+
+    def _is_searched(self) -> bool:
+        """Return whether medmost searches for records of the kind, as it does before a create or a link."""
+        return self._system.side in self._mapping.kind.creates or self._kind == "policy"
 
     async def _attempt(
         self,
@@ -357,7 +426,11 @@ class SystemProbe:
     def _note(self, message: Message, passed: bool, why: Message = EMPTY, *, promised: bool = True) -> None:
         """Record the result of a step. `why` is the failure reason."""
         reason = EMPTY if passed else why
-        self.steps.append(Step(*message, passed, reason.en, promised, reason.ru))
+        requests = []
+        if self._tracer is not None:
+            requests = self._tracer.take(self._kind, failed=not passed)
+            reason = reason.map(self._tracer.without_secrets)
+        self.steps.append(Step(*message, passed, reason.en, promised, reason.ru, self._kind, requests))
 
 
 def _why(result: Any) -> Message:

@@ -21,6 +21,7 @@ from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.features.checks.findings import CheckReport, FindingsBuilder
 from medmost.features.checks.schemas import Severity
+from medmost.features.mappings.coverage import absence_warning, coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import REASONS
 from medmost.systems.contract import Health, MayHideDeletes, Page, System, complete_record
@@ -233,6 +234,10 @@ async def _check_sample(findings: FindingsBuilder, system: System, mapping: Kind
         )
     by_name = {f"{field}: {reason}": count for (field, reason), count in errors.items()}
     findings.add("SAMPLE", severity, message, kind=kind.name, fields=by_name)
+    coverage = coverage_of(mapping, system.side, records if kind.is_remote(system.side) else [])
+    if warning := absence_warning(Message(kind.title_ru, kind.name), coverage):
+        absent = {field.field: 0 for field in coverage.fields if field.absent}
+        findings.add("COVERAGE", "warning", warning, kind=kind.name, fields=absent)
     return len(records)
 
 

@@ -57,6 +57,14 @@ ADVICE: Final[dict[str, Message]] = {
     "DELETES": _(
         "enable _history on the server, or mark records as entered-in-error instead of deleting them"
     ),
+    "COVERAGE": _(
+        "a rare field may simply be unused; otherwise correct its path in the mapping, or set it to null if "
+        "the system has no such field (medmost system try)"
+    ),
+    "CYCLE": _(
+        "records will be late: ask the system's operator for a higher rate limit or a list of changes"
+    ),
+    "GUESS": _("compare the marked lines with the specification and with the output of medmost system try"),
     "LIMITS": _(
         "set per_minute in systems.toml 10% below the limit in the agreement; "
         "medmost backs off automatically, but that is slower"

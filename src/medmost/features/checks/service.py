@@ -8,6 +8,7 @@ from functools import partial
 from medmost.app import App
 from medmost.config import Config
 from medmost.config.system_files import systems_of
+from medmost.features.checks.clinic_api import check_clinic_api
 from medmost.features.checks.connectivity import check
 from medmost.features.checks.consents import check_consents, check_recreated_links
 from medmost.features.checks.federal_services import check_services
@@ -48,6 +49,7 @@ async def check_systems(app: App, _request: CheckSystems, progress: Progress) ->
         if finding.severity == "problem" or (finding.code, finding.system) not in inapplicable
     ]
     report.findings += unsupported_guarantees(app.config)
+    report.findings += await check_clinic_api(app)
     progress("check", 1, CHECK_STEPS)
     report.findings += await check_services(app)
     progress("check", 2, CHECK_STEPS)

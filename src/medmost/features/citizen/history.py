@@ -61,6 +61,7 @@ _BY_WAIT_REASON: Final[dict[str, str]] = {
     WaitReason.REGISTRY: "registry",
     WaitReason.ORGANIZATION: "registry",
     WaitReason.STAGE: "waiting",
+    WaitReason.DRAFT: "waiting",
     WaitReason.HELD_FIELD: "paused",
     WaitReason.UNREACHABLE: "delayed",
 }

@@ -158,7 +158,7 @@ def try_(
 
     All errors are listed. Exit with 1 if there are any.
     """
-    from medmost.features.mappings.preview_cli import show_trial
+    from medmost.features.mappings.preview_cli import show_likely_paths, show_trial
     from medmost.mapping.preview import trial_result, try_record
 
     mapping = _load_mapping(config, kind)
@@ -168,6 +168,7 @@ def try_(
         as_json(msgspec.to_builtins(trial_result(trial)))
     else:
         show_trial(mapping, trial)
+        show_likely_paths(mapping, side, doc)
     raise typer.Exit(0 if trial.is_valid else 1)
 
 

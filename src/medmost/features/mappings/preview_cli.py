@@ -8,7 +8,8 @@ import orjson
 from rich.table import Table
 from rich.text import Text
 
-from medmost.domain.record import SYSTEM_NAMES
+from medmost.domain.record import SYSTEM_NAMES, Side
+from medmost.features.mappings.coverage import coverage_of
 from medmost.mapping.compiler import KindMapping
 from medmost.mapping.preview import RecordTrial, TrialStep, reason
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -51,6 +52,16 @@ def show_trial(mapping: KindMapping, trial: RecordTrial) -> None:
         print_localized(_("Invalid fields: {count}").format(count=len(problems)))
     out.print(f"{target}:")
     out.out(orjson.dumps(trial.other, option=orjson.OPT_INDENT_2).decode(), highlight=False)  # never wrapped
+
+
+def show_likely_paths(mapping: KindMapping, side: Side, doc: Any) -> None:
+    """Warn about each absent field for which the record has a similar, unmapped member."""
+    message = _("Warning: the record has no {at} for the field {field}; did you mean {path}?")
+    for field in coverage_of(mapping, side, [doc] if isinstance(doc, dict) else []).fields:
+        if field.suggestion:
+            print_localized(
+                message.format(at=field.at, field=field.field, path=field.suggestion), style="yellow"
+            )
 
 
 def _cells(step: TrialStep) -> list[str | Text]:

@@ -215,3 +215,26 @@ class EndDrift(WriteOperation[dict[str, list[int]]]):
     """Close a format change"""
 
     ids: list[int]
+
+
+class FieldCoverage(Struct, kw_only=True):
+    """The numbers of sampled records, or rows of a list, in which a mapped field has a value and is valid.
+
+    `absent` means that none has the member at all. `suggestion` is then the likeliest unmapped member.
+    """
+
+    field: str
+    at: str
+    total: int
+    present: int
+    valid: int
+    absent: bool
+    suggestion: str | None = None
+
+
+class Coverage(Struct, kw_only=True):
+    """The coverage of a mapping. `unmapped` has the number of values at each path that no field reads."""
+
+    records: int
+    fields: list[FieldCoverage]
+    unmapped: dict[str, int]

@@ -190,6 +190,7 @@ class PlannedMigration(Struct, kw_only=True):
     errors: dict[str, str]
     groups: list[OutcomeGroup]
     minutes: dict[str, int]
+    warnings: list[dict[str, str]] = []  # about mapped fields that no record has, by language
     report: str | UnsetType = UNSET
 
 

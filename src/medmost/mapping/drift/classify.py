@@ -224,7 +224,7 @@ def _retyped(field: FieldRule, side: Side, at: str, wire: Any) -> SchemaChange:
     )
 
 
-def formats_for(field: FieldRule, side: Side, wire: Any) -> tuple[str, ...]:
+def formats_for(field: RowField, side: Side, wire: Any) -> tuple[str, ...]:
     """Return the formats of the field's canonical type that can parse `wire`."""
     lens = lens_of(field, side)
     if lens is None or field.codes:

@@ -89,6 +89,7 @@ class Poller:
         self.context, self.database, self.system, self.wakeup = context, database, system, wakeup
         self.side: Side = system.side
         self.read_backoff = ReadBackoff(context)
+        self.on_records: Callable[[Sequence[Observation]], None] | None = None  # receives every listed record
 
     async def poll_once(
         self,
@@ -235,6 +236,8 @@ class Poller:
             result.read += page.unchanged + len(page.observations)
             result.live += page.unchanged + sum(not observation.gone for observation in page.observations)
             result.new += ingested.new_count
+            if self.on_records is not None:
+                self.on_records(page.observations)
             on_progress(result.read, page.total)
             self.wakeup.notify(*delivery_topics(ingested.due_sides))
             if not lists_per_patient(self.system, kind):
@@ -246,7 +249,7 @@ class Poller:
         A sample is still read, and no record is skipped while a field of the kind is held or suspect. The
         reason is that a schema change first appears in unchanged records (rule: held-field).
         """
-        if not self.context.schema_watch.is_stable((self.side, kind)):
+        if self.on_records is not None or not self.context.schema_watch.is_stable((self.side, kind)):
             return set()
         query = partial(record_refs.unchanged_refs, kind=kind, side=self.side.value, versions=versions)
         # With SQLite, use the write connection because its page cache is still valid. A read connection has

@@ -62,6 +62,7 @@ NON_RETRY_REASONS = frozenset(
         "",
         WaitReason.UNREACHABLE,
         WaitReason.STAGE,
+        WaitReason.DRAFT,
         WaitReason.FIRST_READING,
         WaitReason.PARENT,
         WaitReason.PREVIOUS_HOLDER,
@@ -78,6 +79,7 @@ NON_RETRY_REASONS = frozenset(
 Either no request reached the system, or the wait does not indicate a failure of the system.
 """
 STAGE_RECHECK_SECONDS = 60.0
+DRAFT_RECHECK_SECONDS = 3600.0  # a restart with confirmed files ends the wait earlier
 SLOT_RECHECK_SECONDS = 0.25
 
 
@@ -151,6 +153,8 @@ def claim(
     rows = [row for row in taken if not _is_still_in_flight(work, row, active_tokens)]
     polls = FirstPolls(work, side, recovered_at())
     unmerged_kinds = {task.kind for task in tasks(tx) if task.side is side}
+    while context.guesses and rows:
+        _postpone(work, rows.pop(), DRAFT_RECHECK_SECONDS, WaitReason.DRAFT)
     rows = _postpone_kinds(work, rows, unmerged_kinds)
     rows, turns = (rows, []) if slots is None else _apply_patient_limits(work, rows, slots)
     pair_rows = [work.rows[row.pair] for row in rows]

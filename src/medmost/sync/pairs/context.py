@@ -143,6 +143,7 @@ class Context:
     own_members: Mapped[Side, frozenset[str]] = field(default_factory=default_system_members)
     # The kinds whose EMIAS documents a connector rewrites with the help of the official dictionaries.
     normalized_kinds: frozenset[str] = frozenset()
+    guesses: tuple[str, ...] = ()  # the unconfirmed lines of a drafted system file, which block all writes
     # Booking is enabled, so availability is indexed (`sync.pairs.availability`).
     booking_enabled: bool = False
     # Measured number of seconds by which each system's clock is ahead of the local clock.

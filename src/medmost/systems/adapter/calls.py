@@ -50,6 +50,9 @@ class RequestBuilder:
         self._http = http
         self._system = system
         self._names = collections
+        self._keys = {
+            id(getattr(system, key)): key for key in ("read", "document", "create", "change", "delete")
+        }
         self._envelope = envelope_of(system)
         self._records = {
             kind: system.records.replace("{collection}", name) for kind, name in collections.items()
@@ -110,6 +113,7 @@ class RequestBuilder:
                 content_type=self._system.accepts,
                 ok=ok,
                 kind=kind,
+                defined_by=(kind, self._keys.get(id(request), "")),
                 rules=self._envelope,
                 record_depth=None if request is self._system.document else self._single_depth,
             )
@@ -167,6 +171,7 @@ class RequestBuilder:
         values: Values | None = None,
         ref: str | None = None,
         path: str | None = None,
+        defined_by: str = "list",
     ) -> SystemResponse:
         """Request a list. GET sends the parameters in the URL, and other methods send them in the body.
 
@@ -182,7 +187,7 @@ class RequestBuilder:
                 path += query(filled_all(parameters or {}, known))
             else:
                 body = self._encoded(filled_body(parameters or {}, known))
-        return await self._read(method, route, path, until, body, self._system.accepts)
+        return await self._read(method, route, path, until, body, defined_by=(kind, defined_by))
 
     async def find_by_key(
         self, kind: str, definition: FindByKey, natural: Doc, until: float
@@ -191,23 +196,48 @@ class RequestBuilder:
         route = self._route(definition.at, kind)
         path = _filled_path(route, self._known(kind, {}))
         if kind in definition.form:
-            return await self.post_form(path, _key_members(definition.form[kind], natural), until)
+            return await self.post_form(
+                path, _key_members(definition.form[kind], natural), until, route=route
+            )
         if definition.method == "GET":
             return await self.search(
-                kind, until, at=definition.at, parameters=_key_members(definition.fields[kind], natural)
+                kind,
+                until,
+                at=definition.at,
+                parameters=_key_members(definition.fields[kind], natural),
+                defined_by="find.key",
             )
         key: Any = _key_members(definition.fields[kind], natural) if kind in definition.fields else natural
         if isinstance(definition.body, dict):
             key = filled_body(definition.body, self._known(kind, {"key": key}))
         return await self._read(
-            definition.method, route, path, until, self._encoded(key), self._system.accepts
+            definition.method, route, path, until, self._encoded(key), defined_by=(kind, "find.key")
         )
 
-    async def post_form(self, path: str, form: Mapping[str, Any], until: float) -> SystemResponse:
-        return await self._read("POST", path, path, until, urlencode(form).encode(), FORM_CONTENT_TYPE)
+    async def post_form(
+        self, path: str, form: Mapping[str, Any], until: float, *, route: str = ""
+    ) -> SystemResponse:
+        body = urlencode(form).encode()
+        return await self._read(
+            "POST",
+            route or path,
+            path,
+            until,
+            body,
+            defined_by=("", "find.key"),
+            content_type=FORM_CONTENT_TYPE,
+        )
 
     async def _read(
-        self, method: Method, route: str, path: str, until: float, body: bytes | None, content_type: str
+        self,
+        method: Method,
+        route: str,
+        path: str,
+        until: float,
+        body: bytes | None,
+        *,
+        defined_by: tuple[str, str],
+        content_type: str = "",
     ) -> SystemResponse:
         call = Call(
             operation="read",
@@ -216,7 +246,8 @@ class RequestBuilder:
             path=path,
             until=until,
             body=body,
-            content_type=content_type,
+            content_type=content_type or self._system.accepts,
+            defined_by=defined_by,
             ok=self._ok_statuses,
             rules=self._envelope,
             record_depth=self._list_depth,
@@ -251,7 +282,9 @@ class RequestBuilder:
         if rows is None and self._system.list.record is not None:
             return []  # FHIR omits an empty list
         if not isinstance(rows, list):
-            raise invalid_response_error(self.side, _("the page has no list of records"))
+            raise invalid_response_error(
+                self.side, _("the page has no list of records at `{path}` (list.items)").format(path=items)
+            )
         if self._skipped is not None:
             rows = [row for row in rows if not self._skipped(row)]
         return rows if record is None else [path_reader(record)(row) for row in rows]

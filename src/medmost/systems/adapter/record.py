@@ -99,7 +99,10 @@ class RecordForm:
         if ref.__class__ is int:
             ref = str(ref)
         if ref.__class__ is not str or not ref or version is None:
-            raise invalid_response_error(self._side, _("a record in the response has no ID or version"))
+            has_id = ref.__class__ is str and ref
+            key, path = ("version", self._record.version.at) if has_id else ("id", self._record.id_at)
+            message = _("a record in the response has no ID or version at `{path}` (record.{key})")
+            raise invalid_response_error(self._side, message.format(path=path, key=key))
         return self._stamp(row), ref, version, None
 
     def observation(self, kind: str, row: Any) -> Observation:

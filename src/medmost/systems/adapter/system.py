@@ -221,7 +221,13 @@ class DeclarativeSystem:
         if origin is not None and (config := find.origin) is not None:
             values = {"origin": origin}
             response = await self._requests.search(
-                kind, until, at=config.at, method=config.method, parameters=config.ask, values=values
+                kind,
+                until,
+                at=config.at,
+                method=config.method,
+                parameters=config.ask,
+                values=values,
+                defined_by="find.origin",
             )
             items = config.items
         elif natural and (by_key := find.key) is not None and by_key.finds(kind):

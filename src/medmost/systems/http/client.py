@@ -7,6 +7,7 @@ import codecs
 import logging
 import secrets
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from contextvars import ContextVar
 from datetime import datetime
 from functools import cache, partial
 from string import punctuation
@@ -61,6 +62,7 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
     record_depth: int | None = None  # see `HttpRequest.record_depth`
     kind: str = ""  # for a request about one record, the kind whose list shows that the route works
     rules: ResponseRules | msgspec.UnsetType | None = msgspec.UNSET  # replaces the client's, for one kind
+    defined_by: tuple[str, str] = ("", "")  # the kind and the key of the system file, for `TRACE`
 
     @property
     def reads_one_record(self) -> bool:
@@ -102,6 +104,18 @@ class SystemResponse(msgspec.Struct, frozen=True):
         ):
             raise error_mapping.invalid_response_error(self.side, _("the response is not JSON"))
         return self.body.removeprefix(codecs.BOM_UTF8)
+
+
+class Exchange(msgspec.Struct):
+    """A request, the token that it used, and its response if one arrived."""
+
+    call: Call
+    token: str | None
+    response: HttpResponse | None = None
+
+
+TRACE: ContextVar[list[Exchange] | None] = ContextVar("trace", default=None)
+"""A list that receives the requests of the current task, for `medmost system try`."""
 
 
 class ResponseRules(Protocol):
@@ -256,8 +270,13 @@ class HttpClient:
             if started >= call.until:
                 breaker.record_canceled()
                 raise error_mapping.local_limit_error(self.side)
+            exchange = Exchange(call, token)
+            if (trace := TRACE.get()) is not None:
+                trace.append(exchange)
             try:
-                response = await self._transport(self._build_request(call, token, call.until - started))
+                response = exchange.response = await self._transport(
+                    self._build_request(call, token, call.until - started)
+                )
             except ResponseTooLarge as error:  # the system did respond, so this is not an outage
                 self._record_result(call, breaker, started, HttpResponse(200, {}, b""))
                 raise error_mapping.too_large_error(self.side, error.size) from None

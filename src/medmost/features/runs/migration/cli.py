@@ -118,6 +118,8 @@ def print_plan(result: PlannedMigration) -> None:
     out.print(rows)
     for source, code in result.errors.items():
         out.print(f"{', '.join(map(display_name, source.split()))}: {code}", style="red")
+    for warning in result.warnings:
+        out.print(f"! {warning[lang()]}", style="yellow")
     write_count = result.planned
     print_localized(_("Records to send: {write_count}. Nothing was written").format(write_count=write_count))
 

@@ -17,8 +17,9 @@ import msgspec
 
 from medmost.domain.kinds import Kind
 from medmost.domain.merge import MergeResult, merge
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, SYSTEM_NAMES, Side
 from medmost.domain.states import PairState, Presence
+from medmost.features.mappings.coverage import Sample, absence_warning, coverage_of
 from medmost.features.runs.migration.scratch_copy import copy_for_dry_run
 from medmost.features.runs.schemas import Fate, OutcomeGroup, SampleObject
 from medmost.files.tempdir import PrivateDirectory
@@ -35,6 +36,7 @@ from medmost.sync.pairs.planning import drop_past_creates
 from medmost.systems.adapter.patients import DIRECTORY
 from medmost.systems.contract import System
 from medmost.systems.http.context_vars import set_temporarily
+from medmost.translation import verbatim
 
 WRITES: tuple[Fate, ...] = ("create", "update", "delete")
 MAX_EXAMPLES = 10
@@ -63,6 +65,7 @@ class Plan(msgspec.Struct, kw_only=True):
     read: dict[str, int] = {}
     errors: dict[str, str] = {}
     groups: list[OutcomeGroup] = []
+    warnings: list[dict[str, str]] = []  # by language
 
     def counts(self) -> dict[str, dict[str, int]]:
         """Return the number of objects by kind and outcome."""
@@ -117,6 +120,8 @@ async def _build_plan(
     for kind in kinds:
         for side in BOTH:
             poller = Poller(context, scratch, systems[side], Wakeup())
+            sample = Sample(context.mappings[kind], side)
+            poller.on_records = sample.add if context.kind(kind).is_remote(side) else None
 
             def on_progress(done: int, total: int | None, step: str = f"{kind} {side}") -> None:
                 progress(step, done, total)
@@ -126,6 +131,12 @@ async def _build_plan(
             plan.read[side.value] += result.read
             if result.error is not None:
                 plan.errors[f"{kind} {side}"] = result.error.code
+            coverage = coverage_of(context.mappings[kind], side, sample.docs, context.own_members[side])
+            title = verbatim("{system}: {kind}").format(
+                system=SYSTEM_NAMES[side], kind=context.kind(kind).title
+            )
+            if warning := absence_warning(title, coverage):
+                plan.warnings.append(warning.as_dict())
     for kind in kinds:
         classifier = _OutcomeClassifier(context, context.kind(kind), first_new_id)
         after: int | None = 0

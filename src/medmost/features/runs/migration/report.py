@@ -25,6 +25,7 @@ _LABELS: Final[dict[str, Message]] = {
     "counts": _("Planned actions"),
     "fields": _("Affected fields"),
     "examples": _("Examples"),
+    "warnings": _("Absent fields"),
     "what": _("Category"),
     "side": _("System"),
     "count": _("Objects"),
@@ -93,6 +94,7 @@ def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Repo
         ]
 
     groups = [group for group in plan.groups if group.count]
+    warnings = [[warning[lang]] for warning in plan.warnings]
     return {
         "counts": ReportTable(
             headers("kind", "what", "side", "count", "decided"),
@@ -123,4 +125,4 @@ def _sheets(plan: Plan, kinds: Mapping[str, Kind], lang: Lang) -> dict[str, Repo
                 for example in group.examples
             ],
         ),
-    }
+    } | ({"warnings": ReportTable(headers("warnings"), warnings)} if warnings else {})

@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from medmost.app import App
+from medmost.config.guesses import unconfirmed_error
 from medmost.domain.record import BOTH, Side
 from medmost.domain.rollout.stages import Stage
 from medmost.features.common.service import append_journal_entry, resolve_kinds
@@ -46,6 +47,8 @@ async def migrate(app: App, request: Migrate, progress: Progress) -> MigrationRe
     kinds = resolve_kinds(app, request.kind)
     if request.dry_run:
         return await _run_plan(app, kinds, request, progress)
+    if app.context.guesses:
+        raise unconfirmed_error(app.context.guesses)
     async with hold_run_lease(app, "migration", request):
         return await _run_migration(app, kinds, request, progress)
 

@@ -81,6 +81,7 @@ class TombstoneReader:
                 kind,
                 deadline(),
                 at=at,
+                defined_by="tombstones",
                 method=config.method,
                 parameters=config.ask,
                 values=values,

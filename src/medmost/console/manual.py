@@ -23,7 +23,8 @@ SECTIONS: Final = (
     (_("Start").as_dict(), "index quick-start rehearsal"),
     (
         _("Set up").as_dict(),
-        "installation proxy registration systems change-mapping linking remd booking ferzl smev going-live",
+        """installation proxy registration adapt-emias systems change-mapping linking remd booking ferzl smev
+        going-live""",
     ),
     (
         _("Operate").as_dict(),

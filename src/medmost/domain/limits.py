@@ -28,6 +28,7 @@ MAX_XML_DEPTH: Final = 256  # enforced by libxml2
 MAX_FILE_BYTES: Final = 10 * MB
 MAX_YAML_DEPTH: Final = 12  # no schema is deeper
 MAX_YAML_VALUES: Final = 50_000
+MAX_SPECIFICATION_VALUES: Final = 200_000
 MAX_TABLE_BYTES: Final = 500 * MB
 MAX_TABLE_ROWS: Final = 5_000_000
 MAX_TABLE_COLUMNS: Final = 16_384
@@ -160,6 +161,12 @@ LIMITS: Final = (
         MAX_YAML_VALUES,
         "count",
         _("Values in a YAML file after aliases are expanded"),
+        _("The file is rejected with the cause."),
+    ),
+    InputLimit(
+        MAX_SPECIFICATION_VALUES,
+        "count",
+        _("Values in an OpenAPI file in YAML, which may be nested as deeply as JSON"),
         _("The file is rejected with the cause."),
     ),
     InputLimit(

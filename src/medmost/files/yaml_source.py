@@ -10,7 +10,14 @@ import yaml
 from yaml import MappingNode, MarkedYAMLError, Node, ScalarNode, SequenceNode, YAMLError
 
 from medmost.domain.errors import Fatal
-from medmost.domain.limits import MAX_FILE_BYTES, MAX_YAML_DEPTH, MAX_YAML_VALUES, megabytes
+from medmost.domain.limits import (
+    MAX_DEPTH,
+    MAX_FILE_BYTES,
+    MAX_SPECIFICATION_VALUES,
+    MAX_YAML_DEPTH,
+    MAX_YAML_VALUES,
+    megabytes,
+)
 from medmost.files.access import invalid_character_hint, read_limited_text, reason
 from medmost.translation import EMPTY, Message, pgettext
 from medmost.translation import gettext as _
@@ -70,6 +77,7 @@ class YamlSource:
     """A parsed YAML file that can look up the line of each value by path (``$.fields[2].emias``)."""
 
     codes = KIND_FILE
+    max_depth = MAX_YAML_DEPTH
 
     def __init__(self, path: Path, codes: FileCodes = KIND_FILE) -> None:
         self.path = path
@@ -166,13 +174,16 @@ class YamlSource:
                 depth += isinstance(event, yaml.CollectionStartEvent)
 
     def _check_limits(self, node: Node | yaml.Event, depth: int, count: int) -> None:
-        if depth > MAX_YAML_DEPTH:
+        if depth > self.max_depth:
             raise self._error_at(
                 node,
                 _("nested too deeply (more than {max_yaml_depth} levels)").format(
-                    max_yaml_depth=MAX_YAML_DEPTH
+                    max_yaml_depth=self.max_depth
                 ),
             )
+        self._check_count(node, count)
+
+    def _check_count(self, node: Node | yaml.Event, count: int) -> None:
         if count > MAX_YAML_VALUES:
             raise self._error_at(
                 node,
@@ -235,6 +246,21 @@ class YamlSource:
 
     def _error_at(self, node: Node | yaml.Event, message: Message) -> Fatal:
         return self.error(self.codes.syntax, node.start_mark.line + 1, "", message)
+
+
+class ForeignYaml(YamlSource):
+    """A YAML file of another tool, such as an API specification. It may be deeper and larger than ours."""
+
+    max_depth = MAX_DEPTH
+
+    def _check_count(self, node: Node | yaml.Event, count: int) -> None:
+        if count > MAX_SPECIFICATION_VALUES:
+            message = _("the file has more than {count} values").format(count=MAX_SPECIFICATION_VALUES)
+            raise self._error_at(node, message)
+
+    def _scalar(self, node: ScalarNode) -> Any:
+        is_number = str(node.tag).endswith((":int", ":float"))
+        return self._text(node) if is_number and not _INTEGER.fullmatch(node.value) else super()._scalar(node)
 
 
 def _child_node(node: Node, key: str, index: str) -> Node | None:

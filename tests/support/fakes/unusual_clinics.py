@@ -19,6 +19,8 @@ import orjson
 from aiohttp import web
 from tools.ports import free_port
 
+from support.fakes.mixed_api import MixedApi
+
 NAME, PASSWORD = "medmost", "clinic-password"
 MOSCOW, URALS = ZoneInfo("Europe/Moscow"), ZoneInfo("Asia/Yekaterinburg")
 Doc = dict[str, Any]
@@ -330,7 +332,7 @@ class Archive(Patients):
 
 
 @asynccontextmanager
-async def serving(clinic: Register | Cabinet | Journal | Archive) -> AsyncIterator[str]:
+async def serving(clinic: Register | Cabinet | Journal | Archive | MixedApi) -> AsyncIterator[str]:
     """Serve a clinic on a free port and yield its URL."""
     app, port = web.Application(), free_port()
     app.router.add_route("*", "/{path:.*}", clinic.handle)

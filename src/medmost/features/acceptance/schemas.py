@@ -60,7 +60,7 @@ class AcceptSystems(WriteOperation[Acceptance]):
 class TracedRequest(Struct, frozen=True, kw_only=True):
     """A request, the key of the system file that defines it, and the response.
 
-    `expected` maps keys of the file to the paths that they specify. `sent` and `received` describe the bodies.
+    `expected` maps keys of the file to their paths. `sent` and `received` describe the bodies.
     """
 
     request: str

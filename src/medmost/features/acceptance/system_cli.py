@@ -15,7 +15,7 @@ from medmost.features.acceptance.schemas import TrySystem
 from medmost.terminal.config import config_folder
 from medmost.terminal.execute import finish, run_and_print
 from medmost.terminal.options import Config, Json
-from medmost.terminal.output import localized, out, print_localized
+from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -60,6 +60,45 @@ def _check_with_mappings(system: SystemFile, file: Path) -> None:
     mappings, errors = try_mappings(kind_folders(file.resolve().parent.parent, systems))
     if not errors and (system.collections or {}).keys() <= mappings.keys():
         validate_definitions(systems, mappings)
+
+
+@app.command("draft")
+def draft(
+    files: Annotated[
+        list[Path],
+        typer.Argument(
+            metavar="FILE...", help="OpenAPI 3 or Swagger 2 file, or saved lists such as patients.json"
+        ),
+    ],
+    name: Annotated[str, typer.Option("--name", help="name of the new system file")] = "emias",
+    config: Config = None,
+    json: Json = False,
+) -> None:
+    """Draft a system file and mapping overlays from an API specification or saved responses.
+
+    Every guess is marked with a comment. medmost writes to neither system until all marks are deleted.
+    """
+    from medmost.config.guesses import guesses_in
+    from medmost.features.mappings.draft.files import write_draft
+
+    written = write_draft(files, config_folder(config), name, lang())
+    result = written._asdict() | {
+        "files": list(map(str, written.files)),
+        "guesses": guesses_in(written.files),
+    }
+    finish((0, result), json, _print_draft)
+
+
+def _print_draft(result: dict[str, Any]) -> None:
+    out.print("\n".join(result["files"]))
+    if kinds := ", ".join(result["missing_kinds"]):
+        print_localized(_("No list was found for these data types: {kinds}").format(kinds=kinds))
+    if count := result["skipped_references"]:
+        message = _(
+            "External or broken references were not followed: {count}. Bundle the specification into one file"
+        )
+        print_localized(message.format(count=count), style="yellow")
+    _print_guesses(result)
 
 
 @app.command("show")

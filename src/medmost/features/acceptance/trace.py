@@ -21,7 +21,7 @@ from medmost.systems.settings import SystemSettings
 HIDDEN: Final = "***"
 MAX_DEPTH, MAX_MEMBERS, MAX_VALUE_LENGTH, MAX_ITEMS = 8, 80, 200, 20
 _SECRET_NAME: Final = re.compile(
-    r"secret|passw|pwd|token|key$|session|^sid$|auth(?!or$)|cookie|credential", re.I
+    r"secret|passw|pwd|token|key$|session|^sid$|auth(?!or$)|cookie|credential", re.IGNORECASE
 )
 _PAGING: Final = frozenset({"since", "size", "page", "offset"})
 _TYPES: Final = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null"}
@@ -42,7 +42,7 @@ class Tracer:
         self._secrets |= {text for header, text in file.headers.items() if _SECRET_NAME.search(header)}
 
     def take(self, kind: str, *, failed: bool) -> list[TracedRequest]:
-        """Describe and discard the collected requests: one for each route and status, the last if `failed`."""
+        """Describe and discard the collected requests: one per route and status, the last if `failed`."""
         chosen: dict[tuple[object, ...], Exchange] = {}
         for exchange in self.exchanges:
             token, call = exchange.token or "", exchange.call

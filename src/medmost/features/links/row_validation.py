@@ -24,6 +24,7 @@ from medmost.i18n.system_titles import apply_system_titles
 from medmost.store.records import links, pairs, patients
 from medmost.store.records.ended_consents import Paper
 from medmost.store.transaction import Transaction
+from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.translation import gettext as _
 from medmost.translation import join, verbatim
 
@@ -141,7 +142,10 @@ async def verify_row(app: App, row: ConsentRow) -> ConsentRow | Refused:
         return Refused(error.code, message, means="wait")
     if policy is None:
         message = _("EMIAS has no policy with this number").map(apply_system_titles)
-        if parse.is_rounded(row.link_request.policy_number):
+        system = app.systems[Side.EMIAS]
+        if isinstance(system, DeclarativeSystem) and not system.can_search("policy"):
+            message = _("{reason} among those read so far: run medmost sync first").format(reason=message)
+        elif parse.is_rounded(row.link_request.policy_number):
             message = _("{reason}: a spreadsheet may have rounded its last digits").format(reason=message)
         return rejection("MM-LINK-PERSON", message, "policy_number")
     if row.birth_date is None and policy.get("policy_number") != row.link_request.policy_number:

@@ -46,7 +46,7 @@ def coverage_of(
         _SELECTOR.sub("[]", name)
         for doc in docs
         for name in {
-            problem.field for problem in mapping.read(side, doc).problems if problem.reason != "missing"
+            problem.field for problem in mapping.read(side, doc).errors if problem.reason != "missing"
         }
     )
 

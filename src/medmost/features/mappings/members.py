@@ -17,7 +17,7 @@ Members = dict[str, list[Any]]
 ANY_KEY: Final = "*"
 MAX_COMPARED_VALUES, MAX_COMPARED_MEMBERS = 10, 500
 MIN_SIMILARITY: Final = 0.85
-_DISTINCTIVE: Final = frozenset({"policy", "snils", "phone", "email", "oid", "inn", "ogrn"})
+_DISTINCTIVE: Final = frozenset({"snils", "phone", "email", "oid", "inn", "ogrn"})
 """Formats whose values identify a field whatever its name is."""
 _NAME: Final = re.compile(r"[@$]?(?!.*\d{3})[^\W\d][\w .:-]{0,63}")
 _SYNONYMS: Final = {
@@ -84,6 +84,8 @@ def rows_in(values: Iterable[Any]) -> list[dict[str, Any]]:
 def likely_members(fields: Sequence[RowField], side: Side, members: Members) -> dict[str, str]:
     """Return the most likely path by field name. Each path is used once, and some fields may have none."""
     candidates = [path for path in members if ANY_KEY not in path][:MAX_COMPARED_MEMBERS]
+    if "city" in members:  # `state` is then part of an address
+        candidates = [path for path in candidates if path != "state"]
     scores = [
         (_score(field, side, path, members[path][:MAX_COMPARED_VALUES]), field.name, path)
         for field in fields
@@ -114,8 +116,9 @@ def _score(field: RowField, side: Side, path: str, values: list[Any]) -> float:
     section, __, last = path.rpartition(".")
     if {plain_name(last), plain_name(last + section), plain_name(path.partition(".")[2])} & names:
         return 1.0 + 1 / (2 + path.count("."))
-    similarity = max(SequenceMatcher(None, name, full).ratio() for name in names)
+    similarity = max(SequenceMatcher(None, plain_name(name), full).ratio() for name in known)
     has_word_codes = field.codes and not any(str(value).isdigit() for value in values)
-    is_distinctive = lens.canon in _DISTINCTIVE or has_word_codes
+    has_enp = lens.canon == "policy" and any(re.fullmatch(r"\d{16}", str(value)) for value in values)
+    is_distinctive = lens.canon in _DISTINCTIVE or has_word_codes or has_enp
     is_evident = is_distinctive and valid and all(valid) and not re.search(r"(Id|_id|ID)$", path)
     return similarity if similarity >= MIN_SIMILARITY else 0.1 + similarity / 2 if is_evident else 0.0

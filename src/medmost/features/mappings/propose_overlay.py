@@ -9,7 +9,7 @@ import yaml
 
 from medmost.domain.record import Side
 from medmost.mapping.drift.classify import SchemaChange
-from medmost.mapping.language import KindRule
+from medmost.mapping.language import KindRule, RowField
 
 HEAD = (
     "# Предложение medmost для нового формата системы. Проверьте (medmost mapping check, mapping diff),\n"
@@ -24,7 +24,8 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str |
     fields: dict[str, dict[str, Any]] = {}
     notes: list[str] = []
     for side, finding in found:
-        change = _location_patch(rule, side, finding)
+        field = next((field for field in rule.fields if field.name == finding.field), None)
+        change = location_patch(field, side, finding)
         if change is not None:
             fields.setdefault(finding.field, {"name": finding.field})[side.value] = change
         elif finding.risk != "safe":
@@ -38,8 +39,8 @@ def propose(rule: KindRule, found: Sequence[tuple[Side, SchemaChange]]) -> str |
     return HEAD.format(kind=rule.kind) + "".join(notes) + text
 
 
-def _location_patch(rule: KindRule, side: Side, change: SchemaChange) -> dict[str, Any] | None:
-    field = next((field for field in rule.fields if field.name == change.field), None)
+def location_patch(field: RowField | None, side: Side, change: SchemaChange) -> dict[str, Any] | None:
+    """Return the keywords that adapt a field's location to a change, or None if there are none."""
     location = field.location(side) if field is not None else None
     if location is None or "[]" in change.at + change.to:  # a field inside list rows
         return None

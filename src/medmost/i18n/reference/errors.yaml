@@ -251,6 +251,20 @@ configuration:
       ru:
         - Файл системы неполон или содержит несовместимые параметры.
         - Исправьте файл. Ошибка и допустимые значения указаны в сообщении.
+    MM-SYSTEM-DRAFT:
+      en:
+        - The input of `system draft` is unusable, or a file of the draft already exists.
+        - Correct the cause that the message states.
+      ru:
+        - Исходный файл `system draft` непригоден, либо файл черновика уже существует.
+        - Устраните причину, указанную в сообщении.
+    MM-SYSTEM-GUESS:
+      en:
+        - Writes are blocked, because the system file or a mapping has unconfirmed guesses.
+        - Verify each line with a `GUESS` comment, delete the comment and restart medmost.
+      ru:
+        - Запись запрещена, так как в файле системы или сопоставлении есть неподтверждённые предположения.
+        - Проверьте строки с комментарием `GUESS`, удалите эти комментарии и перезапустите medmost.
     MM-SYSTEM-TRY:
       en:
         - '`system try --write` was blocked, because a running medmost would synchronize the test record or the environment is production.'
@@ -2333,6 +2347,27 @@ check:
       ru:
         - Приостановлена ли передача полей из-за изменения формата записей.
         - Выполните `medmost mapping drift`.
+    MM-CHECK-COVERAGE:
+      en:
+        - Whether each mapped field occurs in the sample records.
+        - Unless the field is rare, correct its path. `medmost system try` suggests one.
+      ru:
+        - Встречается ли каждое сопоставленное поле в выборке записей.
+        - Если поле не относится к редким, исправьте путь. Его подскажет `medmost system try`.
+    MM-CHECK-CYCLE:
+      en:
+        - The estimated duration of a polling cycle of the per-patient lists.
+        - If it is too long, request a higher rate limit or a list of changes.
+      ru:
+        - Расчётная длительность цикла опроса списков по пациентам.
+        - Если она велика, запросите повышение лимита запросов или список изменений.
+    MM-CHECK-GUESS:
+      en:
+        - Whether a drafted file has unconfirmed guesses.
+        - Verify each line with a `GUESS` comment, and delete the comment.
+      ru:
+        - Остались ли в черновике неподтверждённые предположения.
+        - Проверьте строки с комментарием `GUESS` и удалите эти комментарии.
     MM-CHECK-SAMPLE:
       en:
         - Whether sample records are valid according to the field mapping.

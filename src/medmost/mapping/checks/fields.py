@@ -14,6 +14,7 @@ from medmost.mapping.checks.homoglyphs import check_homoglyphs
 from medmost.mapping.compiler import lens_of
 from medmost.mapping.formats import LENSES
 from medmost.mapping.language import DataClass, FieldRule, Place, RowField
+from medmost.mapping.overlay import LayeredSource
 from medmost.translation import gettext as _
 from medmost.translation import join, pgettext, verbatim
 
@@ -230,7 +231,10 @@ def _check_owner(errors: RuleErrors, field: FieldRule, where: str) -> Iterator[F
             field.name,
             _("the data type already has a `source`: remove `source` from the field"),
         )
-    if source is not None and field.location(source) is None:
+    # An overlay describes another system, which need not have every optional field.
+    is_needed = field.required or any(other.remarks_in == field.name for other in errors.rule.fields)
+    may_be_absent = isinstance(errors.source, LayeredSource) and not is_needed
+    if source is not None and field.location(source) is None and not may_be_absent:
         yield errors.error(
             where,
             field.name,

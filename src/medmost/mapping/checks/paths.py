@@ -130,6 +130,8 @@ def _check_positions(
 
 
 def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Iterator[Fatal]:
+    if errors.rule.source is side:  # nothing is written there, so a document's number may be its ID
+        return
     for index, field in enumerate(fields):
         location = field.location(side)
         for text in _all_paths(location) if location is not None else ():

@@ -95,6 +95,9 @@ class KindRouter(DeclarativeSystem):
     async def signed_file(self, kind: str, ref: str) -> SignedFile | None:
         return await self.clients[kind].signed_file(kind, ref)
 
+    def can_search(self, kind: str) -> bool:
+        return self._by_kind[kind].can_search(kind)
+
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:

@@ -209,6 +209,11 @@ class DeclarativeSystem:
             )
         return SignedFile(file, doctor, organization)
 
+    def can_search(self, kind: str) -> bool:
+        """Return whether `find` can look up a natural key."""
+        search = self._system.find.key
+        return self._system.lists_per_patient or (search is not None and search.finds(kind))
+
     async def find(
         self, kind: str, *, origin: str | None = None, natural: Doc | None = None
     ) -> list[Observation]:

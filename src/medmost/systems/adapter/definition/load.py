@@ -97,12 +97,14 @@ def _with_kinds(source: YamlSource) -> SystemFile:
             raise
         shared = keys.get("policy") or next(iter(keys.values()))
         system = msgspec.convert(shared, SystemFile)
-    differences = {
-        kind: KindSettings(
-            **{key: plain.get(key) for key in plain | shared if plain.get(key) != shared.get(key)}
-        )
-        for kind, plain in keys.items()
-    }
+    differences = {}
+    for kind, plain in keys.items():
+        own: dict[str, Any] = {
+            key: plain.get(key)
+            for key in plain | shared
+            if plain.get(key) != shared.get(key) or key in source.plain["kinds"][kind]
+        }
+        differences[kind] = KindSettings(**own)
     return msgspec.structs.replace(system, kinds=differences)
 
 

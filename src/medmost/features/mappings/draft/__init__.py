@@ -1,0 +1,1 @@
+"""`medmost system draft`: a first system file and mapping overlays from a description of an API."""

@@ -1,0 +1,137 @@
+"""Run the commands of the guide to adapting EMIAS against an API with writes and a per-patient list."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import shlex
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+import yaml
+
+from medmost.domain.record import Side
+from medmost.mapping import load_mappings
+from support.e2e.processes import Systems, command, simulator_process
+from support.fakes.mixed_api import RESOURCES, TOKEN, MixedApi
+from support.fakes.unusual_clinics import serving
+from support.paths import ROOT
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+
+def guide_commands(lang: str) -> list[str]:
+    text = (ROOT / "docs" / lang / "adapt-emias.md").read_text("utf-8")
+    return "".join(re.findall(r"```sh\n(.*?)```", text, re.DOTALL)).splitlines()
+
+
+async def run(systems: Systems, line: str, *codes: int) -> str:
+    program, *arguments = shlex.split(line)
+    if program != "medmost":
+        assert await (await asyncio.create_subprocess_exec("sh", "-c", line)).wait() == 0
+        return ""
+    result = await command(systems, *arguments, within=120, MEDMOST_LANG="en")
+    assert result.code in (codes or (0,)), f"{line}\n{result.out}\n{result.err}"
+    return result.out + result.err
+
+
+def set_stages(folder: Path, stage: str) -> None:
+    """Set every stage without the trial and the approval that the command requires."""
+    with closing(sqlite3.connect(folder / "state.db")) as database, database:
+        database.execute("UPDATE stage SET stage = ?", (stage,))
+
+
+def treat_missing_results_as_deleted(file: Path) -> None:
+    system = yaml.safe_load(file.read_text())
+    system["kinds"]["result"]["read"]["gone"] = [404]
+    file.write_text(yaml.safe_dump(system))
+
+
+async def prepare(systems: Systems, api: MixedApi, url: str) -> set[str]:
+    """Write the inputs that the guide assumes, and return the IDs of the patients who consent."""
+    folder = systems.folder
+    (folder / "openapi.yaml").write_text(yaml.safe_dump(api.specification()))
+    (folder / "secrets" / "clinic").write_text(TOKEN)
+    (folder / "secrets" / "clinic").chmod(0o600)
+    shared, __, emias = (folder / "systems.toml").read_text().partition("[emias]\n")
+    emias = re.sub(r"(?m)^client_secret = .*", 'client_secret = "file:secrets/clinic"', emias)
+    (folder / "systems.toml").write_text(f"{shared}[emias]\n{emias.replace(systems.urls['emias'], url)}")
+    citizens = [
+        row for row in await systems.citizens() if row["trusted"] and row["policy_number"] in api.cards
+    ][2:]
+    lines = [f"{row['oid']},{row['policy_number']},согласие на бумаге" for row in citizens]
+    (folder / "consents.csv").write_text("\n".join(["oid,policy_number,consent", *lines]))
+    return {api.cards[row["policy_number"]] for row in citizens}
+
+
+async def test_guide_leads_from_a_specification_to_synchronization(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lines = guide_commands("en")
+    assert lines == guide_commands("ru")
+    async with simulator_process(tmp_path, people=10, seed=3) as systems:
+        api = MixedApi(
+            {each.source: await systems.export("emias", each.source) for each in RESOURCES.values()}
+        )
+        monkeypatch.chdir(systems.folder)
+
+        async def published() -> dict[str, str]:
+            rows = (await systems.export("gosuslugi", "results")).values()
+            return {row["Номер документа"]: row["Номер полиса"] for row in rows if "Номер документа" in row}
+
+        async with serving(api) as url:
+            linked, output, initial = await prepare(systems, api, url), {}, await published()
+            for line in lines:
+                if line.startswith("sed"):  # the simulator's configuration has every kind in the stage `full`
+                    assert "MM-SYSTEM-GUESS" in await run(systems, "medmost system try emias --write", 1)
+                    await run(systems, "medmost sync", 1)
+                    assert (api.writes, await systems.effects("gosuslugi", client="medmost")) == ([], [])
+                    set_stages(systems.folder, "observe")
+                if line == "medmost sync":
+                    api.listed_patients.clear()
+                # Before the rollout, the systems are not in sync and the promotion criteria are not met.
+                codes = (0, 1) if line in ("medmost sync", *lines[-2:]) else (0,)
+                output[line] = await run(systems, line, *codes)
+            (systems.folder / "consents.csv").unlink()  # the directory is searched for personal data
+
+            tried, patient = output["medmost system try emias"], api.tables["patients"][min(linked)]
+            assert "GET /v2/patients/{patient_id}/results [kinds.result.list] → 200" in tried
+            assert not [value for value in (patient["enp"], patient["surname"]) if value in tried]
+            assert TOKEN not in "".join(output.values())
+            assert f"for {len(linked)} linked patients" in " ".join(output["medmost check"].split())
+            assert {"POST patients", "PUT patients", "DELETE patients"} <= set(api.writes)
+            assert api.listed_patients == linked
+            assert await published() == initial
+
+            set_stages(systems.folder, "full")
+            await run(systems, "medmost sync")
+            # The simulator damages a few records on purpose.
+            read, source = (
+                load_mappings()["result"].reader(Side.EMIAS),
+                await systems.export("emias", "results"),
+            )
+            results = {
+                ref: row
+                for ref, row in api.tables["results"].items()
+                if api.owners[ref] in linked and not read(source[ref]).problems
+            }
+            expected = {
+                row["documentId"]: api.tables["patients"][api.owners[ref] or ""]["enp"]
+                for ref, row in results.items()
+            }
+            assert expected.keys() - initial.keys()
+            assert await published() == initial | expected
+            await run(systems, "medmost audit")
+            assert "POST appointments" in api.writes or "PUT appointments" in api.writes
+
+            # The clinic moves one result to a patient whose list is not polled, and one to a linked patient.
+            treat_missing_results_as_deleted(systems.folder / "systems" / "emias.yaml")
+            first, second = sorted(results)[:2]
+            receiver = min(linked - {api.owners[second]})
+            api.owners |= {first: min(api.tables["patients"].keys() - linked), second: receiver}
+            await run(systems, "medmost sync")
+            after = await published()
+            assert results[first]["documentId"] not in after
+            assert after[results[second]["documentId"]] == api.tables["patients"][receiver]["enp"]

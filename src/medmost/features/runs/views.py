@@ -13,6 +13,7 @@ from litestar.response import Redirect
 from medmost.auth.roles import AUTO_REFRESH, REPORTS, SETTINGS, STATE, VALUES, Right
 from medmost.features.common.views import kinds_of
 from medmost.features.runs.audit.report import describe_repair
+from medmost.features.runs.audit.schemas import FOR_INFORMATION
 from medmost.features.runs.choices import (
     AUDIT_LABELS,
     PLAN_LABELS,
@@ -134,7 +135,7 @@ async def run(request: WebRequest, ports: Ports, what: FromPath[str], id_: Id) -
     stored = details.report or {}
     report = stored.get("compared") or stored  # the report of a migration contains its final audit
     findings = list(report.get("findings") or [])
-    findings += [item for item in report.get("foreign") or [] if item.get("what") == "document_unknown"]
+    findings += [item for item in report.get("foreign") or [] if item.get("what") in FOR_INFORMATION]
 
     def describe_plan(plan: str, kind: str) -> str:
         definition = ports.kinds.get(kind)

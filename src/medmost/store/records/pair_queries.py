@@ -67,3 +67,25 @@ def count_at_side(tx: Transaction, side: Side, kind: str) -> int:
     # Use two queries. The first covers nearly all pairs and needs only an index.
     conditions = ("IN ('level', 'no_consent')", f"IN ({', '.join(other_states)})")
     return sum(int(tx.execute(f"{query} {condition}", (kind,)).fetchone()[0]) for condition in conditions)
+
+
+def ids_out_of_sync(tx: Transaction, kind: str, side: Side, refs: Sequence[str]) -> list[int]:
+    """Return the IDs of these records' pairs that are not in sync."""
+    query = (
+        "SELECT pair.id FROM alias JOIN pair ON pair.id = alias.pair "
+        "WHERE pair.state != 'level' AND alias.kind = ? AND alias.side = ? AND alias.ref IN (?…)"
+    )
+    return [id_ for (id_,) in query_in(tx, query, (kind, side.value), refs)]
+
+
+def ids_deleted_or_rekeyed(
+    tx: Transaction, kind: str, side: Side, period_ms: tuple[int, int], limit: int
+) -> list[int]:
+    """Return the pairs with a copy whose record changed in a period, and is deleted or had another key."""
+    at, other = side.value[0], side.other.value[0]
+    query = (
+        f"SELECT id FROM pair WHERE kind = ? AND {at}_modified BETWEEN ? AND ? "
+        f"AND {other}_ref IS NOT NULL AND ({at}_presence = 'gone' OR EXISTS (SELECT 1 FROM former_key "
+        "WHERE former_key.pair = pair.id AND former_key.key_index != pair.key_index)) LIMIT ?"
+    )
+    return [id_ for (id_,) in tx.execute(query, (kind, *period_ms, limit))]

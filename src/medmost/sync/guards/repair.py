@@ -57,7 +57,8 @@ def reset_if_content_changed(pair: Pair, mapped: MappedObservation) -> None:
         or state.sent is not None
     ):
         return
-    if mapped.observation.gone:  # an earlier release delivered a record that is now read as withdrawn
+    # An earlier release may have delivered a record that is now read as withdrawn or restricted.
+    if reading is None or reading.restricted != state.restricted:
         state.doc = None
     if state.current is None or reading is None:
         return

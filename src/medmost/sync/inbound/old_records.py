@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from medmost.domain.record import BOTH, Side
+from medmost.domain.record import BOTH, Observation, Side
 from medmost.store import settings
 from medmost.store.records import counterparts, horizon
 from medmost.store.records.counterparts import Counterpart
 from medmost.sync.inbound import previous_pairs
 from medmost.sync.pairs.context import MappedObservation
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 from medmost.systems.channels import EXCHANGE_CHANNELS
 
 
@@ -93,13 +94,16 @@ def _needs_pair(work: UnitOfWork, record: MappedObservation, previous: Counterpa
     observation = record.observation
     if record.read_at or not (observation.gone or _is_too_old(work, record)):
         return True
-    if observation.side is not Side.EMIAS:
-        return False
-    if record.reading is None:
+    return observation.side is Side.EMIAS and was_changed_after_pruning(work, observation, previous)
+
+
+def was_changed_after_pruning(work: WorkingSet, observation: Observation, previous: Counterpart) -> bool:
+    if observation.doc is None:
         return True
     if previous.version is not None:
         return observation.version > previous.version
     # Without a stored version, any change after the earliest possible time of pruning counts.
-    ends_at = work.context.horizons[observation.kind].ends_at(record.reading.fields) or 0.0
+    limit, mapping = work.context.horizons.get(observation.kind), work.context.mappings[observation.kind]
+    ends_at = limit.ends_at(mapping.read(observation.side, observation.doc).fields) if limit else None
     since = float(settings.setting(work.tx, f"horizon.since.{observation.kind}") or 0)
-    return observation.stamp is None or observation.stamp.timestamp() >= max(ends_at, since)
+    return observation.stamp is None or observation.stamp.timestamp() >= max(ends_at or 0, since)

@@ -56,7 +56,9 @@ def resume(work: UnitOfWork, row: PairRow, record: MappedObservation) -> PairRow
     """
     side = record.observation.side
     previous = _start_read(work, row, side)
-    if previous is None:
+    if previous is None and _is_quarantined_copy(work, row, record):
+        row.pair.holds.discard(Hold.QUARANTINED)
+    elif previous is None:
         return row
     pending_reads.finish(work.tx, side.value, [(row.pair.kind, record.observation.ref)])
     moved = is_for_other_patient(work, row, record)
@@ -99,14 +101,24 @@ def _start_read(work: UnitOfWork, row: PairRow, side: Side) -> Counterpart | Non
     return previous
 
 
+def _is_quarantined_copy(work: UnitOfWork, row: PairRow, record: MappedObservation) -> bool:
+    """Return whether a repair has read a deleted pair's copy that was quarantined when it met its source."""
+    observation, pair = record.observation, row.pair
+    if not record.read_at or Hold.QUARANTINED not in pair.holds or observation.side is Side.EMIAS:
+        return False
+    origin = work.context.cipher.parse_origin_id(observation.origin)
+    is_orphan = origin is not None and origin[0] not in work.rows
+    return is_orphan and pair.gosuslugi.version < 0 and is_for_other_patient(work, row, record)
+
+
 def _was_never_read(state: SideState) -> bool:
     return state.version < 0 and state.presence == Presence.HERE
 
 
-def _is_untouched(work: UnitOfWork, copy: MappedObservation, previous: Counterpart) -> bool:
+def _is_untouched(work: UnitOfWork, copy: MappedObservation, previous: Counterpart | None) -> bool:
     """Return whether no user has edited a copy since it was last in sync."""
     observation = copy.observation
-    if previous.in_sync and previous.version == observation.version:
+    if previous is not None and previous.in_sync and previous.version == observation.version:
         return True
     return observation.version == 1 and work.context.cipher.parse_origin_id(observation.origin) is not None
 

@@ -29,6 +29,7 @@ from medmost.sync.pairs.context import side_letter
 from medmost.sync.pairs.numbers.owners import is_misplaced, is_owner_unclear
 from medmost.sync.pairs.planning import Plan, drop_past_creates, plan_pair
 from medmost.sync.pairs.unit_of_work import UnitOfWork
+from medmost.sync.pairs.working_set import WorkingSet
 
 CORRECTION_HELD = "MM-CORRECTION-HELD"
 NUMBER_REUSED = "MM-LINK-NUMBER-REUSED"
@@ -45,7 +46,7 @@ def replan(work: UnitOfWork, row: PairRow) -> None:
     if pair.holds and not is_single(pair):
         pair.holds.discard(Hold.ORPHANED)
     _update_indexes(work, row, kind)
-    if kind.personal and _update_owner(work, row):
+    if kind.personal and update_owner(work, row):
         _update_indexes(work, row, kind)
     if _rejoin_halves(work, row) or _handle_key_collision(work, row, kind):
         return
@@ -110,7 +111,7 @@ def identifying_fields(pair: Pair) -> Fields | None:
     return None
 
 
-def _update_owner(work: UnitOfWork, row: PairRow) -> bool:
+def update_owner(work: WorkingSet, row: PairRow) -> bool:
     """Derive a record's identity reasons from its reports and its number. Return whether they changed."""
     pair, unclear, misplaced = row.pair, False, False
     pair.disowned = pair.disputed and any(

@@ -34,7 +34,9 @@ REVIEW_REASONS: Final = {
     "identity": ReviewReason(Label("it is not clear whose policy this is"), ("check", "accept")),
     "surplus": ReviewReason(Label("a system returns one record twice")),
     "duplicate": ReviewReason(Label("two records with the same key")),
-    "orphaned": ReviewReason(Label("the source of this copy is missing: delete the copy if it is redundant")),
+    "orphaned": ReviewReason(
+        Label("the source of this copy is missing: delete the copy if it is redundant"), urgent=True
+    ),
     "reassigned": ReviewReason(Label("the record belonged to another patient and is being removed")),
     "disowned": ReviewReason(
         Label("confirmed as another person's record: the clinic must move or delete it")

@@ -10,11 +10,14 @@ import pytest
 from msgspec.structs import replace
 
 from medmost.domain.record import BOTH, Doc
+from medmost.features.pairs.release import release_pair
+from medmost.features.pairs.schemas import ReleasePair
 from medmost.store import erasure
 from medmost.store.records import links, pairs
 from medmost.sync.inbound.ingest import WEBHOOK, ingest_mapped
 from medmost.sync.inbound.link_extension import record_holder_decision
-from support.memory.app import MemoryEnv, memory_env
+from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.clinic import Clinic
 from support.memory.patients import (
     ANNA,
     BORIS,
@@ -98,6 +101,20 @@ async def test_copy_whose_source_has_vanished_is_held_until_it_is_deleted(
     env.gosuslugi.remove("visit", env.gosuslugi.refs("visit")[-1])
     await env.synchronize()
     assert await env.states("visit") == {"level": 1}
+
+
+@pytest.mark.parametrize("check_only", [True, False])
+async def test_only_an_explicit_release_creates_a_visit_from_its_copy(
+    env: MemoryEnv, check_only: bool
+) -> None:
+    lose_visit = env.emias.back_up()
+    env.emias.put("visit", visit(E, ANNA, 9))
+    await erase_anna(env)
+    lose_visit()
+    await link_anna(env)
+    (id_,) = await env.database.read(lambda tx: pairs.ids_in_states(tx, ["visit"], ["ambiguous"], 10))
+    await release_pair(Clinic(env, ManualClock()).app, ReleasePair(pair=id_, check_only=check_only))
+    assert visits(env, E) == ([] if check_only else [(ANNA, 9, "booked")])
 
 
 # ---------------------------------------------------------------- reused IDs

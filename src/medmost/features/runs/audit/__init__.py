@@ -4,7 +4,8 @@
 
 1. `scan` reads all records of both systems, and `digest` reduces them to keyed digests.
 2. `sql_compare` matches and compares the digests in DuckDB (`scratch_db`).
-3. `known_state` filters out the differences that are already waiting for an operator.
+3. `known_state` filters out the differences that are already waiting for an operator, except the wrong
+   copies that `copies` finds.
 4. `documents` compares the registered documents with the document registry.
 5. `recheck` reads the remaining records again to rule out concurrent changes.
 

@@ -16,6 +16,7 @@ from pathlib import Path
 from medmost.domain.kinds import Kind
 from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState
+from medmost.features.runs.audit.copies import CopyChecker
 from medmost.features.runs.audit.digest import Digester
 from medmost.features.runs.audit.documents import document_findings
 from medmost.features.runs.audit.known_state import (
@@ -31,7 +32,13 @@ from medmost.features.runs.audit.known_state import (
 from medmost.features.runs.audit.recheck import RECHECK_DELAYS, Rechecker, RecheckVerdict, Suspect
 from medmost.features.runs.audit.reservations import leaked_slot_findings
 from medmost.features.runs.audit.scan import RecordLoader
-from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding, AuditReport, KindCounts
+from medmost.features.runs.audit.schemas import (
+    MISSING_AT,
+    WRONG_COPIES,
+    AuditFinding,
+    AuditReport,
+    KindCounts,
+)
 from medmost.features.runs.audit.scratch_db import ScratchDb
 from medmost.features.runs.audit.sql_compare import ComparedObject, SqlComparison
 from medmost.mapping.version import kind_hash
@@ -75,7 +82,7 @@ async def audit(
         auditor = _Audit(context, database, systems, progress, scratch_db)
         auditor.report.mapping = mapping
         for kind in kinds:
-            await auditor.compare(context.kind(kind))
+            await auditor.compare(context.kind(kind), pauses)
     return await auditor.recheck(pauses)
 
 
@@ -103,9 +110,19 @@ class Classifier:
         self.report = AuditReport(started=_now(context))
         self.digesters: dict[str, Digester] = {}
         self.suspects: list[Suspect] = []
+        self.copies = {
+            name: CopyChecker(context, database, systems, context.kind(name)) for name in context.mappings
+        }
+
+    async def confirm_copies(self, pauses: Sequence[float] = RECHECK_DELAYS) -> None:
+        """Report the suspect copies that are outdated or misplaced."""
+        for checker in self.copies.values():
+            for finding in await checker.confirm(pauses):
+                self.report.find(finding)
 
     async def recheck(self, pauses: Sequence[float] = RECHECK_DELAYS) -> AuditReport:
         """Read the suspects again, and return the finished report."""
+        await self.confirm_copies(pauses)
         rechecker = Rechecker(self._context, self._database, self._systems, self.digesters, pauses)
         for suspect, verdict in await rechecker.recheck(self.suspects):
             self.add_verdict(suspect, verdict)
@@ -130,6 +147,10 @@ class Classifier:
         if finding.kind not in self.digesters:
             self.report.kinds[finding.kind] = KindCounts()
             self.digesters[finding.kind] = Digester(self._context.kind(finding.kind))
+        if finding.what in WRONG_COPIES:
+            copy_ref, source_ref = (finding.refs.get(side.value) or "" for side in BOTH)
+            self.copies[finding.kind].suspects.add((copy_ref, source_ref))
+            return
         suspect = Suspect(
             kind=finding.kind,
             what=finding.what,
@@ -145,7 +166,10 @@ class Classifier:
         locations = [location for mismatch in batch for location in _locations(mismatch)]
         known = await self._database.read(partial(find_known_pairs, kind=kind.name, locations=locations))
         for mismatch in batch:
-            self._classify(kind, counts, mismatch, known)
+            if self.copies[kind.name].reported.isdisjoint(_locations(mismatch)):
+                self._classify(kind, counts, mismatch, known)
+            else:
+                counts.increment(mismatch.what)
 
     def _classify(
         self,
@@ -220,7 +244,7 @@ class _Audit(Classifier):
         self._progress, self._scratch_db = progress, scratch_db
         self._comparisons: dict[str, SqlComparison] = {}
 
-    async def compare(self, kind: Kind) -> None:
+    async def compare(self, kind: Kind, pauses: Sequence[float]) -> None:
         """Read and compare all records of one kind."""
         cipher, rules = self._context.cipher, digest_cache_key(self._context, kind)
         secret = None if kind.personal else cipher.blind("audit", rules)
@@ -228,7 +252,11 @@ class _Audit(Classifier):
             kind, secret, cipher.blind("audit", "references"), self._context.horizons.get(kind.name)
         )
         reader = RecordLoader(
-            self._context, self._database, self._systems, partial(self._progress, kind.name)
+            self._context,
+            self._database,
+            self._systems,
+            partial(self._progress, kind.name),
+            self.copies[kind.name],
         )
         name = cipher.blind("audit name", rules)[:6].hex()
         comparison = await asyncio.to_thread(
@@ -240,6 +268,7 @@ class _Audit(Classifier):
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled, counts.from_list = reader.cache_hits, reader.from_list
         await self._compare_totals(kind, counts, reader)
+        await self.confirm_copies(pauses)
         batches = comparison.mismatches()
         while (batch := await asyncio.to_thread(next, batches, None)) is not None:
             await self.classify_batch(kind, counts, batch)

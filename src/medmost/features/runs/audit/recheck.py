@@ -276,9 +276,7 @@ class Rechecker:
             return _CheckResult(what="gone", refs=suspect.refs, versions={})
         natural = parent.write(side, {parent.kind.key[0]: parent_key}, None)
         async with self._semaphore:
-            matches = await _with_retries(
-                partial(self._systems[side].find, parent.kind.name, natural=natural)
-            )
+            matches = await with_retries(partial(self._systems[side].find, parent.kind.name, natural=natural))
         return _CheckResult(
             what="orphan" if all(match.gone for match in matches) else "gone",
             refs=suspect.refs,
@@ -306,7 +304,7 @@ class Rechecker:
         if ref is None:
             return None
         async with self._semaphore:
-            observation = await _with_retries(partial(self._systems[side].read, kind, ref))
+            observation = await with_retries(partial(self._systems[side].read, kind, ref))
         return None if observation is None or observation.gone else self._context.map_observation(observation)
 
     async def _find_counterpart(
@@ -320,7 +318,7 @@ class Rechecker:
             return None
         natural = mapping.write(side, {name: fields.get(name) for name in mapping.kind.key}, None)
         async with self._semaphore:
-            matches = await _with_retries(partial(self._systems[side].find, kind_name, natural=natural))
+            matches = await with_retries(partial(self._systems[side].find, kind_name, natural=natural))
         live = [self._context.map_observation(record) for record in matches if not record.gone]
         # The search may also return records with a different key.
         exact = [record for record in live if mapping.kind.key_of(_fields(record)) == key]
@@ -368,7 +366,7 @@ def _fields(record: MappedObservation) -> Fields:
     return record.reading.fields if record.reading is not None else {}
 
 
-async def _with_retries(call: Callable[[], Awaitable[_T]]) -> _T:
+async def with_retries(call: Callable[[], Awaitable[_T]]) -> _T:
     """Await `call`, retrying up to twice after a transient error."""
     for delay in (0.5, 2.0):
         try:

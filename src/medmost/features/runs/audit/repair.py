@@ -14,6 +14,7 @@ import msgspec
 
 from medmost.domain.record import BOTH, Observation, Side
 from medmost.domain.rollout.stages import Stage
+from medmost.domain.states import PairState
 from medmost.features.runs.audit.documents import PLANS, resubmit_document
 from medmost.features.runs.audit.known_state import (
     KnownPair,
@@ -22,7 +23,7 @@ from medmost.features.runs.audit.known_state import (
     find_known_pairs,
 )
 from medmost.features.runs.audit.reservations import free_leaked_slot
-from medmost.features.runs.audit.schemas import MISSING_AT, AuditFinding
+from medmost.features.runs.audit.schemas import MISSING_AT, WRONG_COPIES, AuditFinding
 from medmost.features.runs.schemas import RepairSummary
 from medmost.store.controls import stages
 from medmost.store.database import Database
@@ -204,7 +205,12 @@ def _count_outcome(
 ) -> None:
     """Count a finding as queued for delivery, waiting for an operator or unresolved."""
     owners = [result.known[location] for location in _locations([finding]) if location in result.known]
-    if sends and finding.what != "orphan" and any(owner.delivering for owner in owners):
+    if finding.what in WRONG_COPIES:  # a wrong copy stays a finding until it is retracted
+        if sends and any(owner.delivering or owner.state == PairState.CLOSED for owner in owners[:1]):
+            totals.queued += 1
+        else:
+            totals.left.append(finding)
+    elif sends and finding.what != "orphan" and any(owner.delivering for owner in owners):
         totals.queued += 1
     elif finding.what != "orphan" and any(_is_listed(context, finding, owner) for owner in owners):
         totals.listed += 1

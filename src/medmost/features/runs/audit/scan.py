@@ -11,6 +11,7 @@ import msgspec
 from medmost.domain.errors import Transient
 from medmost.domain.placeholders import within_limits
 from medmost.domain.record import Observation, Side
+from medmost.features.runs.audit.copies import CopyChecker
 from medmost.features.runs.audit.digest import Digester, RecordDigest
 from medmost.features.runs.audit.known_state import paired_refs, stored_documents
 from medmost.features.runs.audit.sql_compare import SqlComparison
@@ -46,7 +47,9 @@ class RecordLoader:
         database: Database,
         systems: Mapping[Side, System],
         on_progress: ProgressCallback,
+        copies: CopyChecker,
     ) -> None:
+        self._copies = copies
         self._context = context
         self._database = database
         self._systems = systems
@@ -155,6 +158,8 @@ class RecordLoader:
         records = await asyncio.to_thread(
             self._context.map_page, [observation for observation, _ in uncached]
         )
+        restricted = {item.observation.ref for item in records if item.reading and item.reading.restricted}
+        await self._copies.collect([record.observation for record in records], restricted)
         linked: set[bytes] = set()
         if digester.kind.personal or self._context.cipher.has_erasures:
             linked = await self._database.read(partial(self._linked_patients, records=records))

@@ -21,6 +21,9 @@ What = Literal[
     "document_unknown",
     "document_erased",
     "slot_leaked",
+    "outdated_copy",
+    "misplaced_copy",
+    "changed_at_restore",
 ]
 """The type of a finding.
 
@@ -31,6 +34,9 @@ What = Literal[
   foreign.
 - `document_erased`: РЭМД has a document of a patient whom medmost has erased. It is only counted.
 - `slot_leaked`: medmost has reserved a slot that no visit uses.
+- `outdated_copy`: Gosuslugi shows a held, unlinked or pruned record that the clinic has changed or deleted.
+- `misplaced_copy`: Gosuslugi shows a record that is another person's or is restricted.
+- `changed_at_restore`: a copy was deleted or replaced around the restore of a system. It is only listed.
 """
 Scope = Literal["full", "sliced", "nightly"]
 """The records that an audit covers.
@@ -39,8 +45,11 @@ Scope = Literal["full", "sliced", "nightly"]
 - `sliced`: all records, in slices that any worker can execute.
 - `nightly`: recent changes and a rotating share of the other records, in slices.
 """
-NON_RECORD_CATEGORIES: Final = frozenset(
-    ("orphan", "document_lost", "document_unknown", "document_erased", "slot_leaked")
+WRONG_COPIES: Final = frozenset(("outdated_copy", "misplaced_copy"))
+FOR_INFORMATION: Final = frozenset(("document_unknown", "changed_at_restore"))
+"""The types in `AuditReport.foreign` that are displayed together with the findings."""
+NON_RECORD_CATEGORIES: Final = (
+    WRONG_COPIES | FOR_INFORMATION | frozenset(("orphan", "document_lost", "document_erased", "slot_leaked"))
 )
 """The finding types that are excluded from the object total, because their objects have another category."""
 MISSING_AT: dict[Side, What] = {Side.GOSUSLUGI: "missing_at_gosuslugi", Side.EMIAS: "missing_at_emias"}
@@ -104,6 +113,9 @@ class KindCounts(msgspec.Struct, kw_only=True):
     document_unknown: int = 0
     document_erased: int = 0
     slot_leaked: int = 0
+    outdated_copy: int = 0
+    misplaced_copy: int = 0
+    changed_at_restore: int = 0
     foreign: int = 0
     former: int = 0  # records that another record replaced
     moving: int = 0  # changed between all rechecks, so the result is inconclusive

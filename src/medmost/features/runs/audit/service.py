@@ -17,7 +17,8 @@ from medmost.features.runs.audit.period import compared_periods
 from medmost.features.runs.audit.period_report import write_period
 from medmost.features.runs.audit.repair import plan, release_quarantined, repair
 from medmost.features.runs.audit.report import check_target, finding_rows, write_report
-from medmost.features.runs.audit.schemas import AuditFinding, AuditReport
+from medmost.features.runs.audit.restores import changed_around_restore
+from medmost.features.runs.audit.schemas import FOR_INFORMATION, AuditFinding, AuditReport
 from medmost.features.runs.audit.sliced import audit_in_full, audit_in_slices
 from medmost.features.runs.progress import RunTracker, hold_run_lease, track_run
 from medmost.features.runs.schemas import AuditNow, AuditResult, ComparedPeriods, Period, ShowPeriod
@@ -43,13 +44,16 @@ async def audit_now(app: App, request: AuditNow, progress: Progress) -> AuditRes
             report = await audit_in_full(app, kinds, run)
         else:
             report = await audit_in_slices(app, kinds, request.scope, run)
+        for item in await app.database.read(lambda tx: changed_around_restore(tx, app.context, kinds)):
+            report.kinds[item.kind].increment(item.what)
+            report.foreign.append(item)
         result = await _process_report(app, request, report, run)
     titles, lang = {name: mapping.kind for name, mapping in app.context.mappings.items()}, request.lang
     result["totals"] = [
         {"title": titles[kind].title.text(lang), "known": sum(report.kinds[kind].known.values()), **counts}
         for kind, counts in report.summary()["kinds"].items()
     ]
-    unknown = [finding for finding in report.foreign if finding.what == "document_unknown"]
+    unknown = [finding for finding in report.foreign if finding.what in FOR_INFORMATION]
     result["lines"] = finding_rows([*report.findings, *unknown][:MAX_DISPLAYED_FINDINGS], titles, lang)
     stages = await app.database.read(kind_stages.stages)
     result["unsent"] = [

@@ -45,6 +45,7 @@ class RangeVerifier:
         self._kind = context.kind(part.kind)
         self._digester = classifier.digesters[part.kind] = Digester(self._kind)
         self._counts = classifier.report.kinds[part.kind] = KindCounts()
+        self._restricted: set[str] = set()  # the restricted records of the current page
 
     async def verify(self, overlap_seconds: float) -> None:
         """Read the range, and check its records and the stored records that it no longer contains."""
@@ -81,7 +82,11 @@ class RangeVerifier:
                 unlisted.difference_update(record.ref for record in page.observations)
                 inside = [record for record in page.observations if lists.contains(part, record)]
                 if inside:
-                    await self._add(await self._database.read(partial(self._check_page, inside)))
+                    self._restricted.clear()
+                    verdicts = await self._database.read(partial(self._check_page, inside))
+                    await self._classifier.copies[part.kind].collect(inside, self._restricted)
+                    await self._classifier.confirm_copies()
+                    await self._add(verdicts)
                 self._counts.increment(part.side, sum(not record.gone for record in inside))
                 part.position = page.cursor
                 if lists.is_passed(part, page):
@@ -113,6 +118,8 @@ class RangeVerifier:
             row = rows.get(record.ref)
             if row is not None and row.state == PairState.NO_CONSENT:
                 verdicts.append(None if record.gone else "no_consent")
+                if record.doc and row.pair.gosuslugi.origin and read(record.doc).restricted:
+                    self._restricted.add(record.ref)
             elif record.doc is None:
                 verdicts.append(None if row is None else self._check_absent(row))
             elif row is None:
@@ -121,7 +128,13 @@ class RangeVerifier:
             else:
                 reading = read((row.pair.side(self._side).doc or {}) if record.known else record.doc)
                 verdicts.append(self._check_paired(record, reading, row))
-        return verdicts + self._check_unpaired(tx, self._context.map_page(unmatched))
+                if reading.restricted:
+                    self._restricted.add(record.ref)
+        records = self._context.map_page(unmatched)
+        self._restricted |= {
+            item.observation.ref for item in records if item.reading and item.reading.restricted
+        }
+        return verdicts + self._check_unpaired(tx, records)
 
     def _check_paired(self, record: Observation, reading: Reading, row: PairRow) -> Verdict:
         """Compare a listed record with the stored copy of its counterpart."""

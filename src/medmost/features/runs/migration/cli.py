@@ -167,7 +167,7 @@ def print_audit(result: AuditResult) -> None:
         for kind, what, key, fields, __, __, repair in result.lines:
             findings.add_row(kind, what, key, fields, repair)
         out.print(findings)
-    if omitted := len(result.findings) - len(result.lines):
+    if (omitted := len(result.findings) - len(result.lines)) > 0:
         print_localized(_("{omitted} more: medmost audit --report FILE.html").format(omitted=omitted))
     if released := result.repaired and result.repaired.released:
         print_localized(_("Released from quarantine: {released}").format(released=released))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from medmost.domain.identity import shares_snils_with_consenter
+from medmost.domain.kinds import POLICY
 from medmost.domain.reassignment import detach_record, recreate_copy, same_key_except_patient
 from medmost.domain.record import Side, SideState
 from medmost.domain.states import Hold, Presence
@@ -19,7 +20,7 @@ from medmost.sync.double_entry import compare
 from medmost.sync.inbound.find_pair import match
 from medmost.sync.inbound.restored_records import is_other_document, recently_restored
 from medmost.sync.pairs.context import MappedObservation
-from medmost.sync.pairs.policy_identity import POLICY, person_on
+from medmost.sync.pairs.policy_identity import person_on
 from medmost.sync.pairs.replan import replan
 from medmost.sync.pairs.unit_of_work import UnitOfWork
 from medmost.sync.pairs.working_set import WorkingSet

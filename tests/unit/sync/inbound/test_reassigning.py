@@ -23,6 +23,7 @@ from medmost.sync.inbound.webhooks import Receiver
 from medmost.sync.pairs.link_review import report_death
 from support.console.conflicts import listed_conflicts
 from support.memory.app import ManualClock, MemoryEnv, memory_env
+from support.memory.patients import visits
 
 G, E = Side.GOSUSLUGI, Side.EMIAS
 MAPPINGS = load_mappings()
@@ -541,7 +542,7 @@ async def test_delete_is_not_attributed_to_visit_retained_by_operator(tmp_path: 
         await env.database.write(lambda tx: ingest_mapped(tx, env.context, [ended], action="test"))
         await env.synchronize()
         assert patients(env, G, "visit") == [ANNA]
-        assert await env.states("visit") == {"refused": 1}
+        assert [status for _, _, status in visits(env, G)] == ["rejected"]
 
 
 async def test_late_webhook_for_quarantined_record_triggers_read(

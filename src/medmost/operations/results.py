@@ -53,7 +53,7 @@ class RuleChange(Struct, frozen=True):
     now: Any
 
 
-class UnknownCode(Struct):
+class UnknownCode(Struct, kw_only=True):
     """A code that occurred in a field and is missing from the dictionaries."""
 
     system: str

@@ -30,7 +30,7 @@ class RequirementResult(Struct, frozen=True):
         return not self.troubles
 
 
-class Acceptance(Struct):
+class Acceptance(Struct, kw_only=True):
     """The result of an acceptance test run.
 
     `failed` lists the IDs of the failed requirements, `tag` marks the records that the run created, and

@@ -10,7 +10,7 @@ from medmost.operations.base import LocalizedText, Request, Short, WriteOperatio
 from medmost.operations.rights import Right
 
 
-class Brake(Struct):
+class Brake(Struct, kw_only=True):
     """An active brake. If `kind` or `system` is empty, the brake applies to all kinds or systems."""
 
     id: int

@@ -26,7 +26,7 @@ class BulkResult(Struct):
     undone: int | UnsetType = UNSET
 
 
-class Bulk(Struct):
+class Bulk(Struct, kw_only=True):
     """A bulk action.
 
     Attributes:

@@ -9,7 +9,7 @@ from medmost.operations.rights import Right
 
 
 @schema_name("Dead")
-class DeadLetter(Struct):
+class DeadLetter(Struct, kw_only=True):
     """A dead letter. `id` consists of the pair ID and the target system."""
 
     id: str

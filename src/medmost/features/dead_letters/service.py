@@ -40,13 +40,13 @@ async def list_dead(app: App, request: ListDead) -> list[DeadLetter]:
         pair_rows = pairs.by_ids(tx, app.context.cipher, {row.pair for row in rows})
         return [
             DeadLetter(
-                f"{row.pair}.{row.side}",
-                row.pair,
-                row.side,
-                row.kind,
-                row.attempts,
-                row.first_at,
-                row.reason,
+                id=f"{row.pair}.{row.side}",
+                pair=row.pair,
+                side=row.side,
+                kind=row.kind,
+                attempts=row.attempts,
+                since=row.first_at,
+                reason=row.reason,
                 key=masked_key(app, pair_rows[row.pair]),
                 kind_title=kind_title(app, row.kind),
             )

@@ -112,7 +112,15 @@ async def import_links(app: App, request: ImportLinks, progress: Progress) -> Li
         if request.wait
         else UNSET
     )
-    return Linked(total.linked, total.present, rejected_rows, later, rounded, would_link, unchecked_rows)
+    return Linked(
+        linked=total.linked,
+        present=total.present,
+        refused=rejected_rows,
+        later=later,
+        rounded=rounded,
+        would_link=would_link,
+        unchecked=unchecked_rows,
+    )
 
 
 async def link_waiting(app: App) -> int:

@@ -12,7 +12,7 @@ from medmost.operations.rights import Right
 STATES: Final = ("active", "suspended", "waiting", "refused", "revoked")
 
 
-class Link(Struct):
+class Link(Struct, kw_only=True):
     """A link between the ЕСИА account `oid` and a policy, whose number is masked.
 
     `state` is one of `STATES`. A link is `waiting` until EMIAS is available to verify it, and `refused` if
@@ -73,7 +73,7 @@ class RefusedRow(Struct, kw_only=True):
     en: str
 
 
-class Linked(Struct):
+class Linked(Struct, kw_only=True):
     """The result of a link import.
 
     `refused` lists the rejected rows. `later` is the error code if a system did not respond. `rounded` is

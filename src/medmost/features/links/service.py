@@ -80,7 +80,14 @@ def _link_filter(tx: Transaction, app: App, request: ListLinks) -> links.LinkFil
 
 def _line(link: links.StoredLink, *, values: bool = False) -> Link:
     number = link.policy_number if values else masked(link.policy_number)
-    line = Link(link.id, link.state, link.account, number, link.created_at, link.refusal)
+    line = Link(
+        id=link.id,
+        state=link.state,
+        oid=link.account,
+        policy_number=number,
+        created_at=link.created_at,
+        refusal=link.refusal,
+    )
     if link.suspension is not None:
         line.state = "suspended" if link.state == "active" else link.state
         line.suspension = {"code": link.suspension.value, "ru": link.suspension.ru, "en": link.suspension.en}

@@ -13,7 +13,7 @@ Few = Annotated[list[Short], Meta(max_length=50)]
 
 
 @schema_name("Trouble")
-class Alert(Struct):
+class Alert(Struct, kw_only=True):
     """An incident that has been announced and is still open.
 
     `since` is an ISO 8601 timestamp. `notice` is the code of the notification.
@@ -80,7 +80,7 @@ class Contact(Struct, kw_only=True):
     systems: list[str] | None
 
 
-class Silence(Struct):
+class Silence(Struct, kw_only=True):
     group: str
     system: str
     kind: str

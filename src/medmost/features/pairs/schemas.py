@@ -29,7 +29,7 @@ class SideSummary(Struct):
 
 
 @schema_name("UnfitField")
-class InvalidField(Struct):
+class InvalidField(Struct, kw_only=True):
     """A field that is invalid in one system, and the reason.
 
     `value` is the received value. It is included only if values were requested.
@@ -45,7 +45,7 @@ class InvalidField(Struct):
 
 
 @schema_name("Line")
-class PairSummary(Struct):
+class PairSummary(Struct, kw_only=True):
     """A list entry for a pair. The key is masked."""
 
     pair: int
@@ -193,7 +193,7 @@ class DescribePairs(Request[list[MaskedRecord]]):
     pairs: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=500)]
 
 
-class CardSide(Struct):
+class CardSide(Struct, kw_only=True):
     """One side of a pair.
 
     The current values (`now`) and the baseline (`settled`) are included only if values were requested.
@@ -208,7 +208,7 @@ class CardSide(Struct):
     settled: Fields | UnsetType | None = UNSET
 
 
-class PairDelivery(Struct):
+class PairDelivery(Struct, kw_only=True):
     """A pending delivery to one system, with the number of attempts and the reason for the delay."""
 
     side: str

@@ -244,7 +244,14 @@ def _card_side(state: SideState, include_values: bool) -> CardSide:
     ]
     unconfirmed_op = state.sent.op if state.sent else None
     value_fields = {"now": state.current, "settled": state.baseline} if include_values else {}
-    return CardSide(state.ref, state.version, state.presence, unconfirmed_op, problems, **value_fields)
+    return CardSide(
+        ref=state.ref,
+        version=state.version,
+        presence=state.presence,
+        unanswered=unconfirmed_op,
+        problems=problems,
+        **value_fields,
+    )
 
 
 def _delivery(row: deliveries.Delivery) -> PairDelivery:

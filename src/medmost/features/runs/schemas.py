@@ -15,7 +15,7 @@ from medmost.operations.rights import Right
 Lang = Literal["ru", "en"]
 
 
-class RepairSummary(Struct):
+class RepairSummary(Struct, kw_only=True):
     """The result of a repair.
 
     `queued` objects will be delivered by the engine, and `listed` objects are now waiting for an operator.

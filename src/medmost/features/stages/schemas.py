@@ -9,7 +9,7 @@ from medmost.operations.results import Proposal
 from medmost.operations.rights import Right
 
 
-class KindState(Struct):
+class KindState(Struct, kw_only=True):
     """The rollout state of a kind.
 
     `brake` is the reason for an active safety stop. `pause` contains the author, start, end and reason of an

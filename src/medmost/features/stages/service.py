@@ -24,12 +24,12 @@ async def show_stages(app: App, request: ShowStages) -> dict[str, KindState]:
         proposals, pauses = trials.proposals(tx), pause_store.active(tx)
         return {
             kind: KindState(
-                stage,
-                brake,
-                paused,
-                pause_details(pauses[kind]) if kind in pauses else None,
-                proposals.get(kind),
-                transitions.allowed_stages(tx, app.context, app.config.gate, kind)
+                stage=stage,
+                brake=brake,
+                paused=paused,
+                pause=pause_details(pauses[kind]) if kind in pauses else None,
+                proposal=proposals.get(kind),
+                possible=transitions.allowed_stages(tx, app.context, app.config.gate, kind)
                 if request.possible
                 else UNSET,
             )

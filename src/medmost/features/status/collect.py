@@ -89,7 +89,14 @@ def _refs_by_state(
 def brakes_status(tx: Transaction) -> list[Brake]:
     """Return the active safety stops. An empty `kind` means all kinds."""
     return [
-        Brake(brake.id, brake.code, brake.system, brake.kind, brake.detail, _iso(brake.opened_at))
+        Brake(
+            id=brake.id,
+            code=brake.code,
+            system=brake.system,
+            kind=brake.kind,
+            why=brake.detail,
+            since=_iso(brake.opened_at),
+        )
         for brake in brakes.active(tx)
     ]
 

@@ -110,23 +110,23 @@ async def show_traffic(app: App, request: ShowTraffic) -> Traffic:
         combined = sorted(bucket for histogram in steps for bucket in histogram)
         errors, backlog = zip(*(samples.get((at, side.value), (0, 0)) for at in starts), strict=True)
         return SystemTraffic(
-            delivered,
-            [quantile(histogram, 0.5) for histogram in steps],
-            [quantile(histogram, 0.95) for histogram in steps],
-            Carried(
+            carried=delivered,
+            half=[quantile(histogram, 0.5) for histogram in steps],
+            most=[quantile(histogram, 0.95) for histogram in steps],
+            whole=Carried(
                 sum(delivered), quantile(combined, 0.5), quantile(combined, 0.95), sum(errors), max(backlog)
             ),
-            list(errors),
-            list(backlog),
+            errors=list(errors),
+            backlog=list(backlog),
         )
 
     return Traffic(
-        span,
-        step,
-        starts,
-        system_traffic(Side.GOSUSLUGI),
-        system_traffic(Side.EMIAS),
-        [Outage(outage.system, outage.since, outage.until) for outage in outages],
+        span=span,
+        step=step,
+        at=starts,
+        gosuslugi=system_traffic(Side.GOSUSLUGI),
+        emias=system_traffic(Side.EMIAS),
+        outages=[Outage(outage.system, outage.since, outage.until) for outage in outages],
     )
 
 

@@ -178,7 +178,7 @@ class Carried(Struct):
     backlog: int
 
 
-class SystemTraffic(Struct):
+class SystemTraffic(Struct, kw_only=True):
     """The statistics of one system for each step, and for the entire span in `whole`.
 
     The latencies are None for a step without deliveries.
@@ -200,7 +200,7 @@ class Outage(Struct):
     until: float | None
 
 
-class Traffic(Struct):
+class Traffic(Struct, kw_only=True):
     """Traffic statistics. `at` is the Unix time at which each step starts, and `step` is in seconds."""
 
     span: str

@@ -8,7 +8,7 @@ from medmost.operations.base import Request, WriteOperation, operation
 from medmost.operations.rights import Right
 
 
-class Account(Struct):
+class Account(Struct, kw_only=True):
     name: str
     role: str
     since: str

@@ -109,7 +109,7 @@ class FhirData:
     def _tallies(self, tx: Transaction, app: App) -> dict[str, Tally]:
         tallies = {}
         for kind, type_ in (shipped("fhir-r4").collections or {}).items():
-            ids = pairs.ids_in_states(tx, [kind], pairs.OPEN, 2**31 - 1, 0)
+            ids = pairs.ids_in_states(tx, [kind], pairs.OPEN, 2**31 - 1, after=0)
             rows = {
                 f"{type_}/{row.pair.emias.ref}": row
                 for start in range(0, len(ids), pairs.READ_BATCH_SIZE)

@@ -7,8 +7,6 @@ import tomllib
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from medmost.domain.errors import Fatal
 from medmost.files.access import invalid_character_hint, parse_toml, read_limited_text, reason
 from medmost.translation import Message, join, verbatim
@@ -21,15 +19,6 @@ _ASSIGNMENT = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|
 _SYNTAX_POSITION = re.compile(r"\(at line (\d+), column (\d+)\)")
 
 
-class ConfigProblem(msgspec.Struct, frozen=True):
-    """One configuration error, with its message in Russian and English."""
-
-    code: str
-    place: str
-    ru: str
-    en: str
-
-
 class SecretUnavailable(Fatal):
     """A configuration whose only errors are failed secret commands, which may succeed later."""
 
@@ -38,28 +27,24 @@ class ConfigErrors:
     """A collector of configuration errors, so that all of them can be reported together."""
 
     def __init__(self) -> None:
-        self.found: list[ConfigProblem] = []
+        self.found: list[tuple[str, Message]] = []  # codes and messages
         self.failed_commands = 0
         self.unregistered = False
         """Whether any of the files that `medmost access` creates or prompts for are missing."""
 
     def add(self, code: str, location: Message, message: Message) -> None:
         """Add an error. `location` describes where it occurs, in Russian and in English."""
-        self.found.append(
-            ConfigProblem(
-                code, location.ru, *verbatim("{location}: {reason}").format(location=location, reason=message)
-            )
-        )
+        self.found.append((code, verbatim("{location}: {reason}").format(location=location, reason=message)))
 
     def raise_if_any(self) -> None:
         if self.found:
-            message = join("\n", self.found)
+            message = join("\n", [text for __, text in self.found])
             if self.unregistered:
                 message = _("{errors}; `medmost access` guides you through the missing settings").format(
                     errors=message
                 )
             is_temporary = self.failed_commands == len(self.found)
-            raise (SecretUnavailable if is_temporary else Fatal)(self.found[0].code, message)
+            raise (SecretUnavailable if is_temporary else Fatal)(self.found[0][0], message)
 
 
 class Source:

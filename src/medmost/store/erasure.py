@@ -240,3 +240,25 @@ def verify_patient_keys(tx: Transaction, cipher: Cipher, path: Path, *, make: bo
             settings.set_setting(tx, PATIENT_KEYS_SINCE, "0.0")
     elif expected_name != cipher.patient_key_file.keys.name:
         raise patient_keys_error(_("{path} belongs to another database").format(path=path))
+
+
+def applied_ids(tx: Transaction) -> set[str]:
+    return {id_ for (id_,) in tx.execute("SELECT id FROM erasure")}
+
+
+def marked_patients(tx: Transaction, cipher: Cipher, marks: set[str], erased_at: float) -> set[bytes]:
+    """Return the stored patients that have these erasure markers and have not been linked since."""
+    query = (
+        "SELECT patient_index FROM pair WHERE patient_index IS NOT NULL UNION SELECT policy_index FROM link"
+    )
+    patients = {index for (index,) in tx.execute(query) if cipher.erasure_marker(index) in marks}
+    patients -= {
+        row[0] for row in tx.execute("SELECT policy_index FROM link WHERE created_at > ?", (erased_at,))
+    }
+    return patients
+
+
+def add_marks(tx: Transaction, marks: Iterable[str]) -> None:
+    tx.executemany(
+        "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(mark,) for mark in marks]
+    )

@@ -13,7 +13,7 @@ import orjson
 
 from medmost.store import settings
 from medmost.store.records import pairs
-from medmost.store.transaction import Deferred, Transaction
+from medmost.store.transaction import Deferred, Transaction, query_in
 
 SERVER: Final = "recovery.server"
 """The identity of the PostgreSQL server and timeline on which the database was last opened."""
@@ -119,3 +119,15 @@ def was_skipped(tx: Transaction, pair_id: int) -> bool:
 
 def _skipped_ranges(tx: Transaction) -> list[tuple[int, int]]:
     return [(first, last) for first, last in orjson.loads(settings.setting(tx, SKIPPED_IDS) or "[]")]
+
+
+def restart_polling(tx: Transaction) -> None:
+    """Make the next polling cycle read everything again."""
+    tx.execute("DELETE FROM cursor")
+    tx.execute("UPDATE lease SET until = 0, token = token + 1")  # fences polling cycles that are running
+
+
+def unrevoked_links(tx: Transaction, ids: list[int]) -> list[tuple[int, str, float]]:
+    """Return the ID, consent hash and creation time of each of these links that is not revoked."""
+    query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
+    return list(query_in(tx, query, (), ids))

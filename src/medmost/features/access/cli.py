@@ -98,7 +98,7 @@ def _prompt(question: Question) -> str | None:
     from medmost.features.access.questions import validate_answer
 
     while True:
-        prompt = apply_system_titles(localized(Message.of(question)))
+        prompt = apply_system_titles(localized(question.prompt))
         text = str(typer.prompt(prompt, default="", show_default=False, hide_input=question.secret, err=True))
         if not text.strip():
             return None

@@ -35,8 +35,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     key: str
-    ru: str
-    en: str
+    prompt: Message
     check: Callable[[str], str]
     secret: bool = False
     optional: bool = False  # never prompted for, because it has a default or only `--register` needs it
@@ -119,7 +118,7 @@ def _certificate(value: str) -> str:
 
 
 def _question(key: str, message: Message, check: Callable[[str], str], **flags: bool) -> Question:
-    return Question(key=key, ru=message.ru, en=message.en, check=check, **flags)
+    return Question(key=key, prompt=message, check=check, **flags)
 
 
 QUESTIONS: Final = (
@@ -209,7 +208,9 @@ def validate_answer(key: str, value: str, environ: Mapping[str, str], folder: Pa
         )
         raise Fatal(
             "MM-ACC-ANSWER",
-            _("{key} ({question}): expected {reason}").format(key=key, question=question, reason=expected),
+            _("{key} ({question}): expected {reason}").format(
+                key=key, question=question.prompt, reason=expected
+            ),
         ) from None
 
 

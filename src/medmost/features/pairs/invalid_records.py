@@ -41,7 +41,7 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
             if change.what == "renamed"
         }
         causes: dict[tuple[str, ...], UnreadCause] = {}
-        ids = pairs.ids_in_states(tx, kinds, [PairState.INVALID], MAX_RECORDS_READ, 0)
+        ids = pairs.ids_in_states(tx, kinds, [PairState.INVALID], MAX_RECORDS_READ, after=0)
         for start in range(0, len(ids), pairs.READ_BATCH_SIZE):
             batch = pairs.by_ids(tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE])
             for row in batch.values():

@@ -75,7 +75,7 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
         elif request.state == GAP:
             ids = gaps.pair_ids(tx, kinds, limit, after, record_filter)
         else:
-            ids = pairs.ids_in_states(tx, kinds, states, limit, after, record_filter)
+            ids = pairs.ids_in_states(tx, kinds, states, limit, after=after, record_filter=record_filter)
         withheld = set() if request.state else suspended.withheld_ids(tx, app, kinds, after, record_filter)
         rows = pairs.by_ids(tx, app.context.cipher, sorted({*ids, *withheld})[:limit]).values()
         lines = [pair_line(app, row, request.values) for row in rows]

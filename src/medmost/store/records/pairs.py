@@ -296,6 +296,7 @@ def ids_in_states(
     kinds: Sequence[str],
     states: Sequence[str],
     limit: int,
+    *,
     after: int = 0,
     record_filter: RecordFilter = NO_FILTER,
     also: str = "",
@@ -319,7 +320,7 @@ def ids_in_states(
 
 def open_ids(tx: Transaction, kind: str, after: int, limit: int, also: str = "") -> list[int]:
     """Return the next page of IDs of open pairs of a kind. See `ids_in_states` for the arguments."""
-    return ids_in_states(tx, [kind], OPEN, limit, after, also=also)
+    return ids_in_states(tx, [kind], OPEN, limit, after=after, also=also)
 
 
 def ids_at_side(tx: Transaction, kind: str, side: str, after: int, limit: int) -> list[int]:
@@ -342,7 +343,7 @@ def ids_of_policies(tx: Transaction, after: int, limit: int, *, linked: bool) ->
         "EXISTS (SELECT 1 FROM link WHERE link.policy_index = pair.patient_index AND link.state = 'active')"
     )
     if linked:
-        return ids_in_states(tx, ["policy"], list(PairState), limit, after, also=f"AND {has_link}")
+        return ids_in_states(tx, ["policy"], list(PairState), limit, after=after, also=f"AND {has_link}")
     return open_ids(tx, "policy", after, limit)
 
 

@@ -46,7 +46,7 @@ def prune_batch(tx: Transaction, context: Context, kind: str) -> int:
     """Date or prune one batch of a kind's pairs. Return 0 if there is nothing left to do."""
     limit = context.horizons[kind]
     if after := settings.setting(tx, _undated_setting(kind)):
-        ids = pairs.ids_in_states(tx, [kind], list(PairState), horizon.BATCH_SIZE, int(after))
+        ids = pairs.ids_in_states(tx, [kind], list(PairState), horizon.BATCH_SIZE, after=int(after))
         since = float(settings.setting(tx, f"horizon.since.{kind}") or 0)
         days = {id_: _day_of(row, limit, since) for id_, row in context.load_pairs(tx, ids).items()}
         horizon.save_days(tx, kind, {id_: day for id_, day in days.items() if day is not None})

@@ -25,7 +25,7 @@ from medmost.store.recovery_files import (
     WithdrawalEntry,
     find_evidence,
 )
-from medmost.store.transaction import Transaction, is_shared, lock_exclusive, query_in
+from medmost.store.transaction import Transaction, is_shared, lock_exclusive
 from medmost.sync.guards.brakes import ROLLBACK, trigger_brake
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs import lost_reports
@@ -93,8 +93,7 @@ def recover(
     rollback.renew_identifiers(tx, now, newest_generation(files))
     settings.set_setting(tx, rollback.SERVER, server)
     erasure.delete_erased(tx, context.cipher)
-    tx.execute("DELETE FROM cursor")
-    tx.execute("UPDATE lease SET until = 0, token = token + 1")  # fences polling cycles that are running
+    rollback.restart_polling(tx)
     deliveries.release_in_flight(tx)
     revoked = _replay(tx, context, [*files.entries(), *withdrawn])
     journal.append(tx, context.writer, now, {"act": "restore", "revoked": revoked}, [])
@@ -109,7 +108,7 @@ def _replay(tx: Transaction, context: Context, entries: Sequence[Entry]) -> list
     """Apply the entries that the database is missing. Return the IDs of the links revoked."""
     if not entries:
         return []
-    applied = {id_ for (id_,) in tx.execute("SELECT id FROM erasure")}
+    applied = erasure.applied_ids(tx)
     for entry in entries:
         if isinstance(entry, ErasureEntry) and entry.id not in applied:
             _erase_again(tx, context, entry)
@@ -121,8 +120,7 @@ def _replay(tx: Transaction, context: Context, entries: Sequence[Entry]) -> list
         for entry in entries
         if isinstance(entry, WithdrawalEntry)
     }
-    query = "SELECT id, consent_hash, created_at FROM link WHERE state != 'revoked' AND id IN (?…)"
-    rows = query_in(tx, query, (), sorted({key[0] for key in withdrawn}))
+    rows = rollback.unrevoked_links(tx, sorted({key[0] for key in withdrawn}))
     ids = sorted(row[0] for row in rows if tuple(row) in withdrawn)
     return [id_ for id_ in ids if close_link(tx, context, id_, "restore")]
 
@@ -152,17 +150,9 @@ def _erase_again(tx: Transaction, context: Context, entry: ErasureEntry) -> None
     """Repeat an erasure, unless the patient has given a new consent since."""
     cipher, marks = context.cipher, set(entry.marks)
     erasure.delete_erased(tx, cipher)
-    query = (
-        "SELECT patient_index FROM pair WHERE patient_index IS NOT NULL UNION SELECT policy_index FROM link"
-    )
-    patients = {index for (index,) in tx.execute(query) if cipher.erasure_marker(index) in marks}
-    patients -= {
-        row[0] for row in tx.execute("SELECT policy_index FROM link WHERE created_at > ?", (entry.at,))
-    }
+    patients = erasure.marked_patients(tx, cipher, marks, entry.at)
     erasure.erase(tx, cipher, patients, name=entry.id, at=entry.at, by=entry.actor)
-    tx.executemany(
-        "INSERT INTO erased_mark (mark) VALUES (?) ON CONFLICT DO NOTHING", [(mark,) for mark in entry.marks]
-    )
+    erasure.add_marks(tx, entry.marks)
     key_ring.increment_version(tx)
     journal.append(
         tx,

@@ -122,7 +122,7 @@ def _remap_batch(tx: Transaction, context: Context, kind: str) -> None:
     version = active.version
     work = UnitOfWork(tx, context, "mapping.reread")
     states = [PairState.INVALID] if stored_version.endswith(INVALID_ONLY_SUFFIX) else pairs.OPEN
-    ids = pairs.ids_in_states(tx, [kind], states, BATCH_SIZE, last_id)
+    ids = pairs.ids_in_states(tx, [kind], states, BATCH_SIZE, after=last_id)
     work.load(ids)
     # A pair that was remapped on demand may have been saved without being replanned.
     changed = [row for id_ in ids if (row := work.rows[id_]).read_by == version or id_ in work.remapped_ids]
@@ -175,7 +175,7 @@ async def reread_invalid(context: Context, database: Database) -> None:
     def next_batch(tx: Transaction, after: int) -> int:
         work = UnitOfWork(tx, context, "mapping.reread")
         ids = pairs.ids_in_states(
-            tx, sorted(context.normalized_kinds), [PairState.INVALID], BATCH_SIZE, after
+            tx, sorted(context.normalized_kinds), [PairState.INVALID], BATCH_SIZE, after=after
         )
         work.load(ids)
         for id_ in ids:

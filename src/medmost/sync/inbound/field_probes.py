@@ -50,7 +50,7 @@ def find_refs_with_field(tx: Transaction, context: Context, probe: FieldProbe) -
     side, kind, field = probe
     suspect_refs, refs, after = context.schema_watch.suspect_refs.get(probe, set()), set[str](), 0
     for _ in range(MAX_PROBE_SCAN_PAIRS // PROBE_SCAN_BATCH_SIZE):
-        ids = pairs.ids_in_states(tx, [kind], [PairState.IN_SYNC], PROBE_SCAN_BATCH_SIZE, after)
+        ids = pairs.ids_in_states(tx, [kind], [PairState.IN_SYNC], PROBE_SCAN_BATCH_SIZE, after=after)
         for row in pairs.by_ids(tx, context.cipher, ids).values():
             state = row.pair.side(side)
             if state.ref and state.ref not in suspect_refs and (state.current or {}).get(field) is not None:

@@ -41,7 +41,9 @@ class HeldRereads:
             self._poller.wakeup.notify(*delivery_topics(result.due_sides))
 
     def _next_batch(self, tx: Transaction, kind: str) -> tuple[int, Held]:
-        ids = pairs.ids_in_states(tx, [kind], [PairState.INVALID], BATCH_SIZE, self._last_ids.get(kind, 0))
+        ids = pairs.ids_in_states(
+            tx, [kind], [PairState.INVALID], BATCH_SIZE, after=self._last_ids.get(kind, 0)
+        )
         rows = pairs.by_ids(tx, self._context.cipher, ids)
         states = {id_: row.pair.side(self._poller.side) for id_, row in rows.items()}
         held = {

@@ -33,7 +33,7 @@ _DONE: Final = "done"
 
 def quarantined(tx: Transaction, kinds: Sequence[str], after: int = 0) -> list[int]:
     """Return the next batch of quarantined pair IDs of these kinds that are greater than `after`."""
-    return pairs.ids_in_states(tx, kinds, [PairState.QUARANTINED], BATCH_SIZE, after)
+    return pairs.ids_in_states(tx, kinds, [PairState.QUARANTINED], BATCH_SIZE, after=after)
 
 
 def refs_of(tx: Transaction, context: Context, ids: Sequence[int]) -> list[tuple[Side, str, str]]:

@@ -49,6 +49,7 @@ class NamedRecords:
         requests: RequestBuilder,
         definition: Mapping[str, NamedRecord],
         id_value: Callable[[str, str], str | int | None],
+        *,
         list_all: ListAll,
         read: ReadRecord,
         now: Callable[[], float],

@@ -87,10 +87,10 @@ class DeclarativeSystem:
             self._requests,
             system.ids,
             lambda name, ref: self._peers.get(name, self)._form.id_value(ref),
-            lambda name: self._peers.get(name, self)._raw_pages.pages(name, None, until_end=True),
-            lambda name, ref, until: self._peers.get(name, self)._read_named(name, ref, until),
-            http.clock.monotonic,
-            CompositeFields(self.side, system),
+            list_all=lambda name: self._peers.get(name, self)._raw_pages.pages(name, None, until_end=True),
+            read=lambda name, ref, until: self._peers.get(name, self)._read_named(name, ref, until),
+            now=http.clock.monotonic,
+            composites=CompositeFields(self.side, system),
         )
         self._references = self._named if self._named.enabled else references
         self._lists = lists = self._lists_with(self._references)
@@ -104,7 +104,13 @@ class DeclarativeSystem:
     def _lists_with(self, references: ReferenceExpander | NamedRecords) -> PageReader:
         clock = self._remote_clock
         return PageReader(
-            self._requests, self._system, self._form, references, self._settings, clock, self.read
+            self._requests,
+            self._system,
+            self._form,
+            references=references,
+            settings=self._settings,
+            remote_clock=clock,
+            read=self.read,
         )
 
     # Reading

@@ -99,7 +99,12 @@ async def _process_report(
     result["run"], run.report = run.id, dict(result)
     await app.database.write(
         lambda tx: _record_result(
-            tx, app, run, request.actor, report, {finding.kind for finding in unresolved}
+            tx,
+            app,
+            run,
+            actor=request.actor,
+            report=report,
+            out_of_sync={finding.kind for finding in unresolved},
         )
     )
     app.wakeup.notify("notify")
@@ -122,7 +127,13 @@ async def _update_gates(app: App, report: AuditReport, unresolved: list[AuditFin
 
 
 def _record_result(
-    tx: Transaction, app: App, run: RunTracker, actor: str, report: AuditReport, out_of_sync: Collection[str]
+    tx: Transaction,
+    app: App,
+    run: RunTracker,
+    *,
+    actor: str,
+    report: AuditReport,
+    out_of_sync: Collection[str],
 ) -> None:
     """Write the journal entry, and an audit event for each kind in the `full` stage.
 

@@ -51,6 +51,7 @@ class PageReader:
         requests: RequestBuilder,
         system: SystemFile,
         form: RecordForm,
+        *,
         references: ReferenceExpander | NamedRecords,
         settings: SystemSettings,
         remote_clock: RemoteClock,

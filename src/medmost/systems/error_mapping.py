@@ -143,6 +143,16 @@ def lost_response_error(side: Side, cause: str) -> Transient:
 
 
 @contextmanager
+def before_write() -> Iterator[None]:
+    """Report a failure of a preparatory request as an unsent write, which is retried without a read-back."""
+    try:
+        yield
+    except Transient as error:
+        error.arrived = False
+        raise
+
+
+@contextmanager
 def after_write(side: Side) -> Iterator[None]:
     """Report any error in the block as a lost response, because the preceding write has succeeded.
 

@@ -14,7 +14,7 @@ from medmost.domain.record import Doc
 from medmost.systems.adapter.definition.language import FhirOptions, SystemFile
 from medmost.systems.adapter.paths import path_reader
 from medmost.systems.adapter.templates import filled_all
-from medmost.systems.error_mapping import invalid_response_error, may_be_rejection, stale_error
+from medmost.systems.error_mapping import before_write, invalid_response_error, may_be_rejection, stale_error
 from medmost.systems.fhir.client import FhirClient, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.slots import OCCUPYING, UPCOMING, VACATED, Slots, freed
@@ -73,7 +73,8 @@ class Bookings:
         origin = path_reader(self._system.record.origin or "medmost.origin")(change.stored)
         owner = str(origin or change.origin or f"Appointment/{change.stored.get('id')}")
         if await self._has_transactions(until):
-            slots = await self._changed_slots(change, owner, until)
+            with before_write():
+                slots = await self._changed_slots(change, owner, until)
             if not slots:
                 return await send()
             try:
@@ -139,9 +140,11 @@ class Bookings:
 
     async def _in_steps(self, change: Change, owner: str, send: Send, until: float) -> SystemResponse:
         if change.reserves:
-            change.assign(await self.slots.reserve(change.resource, owner, until))
+            with before_write():
+                change.assign(await self.slots.reserve(change.resource, owner, until))
         try:
-            await self.slots.announce_release(_left_behind(change), owner, until)
+            with before_write():
+                await self.slots.announce_release(_left_behind(change), owner, until)
             response = await send()
         except (Refused, Stale):
             if change.reserves:

@@ -137,6 +137,10 @@ def slot_status(clinic: Clinic, id_: str = "s") -> str:
 
 async def test_interrupted_cancellation_frees_its_slot_later() -> None:
     clinic = Clinic(*directory(), patient(), slot(status="busy"), appointment())
+    fail(clinic, lambda request: request.method == "PUT")
+    with pytest.raises(Transient) as caught:
+        await clinic.update("visit", "a", status="cancelled")
+    assert not caught.value.arrived  # only the Slot was written, so the retry need not wait
     fail(clinic, lambda request: request.method == "PUT" and "/Appointment" in request.url)
     with pytest.raises(Transient):
         await clinic.update("visit", "a", status="cancelled")

@@ -145,11 +145,17 @@ async def test_damaged_database_is_reported_and_restored(systems: Systems, tmp_p
 
 
 async def test_lost_database_is_rebuilt(systems: Systems) -> None:
-    """Origin IDs from the lost database remain in both systems and must not match new pairs."""
+    """Origin IDs from the lost database remain in both systems and must not match new pairs.
+
+    The withdrawal log outlives the database, so the import does not restore a withdrawn consent.
+    """
+    withdrawn = (await run_command(systems, "link", "list", "--state", "revoked", "--json")).json()
     written = await medmost_writes(systems)
     for tail in ("", "-wal", "-shm"):
         (systems.folder / f"state.db{tail}").unlink(missing_ok=True)
-    await run_command(systems, "link", "import", str(systems.folder.parent / "links.csv"))
+    file = str(systems.folder.parent / "links.csv")
+    imported = await run_command(systems, "link", "import", file, "--json", code=int(bool(withdrawn)))
+    assert [row["code"] for row in imported.json()["refused"]] == ["MM-LINK-WITHDRAWN"] * len(withdrawn)
     await run_command(systems, "migrate")
     assert await medmost_writes(systems) == written
     await run_command(systems, "audit")

@@ -134,3 +134,8 @@ async def test_hanging_kind_does_not_block_others(tmp_path: Path) -> None:
                 await asyncio.sleep(0.01)
         stop.set()
         await delivery_task
+
+
+def test_turns_of_a_long_history_are_spread_over_at_most_an_hour() -> None:
+    slots = SlotsSnapshot(Bulkheads(30), {}, {b"patient": 6}, {b"patient": 12})
+    assert [slots.max_turn_seconds(b"patient", count) for count in (0, 6, 10**6)] == [3, 4, 3600]

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from itertools import permutations
 from typing import Any
 
 import pytest
 
-from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension
+from medmost.domain.consent import AgeLimits, Suspension, age, age_suspension, has_expired
+from medmost.domain.consent_papers import dates_in, paper_key, signing_day, stated_dates
 from medmost.domain.identity import compare_with_consenter, completed, shares_snils_with_consenter
 from unit.domain.test_identity import ALENA, OTHER_SNILS, variant
 
@@ -122,3 +123,35 @@ def test_only_missing_attributes_are_completed() -> None:
 def test_age_increases_at_midnight_in_moscow() -> None:
     midnight = datetime(2026, 11, 18, 21, tzinfo=UTC).timestamp()
     assert (age("2008-11-19", midnight - 1), age("2008-11-19", midnight)) == (17, 18)
+
+
+def test_consent_expires_at_midnight_in_moscow() -> None:
+    midnight, consent = datetime(2026, 12, 1, 21, tzinfo=UTC).timestamp(), {"last_day": "2026-12-01"}
+    assert [has_expired(consent, at) for at in (midnight - 1, midnight)] == [False, True]
+    assert not has_expired({}, midnight)
+
+
+@pytest.mark.parametrize(
+    ("text", "days"),
+    [
+        ("№ 5 от 01.03.26, с 2 марта 2026 г. по 2026-03-09", (1, 2, 9)),
+        ("срок 02.03.2026 – 09.03.2026", (None, 2, 9)),
+        ("бланк 45.13.2026, принят 04.03.2026", (None, None, None)),
+        ("по закону от 27.07.2006 № 152-ФЗ", (None, None, None)),
+    ],
+)
+def test_dates_are_read_from_the_wording(text: str, days: tuple[int | None, ...]) -> None:
+    assert stated_dates(text) == tuple(day and date(2026, 3, day) for day in days)
+
+
+def test_date_column_overrides_the_wording() -> None:
+    consent = {"text": "№ 5 от 01.03.2026"}
+    assert [signing_day(consent)] == dates_in(consent["text"]) == [date(2026, 3, 1)]
+    assert signing_day(consent | {"signing_day": "2026-04-02"}) == date(2026, 4, 2)
+
+
+def test_spellings_of_one_paper_have_one_key() -> None:
+    assert paper_key({"text": "Бланк № 017 от 1 марта 2026 г."}) == paper_key({"paper": "№17, 01.03.26"})
+    assert paper_key({"text": "№ 17 от 01.03.2026"}, with_dates=False) == paper_key({"number": 17}) == "17"
+    assert paper_key({"text": "А-17"}) != paper_key({"text": "Б-17"})
+    assert paper_key({"text": "Да, подписано"}) == ""

@@ -163,7 +163,7 @@ def _store_waiting(
     tx: Transaction, app: App, rows: list[ConsentRow], request: ImportLinks
 ) -> dict[int, Refused]:
     """Store rows until EMIAS can verify them, except in a dry run. Return the errors of outdated rows."""
-    screened = screen(tx, app.context.cipher, rows, again=False, explicit=request.explicit)
+    screened = screen(tx, app.context.cipher, rows, again=False)
     if request.dry_run or not screened.new:
         return screened.rejected
     now, link_ids = app.context.clock.now(), []
@@ -336,7 +336,7 @@ def add_links(tx: Transaction, app: App, rows: list[ConsentRow], request: Import
     """Link a batch of verified rows, except those whose consent has ended."""
     lock_exclusive(tx)  # a withdrawal must not commit between the screening and the new links
     cipher = app.context.cipher
-    screened = screen(tx, cipher, rows, again=request.again, explicit=request.explicit)
+    screened = screen(tx, cipher, rows, again=request.again)
     outcome = ImportResult(
         patients=[links.patient_index(cipher, row.link_request.policy_number) for row in screened.present],
         present=len(screened.present),
@@ -367,7 +367,7 @@ def _simulate(
     tx: Transaction, app: App, rows: list[ConsentRow], total: ImportResult, request: ImportLinks
 ) -> ImportResult:
     """Simulate `add_links`. The result is recorded in `total.foreseen` because it affects later rows."""
-    screened = screen(tx, app.context.cipher, rows, again=request.again, explicit=request.explicit)
+    screened = screen(tx, app.context.cipher, rows, again=request.again)
     outcome = ImportResult(present=len(screened.present), rejected=screened.rejected)
     for row in screened.new:
         link_request, cipher = row.link_request, app.context.cipher

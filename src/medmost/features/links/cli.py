@@ -59,7 +59,7 @@ def add(
     Exit with 1 if the link is rejected.
     """
     row = {"oid": oid, "policy_number": policy, "birth_date": birth_date, "consent": _consent_of(consent)}
-    _link(config, [row], json=json)
+    _link(config, [row | {"explicit": True}], json=json)
 
 
 @app.command("import")
@@ -182,9 +182,7 @@ def _link(
     code = 1 if rejected_rows else 0
     for number, part in enumerate(_parts(rows)):
         try:
-            request = ImportLinks(
-                rows=part, again=again, deliver=True, dry_run=dry_run, wait=True, explicit=not again
-            )
+            request = ImportLinks(rows=part, again=again, deliver=True, dry_run=dry_run, wait=True)
             exit_code, result = perform(config, request)
         except typer.Exit as stopped:
             if number == 0:

@@ -58,10 +58,8 @@ def existing_links(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow]) 
     return found
 
 
-def screen(
-    tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again: bool, explicit: bool
-) -> Screened:
-    """Decide which rows may create a link, without changing anything. See `ImportLinks` for the options."""
+def screen(tx: Transaction, cipher: Cipher, rows: Sequence[ConsentRow], *, again: bool) -> Screened:
+    """Decide which rows may create a link, without changing anything. See `ImportLinks` for `again`."""
     result, existing = Screened(), existing_links(tx, cipher, rows) if again else {}
     history = ConsentHistory(tx, cipher, [row.paper for row in rows if row.row_number not in existing])
     for row in rows:
@@ -78,7 +76,7 @@ def screen(
                 result.redated[link.id] = link
         elif not history.is_outdated(row.paper):
             result.new.append(row)
-        elif explicit:
+        elif row.explicit:
             request = replace(request, consent=request.consent | {EXPLICIT: True})
             result.new.append(replace(row, link_request=request))
         else:

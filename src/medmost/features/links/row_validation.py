@@ -36,6 +36,7 @@ class ConsentRow(msgspec.Struct, frozen=True, kw_only=True):
     link_request: LinkRequest
     birth_date: str | None
     """The birth date as YYYY-MM-DD, if the row has one or its policy is stored."""
+    explicit: bool = False
 
     @property
     def paper(self) -> Paper:
@@ -60,7 +61,10 @@ def read_row(row_number: int, row: dict[str, Any], today: date) -> ConsentRow:
     # The hash omits the date columns, so a list to which they are added still matches its links.
     request = msgspec.structs.replace(request, consent=consent_in_effect(row, today))
     return ConsentRow(
-        row_number=row_number, link_request=request, birth_date=_birth_date(cell(row, "birth_date"), today)
+        row_number=row_number,
+        link_request=request,
+        birth_date=_birth_date(cell(row, "birth_date"), today),
+        explicit=row.get("explicit") is True,
     )
 
 

@@ -98,7 +98,7 @@ class ImportLinks(WriteOperation[Linked]):
     `again` accepts rows that already have an identical link, so that an interrupted import can be repeated.
     `deliver` sends the pending changes before the response. `dry_run` only validates the rows. `wait` stores
     rows that EMIAS cannot verify now and verifies them when it is available, instead of rejecting them.
-    `explicit` means that an operator entered the row, so it links even after a withdrawal or an erasure.
+    A row with `explicit` was entered by an operator, so it links even after a withdrawal or an erasure.
     """
 
     rows: list[dict[str, Any]]
@@ -106,7 +106,6 @@ class ImportLinks(WriteOperation[Linked]):
     deliver: bool = False
     dry_run: bool = False
     wait: bool = False
-    explicit: bool = False
 
     def exit_code(self, response: Linked) -> int:
         return 1 if response.refused else 0

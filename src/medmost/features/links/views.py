@@ -85,7 +85,7 @@ async def add(request: WebRequest, ports: Ports) -> Response[str] | Redirect:
         name: str(form.get(name, "")).strip() for name in ("oid", "policy_number", "birth_date", "paper")
     }
     row = entered | {"consent": {"paper": entered["paper"]}}
-    linked = await ports.run(ImportLinks([row], deliver=True, explicit=True))
+    linked = await ports.run(ImportLinks([row | {"explicit": True}], deliver=True))
     if linked.refused:
         rejected = linked.refused[0]
         invalid_field = "paper" if rejected.field == "consent" else rejected.field or ""

@@ -45,7 +45,7 @@ def kinds_status(
     stages, cycle_finish_times = kind_stages.stages(tx), cursors.cycle_finish_times(tx)
     counts = state_counts.by_kind(tx, "pair")
     statuses: dict[str, KindStatus] = {}
-    systems = [side.value for side in BOTH] if unknown_keys.exist(tx) else []
+    systems = [side.value for side in BOTH if unknown_keys.exist(tx, side.value)]
     for kind in kinds:
         by_state = counts.get(kind, {})
         stage, brake, paused = stages[kind]

@@ -39,5 +39,5 @@ def refs(tx: Transaction, system: str, kind: str, limit: int = 1) -> list[str]:
     return [ref for (ref,) in tx.execute(query, (system, kind, limit))]
 
 
-def exist(tx: Transaction) -> bool:
-    return tx.execute("SELECT 1 FROM unknown_key LIMIT 1").fetchone() is not None
+def exist(tx: Transaction, system: str) -> bool:
+    return tx.execute("SELECT 1 FROM unknown_key WHERE system = ? LIMIT 1", (system,)).fetchone() is not None

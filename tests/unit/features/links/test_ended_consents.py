@@ -40,7 +40,7 @@ async def clinic(tmp_path: Path) -> AsyncIterator[Clinic]:
         yield clinic
 
 
-def row(text: str, **cells: str) -> dict[str, Any]:
+def row(text: str, **cells: str | bool) -> dict[str, Any]:
     return {"oid": "1", "policy_number": FIRST, "consent": {"text": text}} | cells
 
 
@@ -80,7 +80,7 @@ async def test_only_a_newer_consent_links_again(clinic: Clinic, how: str) -> Non
     assert not await clinic.sends(FIRST, "new")
     for newer in (row("№ 18"), row("№ 18 от 18.11.2026"), row("бланк № 17", signed_on="19.11.26")):
         assert (await run_import(clinic, newer, dry_run=True)).would_link == 1, newer
-    assert await errors(clinic, row("бланк № 17"), explicit=True) == []
+    assert await errors(clinic, row("бланк № 17", explicit=True)) == []
     assert await clinic.sends(FIRST, "newer")
 
 
@@ -144,9 +144,9 @@ async def test_check_reports_a_link_that_an_earlier_release_recreated(clinic: Cl
     await clinic.env.database.write(lambda tx: tx.execute("DELETE FROM consent_mark"))
     link = await clinic.link(FIRST, consent={"text": "№ 17"})
     assert await findings() == [f"1 (IDs: {link})"]
-    for valid, explicit in ((row("№ 17"), True), (row("№ 18 от 18.11.2026"), False)):
+    for valid in (row("№ 17", explicit=True), row("№ 18 от 18.11.2026")):
         await end(clinic, link=link)
-        (link,) = (await run_import(clinic, valid, explicit=explicit)).linked
+        (link,) = (await run_import(clinic, valid)).linked
         assert await findings() == []
 
 

@@ -120,7 +120,7 @@ async def test_config_show_hides_every_secret(work: Workspace) -> None:
 async def test_check_passes_for_both_systems(work: Workspace) -> None:
     report = await ok(work.systems, "check", "--json")
     warnings = {finding["code"] for finding in report["findings"] if finding["severity"] != "ok"}
-    expected = {"MM-CHECK-SAMPLE"}  # caused by the planted invalid records
+    expected = {"MM-CHECK-SAMPLE", "MM-CHECK-COVERAGE"}  # planted invalid records and unused rare fields
     if not has_gost():
         expected.add("MM-CHECK-SIGNER")  # without the GOST engine, a different signer is used
     assert warnings <= expected

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
@@ -14,6 +13,7 @@ import pytest
 from contract.system_harness import SystemHarness, running
 from medmost.domain.errors import Fatal, Transient
 from medmost.domain.record import Side
+from medmost.features.checks import clinic_api, connectivity
 from medmost.features.checks.connectivity import ERROR_FINDINGS, check
 from medmost.features.checks.findings import ADVICE, CheckReport
 from medmost.features.checks.schemas import CheckFinding
@@ -23,7 +23,7 @@ from medmost.systems.error_mapping import rate_limit_error
 from support.memory.systems import MemorySystem, both_systems
 
 MAPPINGS = load_mappings()
-CHECK_SOURCE = Path(sys.modules[check.__module__].__file__ or "").read_text()
+CHECK_SOURCE = "".join(Path(module.__file__ or "").read_text() for module in (connectivity, clinic_api))
 POLICY: dict[str, Any] = {
     "policyNumber": "7756410834123459",
     "policyType": "3",
@@ -57,11 +57,20 @@ def set_health(system: MemorySystem, **health: Any) -> None:
 
 
 async def test_working_systems_are_healthy(systems: dict[Side, MemorySystem]):
-    systems[Side.EMIAS].put("policy", POLICY)
+    sample = MAPPINGS["policy"].rule.sample
+    assert sample is not None
+    systems[Side.EMIAS].put("policy", sample.emias)
     report = await run_check(systems)
     assert report.healthy
     assert {finding.severity for finding in report.findings} == {"ok"}
     assert "3600" in get_finding(report, "TOKEN").ru
+
+
+async def test_field_that_no_record_has_is_reported(systems: dict[Side, MemorySystem]):
+    systems[Side.EMIAS].put("policy", POLICY | {"middleName": "Игоревна"})
+    finding = get_finding(await run_check(systems), "COVERAGE")
+    assert finding.severity == "warning"
+    assert "patronymic (secondName; did you mean middleName?)" in finding.en
 
 
 async def test_every_problem_includes_advice(systems: dict[Side, MemorySystem]):

@@ -132,7 +132,9 @@ async def test_registration_is_resumable_and_idempotent(registration: Registrati
     assert registration.secrets()["gosuslugi.key.pem"] == before["gosuslugi.key.pem"]
     findings = (await command(registration.installation.folder, "check", "--json")).json()["findings"]
     severities = {
-        finding["code"]: finding["severity"] for finding in findings if finding["code"] != "MM-CHECK-SAMPLE"
+        finding["code"]: finding["severity"]
+        for finding in findings
+        if finding["code"] not in ("MM-CHECK-SAMPLE", "MM-CHECK-COVERAGE")
     }
     assert severities.pop("MM-CHECK-SIGNER") == "warning"  # the signature is accepted, but is not GOST
     assert severities.pop("MM-LINK-BASIS") == "warning"  # the legal basis is not part of the registration

@@ -89,6 +89,11 @@ async def test_guide_leads_from_a_specification_to_synchronization(
                     await run(systems, "medmost sync", 1)
                     assert (api.writes, await systems.effects("gosuslugi", client="medmost")) == ([], [])
                     set_stages(systems.folder, "observe")
+                    overlay = systems.folder / "systems" / "emias" / "kinds" / "result.yaml"
+                    assert "{at: doctorFio}" in overlay.read_text()
+                    overlay.write_text(
+                        overlay.read_text().replace("{at: doctorFio}", "{at: author, or: [doctorFio]}")
+                    )
                 if line == "medmost sync":
                     api.listed_patients.clear()
                 # Before the rollout, the systems are not in sync and the promotion criteria are not met.
@@ -99,6 +104,7 @@ async def test_guide_leads_from_a_specification_to_synchronization(
             tried, patient = output["medmost system try emias"], api.tables["patients"][min(linked)]
             assert "GET /v2/patients/{patient_id}/results [kinds.result.list] → 200" in tried
             assert not [value for value in (patient["enp"], patient["surname"]) if value in tried]
+            assert "access_label (confidentialityCode)" in output["medmost migrate --dry-run"]
             assert TOKEN not in "".join(output.values())
             assert f"for {len(linked)} linked patients" in " ".join(output["medmost check"].split())
             assert {"POST patients", "PUT patients", "DELETE patients"} <= set(api.writes)

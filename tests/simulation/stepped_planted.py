@@ -21,7 +21,7 @@ from medmost.store.records import cursors
 from medmost.sync.inbound import find_pair, ingest, poll
 from medmost.sync.outbound import claim, results, send
 from medmost.sync.outbound.deliver import Deliverer
-from medmost.sync.pairs import authorization, replan, unit_of_work
+from medmost.sync.pairs import authorization, planning, replan, unit_of_work
 from medmost.sync.pairs.context import MappedObservation
 from simulation.stepped_systems import PausePoint
 
@@ -286,14 +286,13 @@ def unchanged_records_not_counted(patch: Patch) -> None:
 def synced_fields_written_again(patch: Patch) -> None:
     original = merging.merge
 
-    def faulty(pair: Pair, kind: Any) -> MergeResult:
-        result = original(pair, kind)
+    def faulty(pair: Pair, kind: Any, now: float) -> MergeResult:
+        result = original(pair, kind, now)
         for name in result.in_sync:
             result.add_write(Side.EMIAS, name, (pair.emias.current or {}).get(name))
         return result
 
-    patch(claim, "merge", faulty)
-    patch(replan, "merge", faulty)
+    patch(planning, "merge", faulty)
 
 
 # These two mistakes need more seeds than the tests run. Their rules are tested directly in

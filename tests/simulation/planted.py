@@ -115,8 +115,10 @@ def status_moves_backward(patch: Patch) -> None:
 
 @violates("deleted", "visits", 5 * ("deleted while edited",))
 def delete_ignores_edits(patch: Patch) -> None:
-    def faulty(original: Any, pair: Any, kind: Any, target: Side, result: merge.MergeResult) -> None:
-        original(pair, kind, target, result)
+    def faulty(
+        original: Any, pair: Any, kind: Any, target: Side, result: merge.MergeResult, now: float
+    ) -> None:
+        original(pair, kind, target, result, now)
         if result.conflicts.pop(merge.WHOLE_RECORD, None):
             result.writes[target] = merge.PlannedWrite("delete", {})
 

@@ -150,8 +150,8 @@ def missing_record_treated_as_deleted(patch: Patch) -> None:
 def delete_ignores_edits(patch: Patch) -> None:
     original = merging._merge_delete
 
-    def faulty(pair: Pair, kind: Any, target: Side, result: MergeResult) -> None:
-        original(pair, kind, target, result)
+    def faulty(pair: Pair, kind: Any, target: Side, result: MergeResult, now: float) -> None:
+        original(pair, kind, target, result, now)
         if result.conflicts.pop(merging.WHOLE_RECORD, None):
             result.writes[target] = merging.PlannedWrite("delete", {})
 
@@ -187,7 +187,7 @@ def sent_request_not_stored(patch: Patch) -> None:
     def faulty(
         work: unit_of_work.UnitOfWork, row: Any, claimed: Any, side: Side, sent: Any, **extra: Any
     ) -> Any:
-        request = original(work, row, claimed, side, sent, **extra)
+        request = original(work, row, claimed, side=side, sent=sent, **extra)
         row.pair.side(side).sent = None
         return request
 

@@ -57,8 +57,10 @@ class ErrorForm:
         is_page = text.startswith(b"<")
         if call.operation == "auth":  # the endpoint must exist, but it can reject the credentials
             return Sender.SYSTEM if status in (400, 403) and not is_page else Sender.GATEWAY
-        if status in call.ok:  # web frameworks have a page for an unknown record, but not for an empty list
-            is_declared = not text if self.strict else bool(call.kind) or not is_page
+        if status in call.ok and call.kind:  # web frameworks have a page for an unknown record
+            is_declared = not (self.strict and is_page)
+        elif status in call.ok:  # no other request can show that the route of a list works
+            is_declared = not (text if self.strict else is_page)
         elif status == HTTPStatus.FORBIDDEN and error.means is None and not is_page:
             return Sender.SYSTEM  # denied access is reported and retried
         else:

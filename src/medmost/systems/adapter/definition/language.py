@@ -294,7 +294,7 @@ class Errors(FileSection, frozen=True):
     reason: FieldPath | tuple[FieldPath, ...] = ()  # the messages at all of these paths are joined
     means: dict[Meaning, tuple[Entry, ...]] = {}
     field: FieldPath | None = None
-    strict: bool = False  # every rejection has a code, and an absence has a code or an empty body
+    strict: bool = False  # every rejection has a code, and no response is an HTML page
 
     def parse_rejection(self, status: int, body: Any) -> RemoteError:
         """Return the code, reason and field of a rejection. `body` is None if it was not JSON.

@@ -67,6 +67,7 @@ MODULES: Final = (
     "status.live_counts",
     "status.service",
     "status.shift",
+    "tasks.service",
     "users.service",
 )
 """The modules under `medmost.features` that contain request handlers."""

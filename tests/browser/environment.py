@@ -65,6 +65,11 @@ class BrowserEnv:
         """Open a page by its name in the menu."""
         await page.locator("#menu").get_by_role("link", name=name).click()
 
+    async def open_work_list(self, page: Page, name: str) -> None:
+        """Open a tab of the task list."""
+        await self.open_page(page, "Задачи")
+        await page.locator(".work-lists").get_by_role("link", name=name).click()
+
     async def policy(self, system: str, number: str) -> Body:
         name = {"emias": "policyNumber", "gosuslugi": "Номер полиса"}[system]
         policies = await self.systems.export(system, "policies")

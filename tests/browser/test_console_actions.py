@@ -31,7 +31,7 @@ async def test_operator_decision_reaches_both_systems(env: BrowserEnv) -> None:
     number = str(citizen["policy_number"])
     id_ = await env.create_conflict(citizen, "Сорокина", "Сорокин")
     page = await env.sign_in("anna")
-    await env.open_page(page, "Конфликты")
+    await env.open_work_list(page, "Конфликты")
     await save_translated_screenshots(page, "console-conflicts")
     await page.locator(f"[data-conflict='{id_}'] a").first.click()
     displayed = [
@@ -103,7 +103,7 @@ async def test_retried_dead_letter_reaches_only_its_target(env: BrowserEnv) -> N
     first, second = await env.dead_letters(env.linked[3:5])
     before = {system: await env.systems.last_effect(system) for system in ("gosuslugi", "emias")}
     page = await env.sign_in("anna")
-    await env.open_page(page, "Не доставлено")
+    await env.open_work_list(page, "Не доставлено")
     await page.locator(f"[data-dead-letter='{first}'] [name=id]").check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect(page.get_by_role("status")).to_have_text("Повторная отправка запущена.")

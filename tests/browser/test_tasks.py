@@ -52,6 +52,10 @@ async def open_from_menu(page: Page, name: str) -> None:
     await page.locator("#menu").get_by_role("link", name=name).click()
 
 
+async def open_from_overview(page: Page, cause: str) -> None:
+    await page.locator(f"[data-attention={cause}] .item-title a").click()
+
+
 async def expect_status(page: Page, text: str) -> None:
     await expect(page.get_by_role("status")).to_contain_text(text)
 
@@ -126,13 +130,12 @@ async def find_patient(page: Page) -> None:
 
 
 async def view_invalid_record(page: Page) -> None:
-    await open_from_menu(page, "Требует проверки")
-    await page.get_by_role("link", name="ошибка в данных").click()
+    await open_from_overview(page, "invalid")
     await expect(page.locator("[data-cause]", has_text="Дата рождения")).to_contain_text("31.02.1980")
 
 
 async def retry_delivery(page: Page) -> None:
-    await open_from_menu(page, "Не доставлено")
+    await open_from_overview(page, "dead")
     await page.locator("[data-dead-letter] input").first.check()
     await page.get_by_role("button", name="Повторить выбранные").click()
     await expect_status(page, "Повторная отправка запущена")
@@ -149,7 +152,7 @@ async def resolve_ten_conflicts(page: Page) -> None:
 
 
 async def undo(page: Page) -> None:
-    await open_from_menu(page, "Конфликты")
+    await open_from_overview(page, "conflict")
     await page.get_by_role("link", name="решено оператором").click()
     await page.locator("[data-conflict] a").first.click()
     await page.locator("#restore button").first.click()
@@ -163,8 +166,7 @@ async def accept_rename(page: Page) -> None:
 
 
 async def map_unknown_code(page: Page) -> None:
-    await open_from_menu(page, "Требует проверки")
-    await page.get_by_role("link", name="ошибка в данных").click()
+    await open_from_overview(page, "invalid")
     cause = page.locator("[data-cause]", has_text="PAUSED")
     await cause.get_by_label("Соответствует коду в системе").select_option(index=1)
     await cause.get_by_role("button", name="Предложить").click()

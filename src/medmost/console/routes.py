@@ -30,6 +30,7 @@ from medmost.features.pairs.views import WAITING
 from medmost.features.schedule import schemas as schedule
 from medmost.features.stages import schemas as stages
 from medmost.features.status import schemas as status
+from medmost.features.tasks import schemas as tasks
 from medmost.features.users import schemas as users
 from medmost.web.params import After, OneKind, ShortText
 from medmost.web.route_factory import route
@@ -147,6 +148,12 @@ ROUTES: Final = (
     route("GET /api/v1/assignments", assignments.ListAssignments, "work"),
     route("POST /api/v1/pairs/{pair:int}/take", assignments.TakeRecord, "work", body=("instead_of",)),
     route("POST /api/v1/pairs/{pair:int}/leave", assignments.LeaveRecord, "work"),
+    route("GET /api/v1/tasks", tasks.ListTasks, "work",
+          query={"kind": OneKind, "cause": ShortText, "clinic": ShortText, "assigned_to": ShortText}),
+    route("GET /api/v1/tasks/{task:str}", tasks.ShowTask, "work",
+          query={"clinic": ShortText, "after": After}, by_user=VALUES),
+    route("GET /api/v1/tasks/{task:str}/refs", tasks.ListTaskRefs, "work", query={"clinic": ShortText}),
+    route("POST /api/v1/tasks/{task:str}", tasks.UpdateTask, "work", body=("owner", "waiting_until", "note")),
     route("GET /api/v1/clinics", pairs.ListClinics, "work"),
     route("POST /api/v1/mappings/{kind:str}/amend", mappings.AmendMapping, "mappings",
           body=("field", "side", "value", "means", "after", "format")),

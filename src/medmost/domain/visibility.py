@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from medmost.domain.kinds import Kind
 from medmost.domain.record import Pair, Side
-from medmost.domain.states import Hold, Presence
+from medmost.domain.states import Hold, PairState, Presence
 from medmost.domain.summaries import is_cancelled, summary_of
 
 
@@ -101,6 +101,19 @@ def visibility(pair: Pair, kind: Kind, consent: Consent, *, beyond_horizon: bool
     if blocked and (_is_outdated(pair, kind) if has_copy else pair.superseded):
         return Visibility(Display.CORRECTING, reasons | {Reason.OUTDATED})
     return Visibility(Display.NOTHING if blocked and not has_copy else Display.CURRENT, reasons)
+
+
+def shows_wrong_copy(pair: Pair, state: str, behind: str) -> bool:
+    """Return whether Gosuslugi still displays a copy of a personal record that must be withdrawn.
+
+    `behind` lists the sides with a delivery. The only new writes of a blocked record are retractions.
+    """
+    if pair.gosuslugi.presence != Presence.HERE or pair.retraction == "confirmed" or pair.closed:
+        return False
+    forbidden = pair.misplaced or pair.disowned or pair.emias.restricted or Hold.REASSIGNED in pair.holds
+    sent = pair.gosuslugi.sent
+    is_retracting = "G" in behind and state != PairState.BEHIND and (sent is None or sent.for_retraction)
+    return forbidden or is_retracting or pair.retraction == "failed"
 
 
 def _is_outdated(pair: Pair, kind: Kind) -> bool:

@@ -13,7 +13,7 @@ PAIR_STATE_LABELS: Final = Choices(
         "behind": Label("queued"),
         "conflict": Label("conflict"),
         "invalid": Label("invalid data"),
-        "ambiguous": Label("possible duplicate"),
+        "ambiguous": Label("held for review"),
         "quarantined": Label("quarantined"),
         "refused": Label("rejected by the system"),
         "foreign": Label("not in the source system"),
@@ -160,7 +160,7 @@ EVENT_LABELS: Final = Choices(
 
 ADVICE_LABELS: Final = Choices(
     {
-        "ambiguous": Label("Two records have the same key, or the owner is unclear. Remove the extra one."),
+        "ambiguous": Label("An operator decides on the record's page."),
         "approval": Label("Review the proposal and approve it."),
         "brake": Label("This data type is not synchronized until an operator reviews the stop."),
         "certificate": Label("Order and register a new one in time."),

@@ -107,6 +107,7 @@ ACTION_LABELS: Final = Choices(
         "stage_proposed": Label("Stage proposed"),
         "stage_set": Label("Stage changed"),
         "system_try": Label("System capabilities tested"),
+        "task_update": Label("Task updated"),
         "user_add": Label("User added"),
         "user_code": Label("Authenticator app enabled"),
         "user_disable": Label("User disabled"),

@@ -115,6 +115,7 @@ class Attention(TypedDict, total=False):
     key: str  # masked natural key, or the pair ID
     code: str  # an MM-… code or the remote system's code
     count: int  # number of similar items
+    exposed: int  # how many of them are wrong or outdated copies on display
     since: str  # ISO 8601, in UTC
     until: str  # for a pause: when it ends automatically
     by: str  # the user who paused or proposed it

@@ -36,6 +36,7 @@ from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.links.consent_terms import GapMonitor, terms_of
 from medmost.features.notifications.state import Event
 from medmost.features.status.approvals import pending_attention_items
+from medmost.features.status.attention import attention_of
 from medmost.features.status.collect import status
 from medmost.features.status.conditions import current_conditions
 from medmost.files.tempdir import delete_abandoned_directories
@@ -321,34 +322,3 @@ async def wake_on_stop(app: App, stop: asyncio.Event) -> None:
 
 
 KEY_SECONDS = 10.0
-MANUAL_REVIEW_CODES = {
-    "quarantined": "MM-OTHER-PERSON",
-    "ambiguous": "MM-DUPLICATE",
-    "refused": "MM-REFUSED",
-    "conflict": "MM-CONFLICT",
-    "invalid": "MM-INVALID",
-}
-"""The error code for each pair state that needs manual review, most severe first."""
-
-
-def attention_of(status: dict[str, Any]) -> list[Attention]:
-    """Return the items that need an operator's attention, most severe first, without patient data."""
-    items: list[Attention] = [
-        {
-            "what": "brake",
-            "code": brake["code"],
-            "system": brake["system"],
-            "kind": brake["kind"],
-            "since": brake["since"],
-        }
-        for brake in status["brakes"]
-    ]
-    if status["deliveries"]["dead"]:
-        items.append({"what": "dead", "code": "MM-DELIVERY-DEAD", "count": status["deliveries"]["dead"]})
-    items += [
-        {"what": state, "code": code, "kind": kind, "count": counts[state]}
-        for state, code in MANUAL_REVIEW_CODES.items()
-        for kind, counts in status["kinds"].items()
-        if counts[state]
-    ]
-    return items

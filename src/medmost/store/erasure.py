@@ -20,7 +20,7 @@ from medmost.domain.identity import person_of
 from medmost.domain.record import BOTH, Fields
 from medmost.domain.states import Hold
 from medmost.store import key_ring, settings
-from medmost.store.controls import bulk_proposals
+from medmost.store.controls import bulk_proposals, task_notes
 from medmost.store.records import counterparts, erased_records, number_assignments, pairs
 from medmost.store.records.erased_records import ErasedRecordId
 from medmost.store.transaction import Transaction, lock_exclusive, query_in
@@ -72,6 +72,7 @@ def delete_rows(tx: Transaction, patients: Iterable[bytes]) -> None:
     tx.executemany("DELETE FROM person_policy WHERE pair = ? OR other = ?", [(id_, id_) for id_ in ids])
     for statement in _PATIENT_STATEMENTS:
         tx.executemany(statement, [(patient,) for patient in sorted(patients)])
+    task_notes.delete_about(tx, patients)
     pairs.delete(tx, ids)
 
 

@@ -37,6 +37,7 @@ CONFIRMATION_LABELS: Final = Choices(
         "password": Label("Password changed. Previous sessions have ended."),
         "paused": Label("Sending is paused."),
         "proposed": Label("Proposed. Another user must approve it."),
+        "task_saved": Label("The task is saved."),
         "released": Label("Checked. The record is released."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
         "resolved": Label("Conflict resolved."),

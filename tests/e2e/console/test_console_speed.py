@@ -65,6 +65,8 @@ SMALL_TABLES = (
     "gate",
     "pulse",
     "proposal",
+    "task",
+    "pair_cause",  # only the records that need an operator
 )
 """Tables that stay small regardless of the amount of data, so a full scan is acceptable."""
 FAST_COUNT_QUERY = "SELECT COUNT(*) FROM delivery"

@@ -17,6 +17,7 @@ from medmost.store.controls.trials import Proposal
 from medmost.store.records import pairs
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_versions import check_mapping_versions
+from medmost.sync.pairs.causes import index_causes
 from support.console.server import ConsoleEnv, policy
 
 PROPOSER = "anna"
@@ -57,7 +58,9 @@ async def populate_all_pages(env: ConsoleEnv) -> dict[str, str]:
     )
     await env.app.notifier.tick()
     _, conflicts = await env.operate("conflicts.page")
+    _, tasks = await env.operate("tasks.list", cause="invalid")
     return {
+        "/tasks/{task:str}": f"/tasks/{tasks[0]['id']}",
         "/conflicts/{id_:int}": f"/conflicts/{conflicts['rows'][0]['id']}",
         "/pairs/{pair:int}": f"/pairs/{ambiguous_pair}",
         "/bulk/{id_:int}": f"/bulk/{bulk['id']}",
@@ -115,6 +118,7 @@ async def _add_dead_letters(env: ConsoleEnv) -> int:
         assert len(rows) == len(refs)
         (rejected,) = pairs.by_ids(tx, backend.context.cipher, rows[0]).values()
         rejected.state = PairState.REFUSED
+        index_causes(tx, backend.context, [rejected], backend.context.clock.now())
         pairs.save(tx, backend.context.cipher, [rejected])
         return rejected.pair.id
 

@@ -7,15 +7,15 @@ import re
 import pytest
 
 from medmost.console import manual
+from medmost.features.tasks.causes import CAUSES
 from medmost.i18n.brakes import DRIFTS, REASONS
 from medmost.i18n.names import Lang
-from medmost.server.run import MANUAL_REVIEW_CODES
 
 
 @pytest.mark.parametrize("lang", ["ru", "en"])
 def test_every_incident_code_has_a_meaning_and_a_remedy(lang: Lang) -> None:
     for code in (
-        *MANUAL_REVIEW_CODES.values(),
+        *(cause.code for cause in CAUSES.values() if cause.code),
         *REASONS,
         *DRIFTS,
         "MM-DELIVERY-DEAD",

@@ -61,6 +61,7 @@ TABLES: Final = (
         lambda cipher, values: cipher.stable_index(values[0]).hex(),
         patient="policy_index",
     ),
+    EncryptedTable("task_note", "id", {"body": "task_note"}, ("task",)),
     EncryptedTable("bulk", "id", {"body": "bulk"}, ("act",)),
     EncryptedTable("body_dictionary", "name", {"body": "body_dictionary"}, ("name",)),
     EncryptedTable("contact", "name", {"body": "contact"}, ("name",)),

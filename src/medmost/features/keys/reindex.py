@@ -27,6 +27,7 @@ COLUMNS: Final = {
     "link": ("policy_index", "account_index"),
     "former_key": ("key_index",),
     "former_patient": ("patient_index",),
+    "task_note_patient": ("patient_index",),
     "known_snils": ("snils_index",),
     "number_assignment": ("patient_index", "holder_index"),
     "number_history": ("patient_index",),

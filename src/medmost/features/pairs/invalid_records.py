@@ -2,32 +2,31 @@
 
 from __future__ import annotations
 
-import re
-from typing import Any, Final
+from collections.abc import Iterator
+from typing import Final
 
 from msgspec import UNSET
 
 from medmost.app import App
 from medmost.domain.kinds import Style
 from medmost.domain.record import BOTH, Problem, Side
-from medmost.domain.states import PairState
 from medmost.features.common.service import field_title, masked_key, resolve_kinds
 from medmost.features.pairs.schemas import ListCauses, ProposedChange, UnreadCause, UnreadRecord
 from medmost.mapping.amendments import Amendment
 from medmost.mapping.compiler import KindMapping
-from medmost.mapping.language import FieldRule, RowField
-from medmost.mapping.preview import found_at
+from medmost.mapping.invalid_values import field_rules, unknown_code, wire_value, without_row_numbers
 from medmost.store.controls import drift
+from medmost.store.records import causes as cause_index
 from medmost.store.records import pairs
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_amendments import amendments
 
 MAX_RECORDS_READ: Final = 5000
-"""The maximum number of records to examine, oldest first."""
+"""The maximum number of records to examine while an upgrade has not classified them yet."""
 MAX_REFS: Final = 200
 MAX_EXAMPLES: Final = 5
-_ROW_FIELD: Final = re.compile(r"(\w+)\[(\d+)\]\.(\w+)")
+MAX_VARIANTS: Final = 200
 
 
 async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
@@ -41,15 +40,21 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
             if change.what == "renamed"
         }
         causes: dict[tuple[str, ...], UnreadCause] = {}
-        ids = pairs.ids_in_states(tx, kinds, [PairState.INVALID], MAX_RECORDS_READ, after=0)
-        for start in range(0, len(ids), pairs.READ_BATCH_SIZE):
-            batch = pairs.by_ids(tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE])
-            for row in batch.values():
-                for side in BOTH:
-                    for problem in row.pair.side(side).problems:
-                        _add_to_cause(
-                            app, causes, row, side=side, problem=problem, include_values=request.values
-                        )
+        for examples, refs, count in _groups(tx, app, kinds):
+            for side in BOTH:
+                seen = set[int]()  # several rows of one record can have the same error
+                for position, problem in enumerate(examples[0].pair.side(side).problems):
+                    cause = _cause_of(app, causes, examples[0], side, problem)
+                    if id(cause) in seen:
+                        continue
+                    seen.add(id(cause))
+                    cause.count += count
+                    cause.refs = [*cause.refs, *filter(None, (ref[side] for ref in refs))][:MAX_REFS]
+                    cause.rows += [
+                        _example(app, row, side, error, request.values)
+                        for row in examples[: MAX_EXAMPLES - len(cause.rows)]
+                        for error in row.pair.side(side).problems[position : position + 1]
+                    ]
         unknown_codes, changes = drift.unknown_codes(tx), amendments(tx)
         for (side_name, kind, field, *_), cause in causes.items():
             cause.moved_to = renamed_fields.get((side_name, kind, field), "")
@@ -66,23 +71,37 @@ async def list_causes(app: App, request: ListCauses) -> list[UnreadCause]:
     return await app.database.read(read)
 
 
-def _add_to_cause(
-    app: App,
-    causes: dict[tuple[str, ...], UnreadCause],
-    row: PairRow,
-    *,
-    side: Side,
-    problem: Problem,
-    include_values: bool,
-) -> None:
-    """Add a record to the group for its cause, creating the group if necessary."""
-    kind, state = row.pair.kind, row.pair.side(side)
-    mapping = app.context.mappings[kind]
-    field = _ROW_FIELD.sub(r"\1[].\3", problem.field)
-    remote_value = wire_value(mapping, side, problem.field, state.doc)
-    is_code = problem.reason == "unknown_code" and isinstance(remote_value, str | int)
-    code = str(remote_value) if is_code else ""
-    cause = causes.setdefault(
+def _groups(
+    tx: Transaction, app: App, kinds: list[str]
+) -> Iterator[tuple[list[PairRow], list[dict[Side, str | None]], int]]:
+    """Yield a few examples, the remote IDs and the size of each group of records with the same errors."""
+    for kind, variant, count in cause_index.invalid_variants(tx, kinds, MAX_VARIANTS):
+        if variant == cause_index.UNCLASSIFIED:
+            refs = cause_index.invalid_refs(tx, kind, variant, MAX_RECORDS_READ)
+            for id_, row in pairs.by_ids(tx, app.context.cipher, refs).items():
+                yield [row], [refs[id_]], 1
+        else:
+            refs = cause_index.invalid_refs(tx, kind, variant, MAX_REFS)
+            if examples := pairs.by_ids(tx, app.context.cipher, list(refs)[:MAX_EXAMPLES]):
+                yield list(examples.values()), list(refs.values()), count
+
+
+def _example(app: App, row: PairRow, side: Side, problem: Problem, include_value: bool) -> UnreadRecord:
+    state, mapping = row.pair.side(side), app.context.mappings[row.pair.kind]
+    value = wire_value(mapping, side, problem.field, state.doc) if include_value else UNSET
+    return UnreadRecord(pair=row.pair.id, ref=state.ref, key=masked_key(app, row), value=value)
+
+
+def _cause_of(
+    app: App, causes: dict[tuple[str, ...], UnreadCause], row: PairRow, side: Side, problem: Problem
+) -> UnreadCause:
+    """Return the entry in `causes` for an error, creating it if necessary."""
+    kind, mapping = row.pair.kind, app.context.mappings[row.pair.kind]
+    field, code = (
+        without_row_numbers(problem.field),
+        unknown_code(mapping, side, row.pair.side(side), problem),
+    )
+    return causes.setdefault(
         (side.value, kind, field, problem.reason, code or problem.value_class),
         UnreadCause(
             side=side.value,
@@ -98,39 +117,11 @@ def _add_to_cause(
             ordered=_is_forward_only(mapping, field),
         ),
     )
-    cause.count += 1
-    if state.ref and len(cause.refs) < MAX_REFS:
-        cause.refs.append(state.ref)
-    if len(cause.rows) < MAX_EXAMPLES:
-        value = remote_value if include_values else UNSET
-        cause.rows.append(
-            UnreadRecord(pair=row.pair.id, ref=state.ref, key=masked_key(app, row), value=value)
-        )
-
-
-def _field_rules(mapping: KindMapping, field: str) -> tuple[FieldRule | None, RowField | None]:
-    """Return the rule of a field, and of its row member if `field` is `list[].row` or `list[3].row`."""
-    name, _, row = re.sub(r"\[\d*\]\.", "[].", field).partition("[].")
-    rule = next((rule for rule in mapping.rule.fields if rule.name == name), None)
-    return rule, next((inner for inner in rule.rows if inner.name == row), None) if rule and row else None
-
-
-def wire_value(mapping: KindMapping, side: Side, field: str, doc: Any) -> Any:
-    """Return the raw value of a field in a system's document, or None if it is missing."""
-    rule, row_rule = _field_rules(mapping, field)
-    path = rule.location(side) if rule else None
-    value = found_at(path, doc)[1] if path is not None and isinstance(doc, dict) else None
-    if (match := _ROW_FIELD.fullmatch(field)) is None:
-        return value
-    row_path, index = row_rule.location(side) if row_rule else None, int(match[2])
-    if row_path is None or not isinstance(value, list) or index >= len(value):
-        return None
-    return found_at(row_path, value[index])[1] if isinstance(value[index], dict) else value[index]
 
 
 def _code_labels(mapping: KindMapping, side: Side, field: str) -> dict[str, str]:
     """Return the display label of each code that a system uses for a field."""
-    rule, row_rule = _field_rules(mapping, field)
+    rule, row_rule = field_rules(mapping, field)
     field_rule = row_rule or rule
     if field_rule is None:
         return {}
@@ -138,7 +129,7 @@ def _code_labels(mapping: KindMapping, side: Side, field: str) -> dict[str, str]
 
 
 def _is_forward_only(mapping: KindMapping, field: str) -> bool:
-    rule, row_rule = _field_rules(mapping, field)
+    rule, row_rule = field_rules(mapping, field)
     return rule is not None and row_rule is None and rule.style is Style.FORWARD
 
 

@@ -24,7 +24,6 @@ from medmost.features.common.service import (
     resolve_kinds,
 )
 from medmost.features.pairs import suspended
-from medmost.features.pairs.invalid_records import wire_value
 from medmost.features.pairs.schemas import (
     GAP,
     INSURANCE,
@@ -45,9 +44,10 @@ from medmost.features.pairs.schemas import (
     SideSummary,
 )
 from medmost.features.pairs.search import find_pair_ids
+from medmost.mapping.invalid_values import wire_value
 from medmost.store.channels import policy_checks
 from medmost.store.history import journal
-from medmost.store.records import deliveries, gaps, pairs
+from medmost.store.records import causes, deliveries, gaps, pairs
 from medmost.store.records.conflicts import get_open
 from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
@@ -74,6 +74,8 @@ async def list_pairs(app: App, request: ListPairs) -> list[PairSummary]:
             ids = policy_checks.differing(tx, after, limit, record_filter) if POLICY in kinds else []
         elif request.state == GAP:
             ids = gaps.pair_ids(tx, kinds, limit, after, record_filter)
+        elif causes.STATES.issuperset(states):
+            ids = causes.page(tx, kinds, states, record_filter, after=after, limit=limit)
         else:
             ids = pairs.ids_in_states(tx, kinds, states, limit, after=after, record_filter=record_filter)
         withheld = set() if request.state else suspended.withheld_ids(tx, app, kinds, after, record_filter)

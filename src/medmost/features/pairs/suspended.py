@@ -46,6 +46,11 @@ def _suspended_numbers(tx: Transaction) -> list[bytes]:
     """Return the current and previous policy numbers of the links that an operator must review."""
     query = "SELECT policy_index, suspension FROM link WHERE suspension != '' AND state = 'active'"
     numbers = {number for number, suspension in tx.execute(query) if suspension not in _NOT_FOR_OPERATORS}
-    if numbers and patients.query_any_renumbered(tx)():
-        numbers = {other for number in numbers for other in patients.group(tx, number)}
-    return sorted(numbers)
+    query = (
+        "SELECT policy_index FROM link WHERE suspension != '' AND state = 'active' AND ("
+        "EXISTS (SELECT 1 FROM former_patient WHERE patient_index = link.policy_index) OR "
+        "EXISTS (SELECT 1 FROM pair JOIN former_patient ON former_patient.pair = pair.id "
+        "WHERE pair.patient_index = link.policy_index))"
+    )
+    renumbered = numbers.intersection(row[0] for row in tx.execute(query)) if numbers else ()
+    return sorted(numbers.union(*(patients.group(tx, number) for number in renumbered)))

@@ -1,22 +1,19 @@
-"""Overview items for pauses, pending approvals and policies that need review."""
+"""Overview items for pauses and pending approvals."""
 
 from __future__ import annotations
 
 from medmost.domain.record import Side
-from medmost.features.insurance.results import DIFFERS
 from medmost.features.stages import pause_store
 from medmost.features.stages.pause_store import pause_details
 from medmost.i18n.names import iso
 from medmost.operations.base import Attention
-from medmost.store.channels import citizen_reports, policy_checks
 from medmost.store.controls import bulk_proposals, mapping_versions, trials
-from medmost.store.records import links
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.mapping_amendments import amendments
 
 
 def pending_attention_items(tx: Transaction) -> list[Attention]:
-    """Return an `Attention` item for each pause and pending approval, and one for all policy mismatches.
+    """Return an `Attention` item for each pause and pending approval.
 
     In an approval, `by` is the proposer, `since` is the time of the proposal, and `page` is the console page
     that lists it.
@@ -35,13 +32,6 @@ def pending_attention_items(tx: Transaction) -> list[Attention]:
     proposed += [
         ("/mappings", amendment.by, amendment.at) for amendment in amendments(tx) if not amendment.holds
     ]
-    if mismatch_count := policy_checks.count_differing(tx):
-        items.append({"what": "insurance", "code": DIFFERS, "kind": "policy", "count": mismatch_count})
-    if suspended := links.count_suspended(tx):
-        items.append({"what": "link", "code": "MM-LINK-SUSPENDED", "kind": "policy", "count": suspended})
-    open_reports, oldest = citizen_reports.count_open(tx)
-    if open_reports:
-        items.append({"what": "report", "count": open_reports, "since": iso(oldest)})
     return items + [
         {"what": "approval", "page": page, "by": by, "since": iso(at)} for page, by, at in proposed
     ]

@@ -8,35 +8,30 @@ from typing import Any, Final
 import msgspec
 
 from medmost.auth.roles import Right, SignedInUser
-from medmost.features.status.choices import APPROVAL_LABELS, PROBLEM_LABELS, SEVERITY_LABELS
+from medmost.features.status.choices import APPROVAL_LABELS, PROBLEM_LABELS
+from medmost.features.tasks.causes import (
+    CAUSE_ADVICE,
+    CAUSES,
+    CRITICAL,
+    MINOR,
+    SERIOUS,
+    SEVERITIES,
+    SEVERITY_LABELS,
+)
 from medmost.i18n.choices import ADVICE_LABELS
 from medmost.i18n.formatting import pause_note, short_time
 from medmost.i18n.names import Lang, Titles, kind_name, parse, system_name
 from medmost.logging import mask
 from medmost.operations.base import Attention
 
-CRITICAL, SERIOUS, MINOR = "critical", "serious", "minor"
-
-
 SEVERITY: Final = {
     "approval": SERIOUS,
     "proposed": MINOR,
     "outage": CRITICAL,
-    "quarantined": CRITICAL,
-    "brake": CRITICAL,
-    "dead": CRITICAL,
-    "drift": CRITICAL,
-    "ambiguous": SERIOUS,
-    "duplicate": SERIOUS,
-    "refused": SERIOUS,
-    "conflict": SERIOUS,
+    **{name: cause.severity for name, cause in CAUSES.items()},
     "stale": SERIOUS,
     "certificate": SERIOUS,
     "paused": CRITICAL,
-    "invalid": MINOR,
-    "insurance": MINOR,
-    "link": SERIOUS,
-    "report": SERIOUS,
     "consent": SERIOUS,
 }
 """The severity of each type of problem.
@@ -51,24 +46,13 @@ PAGES: Final = {
     "certificate": "/systems",
     "stale": "/schedule",
     "paused": "/stages",
-    "brake": "/brakes",
-    "drift": "/drift",
-    "dead": "/dead",
-    "conflict": "/conflicts",
-    "duplicate": "/waiting?state=ambiguous",
-    "invalid": "/waiting?state=invalid",
-    "ambiguous": "/waiting?state=ambiguous",
-    "refused": "/waiting?state=refused",
-    "quarantined": "/waiting?state=quarantined",
-    "insurance": "/waiting?state=insurance",
-    "link": "/links?state=suspended",
-    "report": "/reports",
+    **{name: cause.page for name, cause in CAUSES.items()},
     "consent": "/links",
 }
 """The console page on which an operator handles each type of problem."""
 
 
-BY_KIND: Final = ("conflict", "dead", "invalid", "ambiguous", "refused", "quarantined", "duplicate")
+FILTERED_BY_KIND: Final = ("/conflicts", "/dead", "/waiting", "/tasks")
 
 
 MAX_LISTED_PARTS: Final = 12
@@ -76,9 +60,6 @@ MAX_LISTED_PARTS: Final = 12
 
 
 CERTIFICATE_WARNING_DAYS: Final = 30
-
-
-_SEVERITY_ORDER: Final = (CRITICAL, SERIOUS, MINOR)
 
 
 _CERTIFICATE_CODES: Final = (
@@ -112,8 +93,34 @@ class Concern(msgspec.Struct, frozen=True, kw_only=True):
     more: int  # the number of parts that are not listed
     since: str
     note: str = ""  # the author, end time and reason of a pause
+    exposed: int = 0
     advice: str
     page: str
+
+
+def attention_of(status: dict[str, Any]) -> list[Attention]:
+    """Return the items that need an operator's attention, most severe first, without patient data."""
+    items: list[Attention] = [
+        {
+            "what": "brake",
+            "code": brake["code"],
+            "system": brake["system"],
+            "kind": brake["kind"],
+            "since": brake["since"],
+        }
+        for brake in status["brakes"]
+    ]
+    return items + [
+        {
+            "what": cause,
+            "code": CAUSES[cause].code,
+            "kind": row["kind"],
+            "count": row["count"],
+            "exposed": row["exposed"],
+        }
+        for row in status["tasks"]["causes"]
+        if (cause := row["cause"]) not in ("brake", "drift")  # the status lists these with their codes
+    ]
 
 
 def filter_for_user(attention: Iterable[Attention], me: SignedInUser | None) -> list[Attention]:
@@ -138,7 +145,7 @@ def filter_for_user(attention: Iterable[Attention], me: SignedInUser | None) -> 
 def concerns(
     status: Mapping[str, Any], attention: Iterable[Attention], lang: Lang, titles: Titles
 ) -> list[Concern]:
-    """Group the items by cause. Return approvals first, then the other concerns by severity."""
+    """Group the items by cause. Wrong data on display comes first, then approvals, then the most severe."""
     all_items, groups = list(attention), dict[tuple[str, str, str], list[Attention]]()
     paused = {
         (item.get("system", ""), item.get("kind", "")) for item in all_items if item.get("what") == "paused"
@@ -159,8 +166,9 @@ def concerns(
     return sorted(
         grouped,
         key=lambda concern: (
+            not concern.exposed,
             concern.what != "approval",
-            _SEVERITY_ORDER.index(concern.severity),
+            SEVERITIES.index(concern.severity),
             positions.get(concern.what, len(positions)),
         ),
     )
@@ -198,9 +206,10 @@ def _build_concern(
     what: str, code: str, note: str, *, items: Sequence[Attention], lang: Lang, titles: Titles
 ) -> Concern:
     category = what if what in PROBLEM_LABELS[lang] else "other"
-    page, severity = PAGES.get(category, ""), SEVERITY.get(category, SERIOUS)
+    exposed = sum(item.get("exposed", 0) for item in items)
+    page, severity = PAGES.get(category, ""), CRITICAL if exposed else SEVERITY.get(category, SERIOUS)
     counts: dict[tuple[str, str], int] = {}
-    for part in (_build_part(item, category, page, lang, titles) for item in items):
+    for part in (_build_part(item, page, lang, titles) for item in items):
         counts[part.name, part.page] = counts.get((part.name, part.page), 0) + part.count
     parts = [ConcernPart(name, count, part_page) for (name, part_page), count in counts.items() if name]
     times = [time for item in items if (time := parse(item.get("since")))]
@@ -215,12 +224,13 @@ def _build_concern(
         more=len(parts[MAX_LISTED_PARTS:]),
         note=note,
         since=short_time(min(times), lang) if times else "",
-        advice=ADVICE_LABELS[lang][category],
+        exposed=exposed,
+        advice=(CAUSE_ADVICE if category in CAUSES else ADVICE_LABELS)[lang][category],
         page=page,
     )
 
 
-def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Titles) -> ConcernPart:
+def _build_part(item: Attention, page: str, lang: Lang, titles: Titles) -> ConcernPart:
     if item_page := item.get("page"):
         return ConcernPart(APPROVAL_LABELS[lang][item_page], item.get("count", 1), item_page)
     kind = item.get("kind", "")
@@ -229,6 +239,6 @@ def _build_part(item: Attention, what: str, page: str, lang: Lang, titles: Title
         kind_name(kind, lang, titles),
         mask(item.get("key", "")),
     )
-    if what in BY_KIND and kind and page:
+    if kind and page.startswith(FILTERED_BY_KIND):
         page = f"{page}{'&' if '?' in page else '?'}kind={kind}"
     return ConcernPart(" · ".join(name for name in names if name), item.get("count", 1), page)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from medmost.features.tasks.causes import CAUSES
 from medmost.i18n.labels import Choices, Label
 
 HEALTH_LABELS: Final = Choices(
@@ -18,34 +19,15 @@ HEALTH_LABELS: Final = Choices(
 
 PROBLEM_LABELS: Final = Choices(
     {
-        "ambiguous": Label("possible duplicate"),
         "approval": Label("awaiting your approval"),
-        "brake": Label("safety stop"),
         "certificate": Label("certificate expires"),
-        "conflict": Label("conflict"),
         "consent": Label("consents do not name every recipient"),
-        "dead": Label("failed delivery"),
-        "drift": Label("field held"),
-        "duplicate": Label("possible duplicate"),
-        "insurance": Label("a policy differs from FERZL"),
-        "invalid": Label("invalid data"),
-        "link": Label("a link is suspended"),
+        **{name: cause.label for name, cause in CAUSES.items()},
         "other": Label("needs review"),
         "outage": Label("unreachable"),
         "paused": Label("paused"),
         "proposed": Label("awaiting approval"),
-        "quarantined": Label("quarantined"),
-        "refused": Label("rejected by the system", context="problem"),
-        "report": Label("citizens' reports await a reply"),
         "stale": Label("out of date"),
-    }
-)
-
-SEVERITY_LABELS: Final = Choices(
-    {
-        "critical": Label("urgent"),
-        "minor": Label("can wait"),
-        "serious": Label("important"),
     }
 )
 

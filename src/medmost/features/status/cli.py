@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final
 
 from rich.text import Text
 
 from medmost.features.status.choices import DELIVERY_COUNT_LABELS, PROBLEM_LABELS
 from medmost.features.status.schemas import ShiftReport, Status, SyncResult
+from medmost.features.tasks.schemas import TaskCounts
 from medmost.i18n.choices import EVENT_LABELS
 from medmost.terminal.formatting import at, display_name, format_counts, stage, table, translate
 from medmost.terminal.output import lang, localized, out, print_localized
@@ -57,7 +59,22 @@ def print_status(result: Status) -> None:
     if code := result.commits_stalled:
         message = _("The database does not commit, so nothing is read or sent: {code}")
         print_localized(message.format(code=code), style="bold red")
+    _print_tasks(result.tasks)
     _print_blockers(result)
+
+
+def _print_tasks(tasks: TaskCounts) -> None:
+    """Print the number of tasks, and the number of items with each cause."""
+    if tasks.outdated_copies:
+        out.print(f"{translate('Outdated copies on display')}: {tasks.outdated_copies}", style="bold red")
+    if tasks.open or tasks.waiting:
+        message = _("Open tasks: {open}, urgent: {urgent}; waiting for a clinic: {waiting}")
+        print_localized(message.format(open=tasks.open, urgent=tasks.urgent, waiting=tasks.waiting))
+    totals = Counter[str]()
+    for row in tasks.causes:
+        totals[row.cause] += row.count
+    for cause, count in totals.items():
+        out.print(f"  {PROBLEM_LABELS[lang()][cause]}: {count}")
 
 
 def _print_blockers(result: Status) -> None:

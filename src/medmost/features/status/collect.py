@@ -12,6 +12,7 @@ from medmost.domain.record import BOTH, Side
 from medmost.domain.states import PairState
 from medmost.features.brakes.schemas import Brake
 from medmost.features.status.schemas import Deliveries, Drift, KindStatus, Status, SystemStatus
+from medmost.features.tasks import store as tasks
 from medmost.store import settings
 from medmost.store.controls import brakes, drift
 from medmost.store.controls import stages as kind_stages
@@ -124,11 +125,12 @@ def _iso(at: float) -> str:
 
 
 def stored_status(
-    tx: Transaction, kinds: Iterable[str], now: float, next_poll: Mapping[str, float]
+    tx: Transaction, kinds: Collection[str], now: float, next_poll: Mapping[str, float]
 ) -> dict[str, Any]:
     """Return the `Status` fields that come from the database, and the paused systems under `paused`."""
     return {
         "kinds": kinds_status(tx, kinds, now, next_poll),
+        "tasks": tasks.counts(tx, kinds, now),
         "brakes": brakes_status(tx),
         "drift": drift_status(tx),
         "deliveries": Deliveries(**deliveries.pending(tx)),

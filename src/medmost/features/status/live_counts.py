@@ -19,6 +19,7 @@ from medmost.features.status.schemas import (
     SystemTraffic,
     Traffic,
 )
+from medmost.features.tasks import store as tasks
 from medmost.store.channels import documents
 from medmost.store.controls import brakes, bulk_proposals, comparisons, mapping_versions, trials
 from medmost.store.history import activity, incidents, journal, throughput
@@ -44,10 +45,15 @@ LISTS: Final[dict[str, tuple[state_counts.CountedTable, tuple[str, ...]]]] = {
 
 async def show_counts(app: App, request: ShowCounts) -> dict[str, int]:
     """Return the number of conflicts, held records, pending proposals and other open items, by list."""
-    kinds = list(app.context.mappings)
+    kinds, open_incidents = list(app.context.mappings), await app.notifier.open_incidents()
 
     def query(tx: Transaction) -> dict[str, int]:
+        task_counts = tasks.counts(tx, kinds, app.context.clock.now())
         return {
+            "tasks": task_counts.open,
+            "drift": sum(row.count for row in task_counts.causes if row.cause == "drift"),
+            "links": sum(row.count for row in task_counts.causes if row.cause == "link"),
+            "notices": sum(not incident["acknowledged"] for incident in open_incidents),
             "conflicts": conflicts.count(tx, "open", kinds),
             "waiting": state_counts.count(tx, "pair", MANUAL_REVIEW_STATES, kinds),
             "dead": deliveries.count_dead(tx),

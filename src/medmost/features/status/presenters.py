@@ -152,7 +152,7 @@ def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
     in_sync, exchanged = total("level"), total("pairs") - total(*EXCLUDED_STATES)
     waiting, dead = sum(deliveries.values()), deliveries.get("dead", 0)
     oldest = status.get("oldest_delivery_seconds") if waiting else None
-    review, conflicts = total(*REVIEW_STATES), total("conflict")
+    tasks = status.get("tasks", {})
     return [
         Figure(
             "in_sync",
@@ -176,10 +176,10 @@ def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
         ),
         Figure(
             "review",
-            Label("Needs review", context="overview").text(lang),
-            format_number(review, lang),
-            note(Label("of which conflicts: {count}"), count=conflicts),
-            "busy" if review else "",
+            Label("Open tasks").text(lang),
+            format_number(tasks.get("open", 0), lang),
+            note(Label("of which urgent: {count}"), count=tasks.get("urgent", 0)),
+            "bad" if tasks.get("urgent") else "busy" if tasks.get("open") else "",
         ),
     ]
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta, Struct, structs
+from msgspec import Meta, Struct, field, structs
 
 from medmost.domain.states import PairState
 from medmost.features.brakes.schemas import Brake
+from medmost.features.tasks.schemas import TaskCounts
 from medmost.operations.base import LocalizedText, Request, operation
 from medmost.operations.rights import Right
 
@@ -101,6 +102,7 @@ class Status(Struct, kw_only=True):
     decided_conflicts: int
     oldest_delivery_seconds: int
     queue: dict[str, str | None]
+    tasks: TaskCounts = field(default_factory=TaskCounts)
     commits_stalled: str | None = None  # the error code of the cause
 
 

@@ -33,7 +33,19 @@ TONES: Final = {"all_paused": "bad", "unhealthy": "bad", "partly_paused": "busy"
 """The color for each health state. It applies to every console page and its browser tab."""
 
 
-COUNTED_PAGES: Final = ("conflicts", "waiting", "dead", "documents", "signing", "entries", "brakes")
+COUNTED_PAGES: Final = (
+    "tasks",
+    "drift",
+    "links",
+    "notices",
+    "conflicts",
+    "waiting",
+    "dead",
+    "documents",
+    "signing",
+    "entries",
+    "brakes",
+)
 """The menu entries that display the number of items waiting for any user."""
 
 

@@ -348,6 +348,20 @@ commands:
       ru:
         - Запись не найдена.
         - Укажите номер полиса (16 цифр, у временного свидетельства 9), СНИЛС (11 цифр с верным контрольным числом), идентификатор записи в системе или номер из списка.
+    MM-TASK-NONE:
+      en:
+        - The task does not exist, or its cause is gone.
+        - Return to the task list.
+      ru:
+        - Задачи нет, или её причина устранена.
+        - Вернитесь к списку задач.
+    MM-TASK-INPUT:
+      en:
+        - The task's owner, date or note is invalid.
+        - Enter an active user, a future date within a year and at most 2,000 characters.
+      ru:
+        - Неверно указаны ответственный, дата или заметка.
+        - Укажите действующего пользователя, будущую дату в пределах года и не более 2000 символов.
     MM-CLI-SIDE:
       en:
         - Unknown side.

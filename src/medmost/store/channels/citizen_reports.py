@@ -79,7 +79,11 @@ def add(
         body=b"",
     )
     body = cipher.encrypt(TABLE, id_, patient, msgspec.json.encode(contents))
-    tx.execute("UPDATE citizen_report SET body = ? WHERE id = ?", (body, id_))
+    tx.execute(
+        "UPDATE citizen_report SET body = ?, source_version = (SELECT e_version FROM pair WHERE id = ?) "
+        "WHERE id = ?",
+        (body, pair, id_),
+    )
     return id_
 
 
@@ -110,13 +114,6 @@ def of_author(tx: Transaction, cipher: Cipher, account: str) -> list[Report]:
 def page(tx: Transaction, cipher: Cipher, state: str, after: int, limit: int) -> list[Report]:
     """Return up to `limit` reports in a state with IDs above `after`, oldest first."""
     return _read(tx, cipher, "WHERE state = ? AND id > ? ORDER BY id LIMIT ?", state, after, limit)
-
-
-def count_open(tx: Transaction) -> tuple[int, float | None]:
-    """Return the number of open reports and the creation time of the oldest."""
-    query = "SELECT COUNT(*), MIN(created_at) FROM citizen_report WHERE state = 'open'"
-    count, oldest = tx.execute(query).fetchone()
-    return int(count), oldest
 
 
 def _read(tx: Transaction, cipher: Cipher, clause: str, *values: object) -> list[Report]:

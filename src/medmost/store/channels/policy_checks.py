@@ -144,12 +144,6 @@ def differing(tx: Transaction, after: int, limit: int, record_filter: RecordFilt
     return [row[0] for row in tx.execute(query, (after, *values, limit))]
 
 
-def count_differing(tx: Transaction) -> int:
-    """Return the number of policies with a reported ФЕРЗЛ discrepancy."""
-    query = f"SELECT COUNT(*) FROM policy_check WHERE told_at > 0 AND finding IN ({_DIFFERENCES_SQL})"
-    return int(tx.execute(query).fetchone()[0])
-
-
 def _to_checks(rows: Iterable[tuple[object, ...]]) -> list[PolicyCheck]:
     return [PolicyCheck(**dict(zip(_FIELDS, row, strict=True))) for row in rows]  # type: ignore[arg-type]  # the columns have the declared types
 

@@ -40,6 +40,7 @@ class StoredLink(msgspec.Struct, kw_only=True):
     """Additional policies that were confirmed as the holder's, by pair, as they were at that time."""
     previous_numbers: list[str] = []
     suspension: Suspension | None = None
+    suspended_at: float | None = None
     age_limited: bool = False
     death_dismissed: bool = False
     """An operator has confirmed that a report of the patient's death is wrong."""
@@ -62,7 +63,7 @@ class LinkStatus(NamedTuple):
 
 _COLUMNS = (
     "id, state, policy_index, body, consent_hash, created_at, revoked_at, "
-    "policy_pair, suspension, age_limited"
+    "policy_pair, suspension, age_limited, suspended_at"
 )
 _BODY_FIELDS = (
     "account",
@@ -389,7 +390,8 @@ def _read(
 
 
 def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
-    id_, state, policy, body, consent_hash, created_at, revoked_at, policy_pair, suspension, for_minor = row
+    id_, state, policy, body, consent_hash, created_at, revoked_at = row[:7]
+    policy_pair, suspension, for_minor, suspended_at = row[7:]
     payload = orjson.loads(cipher.decrypt("link", cipher.stable_index(policy).hex(), policy, body))
     return StoredLink(
         id=id_,
@@ -410,6 +412,7 @@ def _decrypt_row(row: tuple[Any, ...], cipher: Cipher) -> StoredLink:
         },
         previous_numbers=payload.get("previous_numbers", []),
         suspension=Suspension(suspension) if suspension else None,
+        suspended_at=suspended_at if suspension else None,
         age_limited=bool(for_minor),
         death_dismissed=payload.get("death_dismissed", False),
     )
@@ -427,8 +430,16 @@ def save(tx: Transaction, cipher: Cipher, changed: Sequence[StoredLink]) -> None
         body = _encrypt_body(cipher, policy, {name: getattr(link, name) for name in _BODY_FIELDS})
         tx.execute(
             "UPDATE link SET state = 'active', policy_index = ?, body = ?, policy_pair = ?, suspension = ?, "
-            "age_limited = ?, unread = 1 WHERE id = ?",
-            (policy, body, link.policy_pair, str(link.suspension or ""), int(link.age_limited), link.id),
+            "age_limited = ?, suspended_at = ?, unread = 1 WHERE id = ?",
+            (
+                policy,
+                body,
+                link.policy_pair,
+                str(link.suspension or ""),
+                int(link.age_limited),
+                link.suspended_at,
+                link.id,
+            ),
         )
 
 
@@ -472,13 +483,6 @@ def age_limited(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list
 def active_after(tx: Transaction, cipher: Cipher, after: int, limit: int) -> list[StoredLink]:
     """Return the next active links, including suspended ones."""
     return _read(tx, cipher, "WHERE id > ? AND state = 'active' ORDER BY id LIMIT ?", after, limit)
-
-
-def count_suspended(tx: Transaction) -> int:
-    query = (
-        "SELECT COUNT(*) FROM link WHERE suspension != '' AND suspension != 'unchecked' AND state = 'active'"
-    )
-    return int(tx.execute(query).fetchone()[0])
 
 
 def revoke(tx: Transaction, id_: int, at: float) -> bytes | None:

@@ -15,6 +15,7 @@ from medmost.crypto.cipher import Cipher
 from medmost.domain.brakes import FieldFlip
 from medmost.domain.record import BOTH, Filing, Pair, PendingDecision, SideState
 from medmost.domain.states import Hold, PairState, Presence
+from medmost.domain.visibility import shows_wrong_copy
 from medmost.store import settings
 from medmost.store.filters import NO_FILTER, RecordFilter
 from medmost.store.records import compression, counts, gaps, patients
@@ -90,6 +91,10 @@ class StoredSnapshot(NamedTuple):
     emias: bytes
     indexed: tuple[object, ...]  # values of the `_INDEXED` columns
 
+    @property
+    def state(self) -> object:
+        return self.indexed[_STATE_POSITION]
+
 
 class PairRow(msgspec.Struct):
     """A pair and the columns that the database uses to look it up and count it."""
@@ -108,6 +113,7 @@ class PairRow(msgspec.Struct):
     stored: StoredSnapshot | None = None  # None if the pair has not been saved yet
     # The mapping version that remapped this pair before the background job reached it (`sync.engine.remap`).
     read_by: str = ""
+    was_exposed: bool = False  # `shows_wrong_copy` of the stored row
     indexed_gaps: tuple[tuple[str, str], ...] = ()  # see `gaps.entries_of`
 
 
@@ -211,6 +217,7 @@ def _decrypt_row(tx: Transaction, row: tuple[Any, ...], cipher: Cipher) -> PairR
         snils,
         stored,
         decisions.read_by,
+        shows_wrong_copy(pair, state, behind),
         gaps.entries_of(pair),
     )
 
@@ -622,6 +629,7 @@ def delete(tx: Transaction, ids: Iterable[int]) -> None:
     tx.executemany("DELETE FROM assignment WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM record_clinic WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM record_gap WHERE pair = ?", id_rows)
+    tx.executemany("DELETE FROM pair_cause WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM pair_day WHERE pair = ?", id_rows)
     tx.executemany("DELETE FROM pair WHERE id = ?", id_rows)
 

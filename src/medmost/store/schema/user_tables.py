@@ -27,6 +27,7 @@ link = Table(
     Column("receipt", String),  # hash of the terms that applied when the consent was withdrawn
     # 1: the patient may have records whose bodies have not been read since the link was created or changed.
     Column("unread", INT64, nullable=False, server_default="1"),
+    Column("suspended_at", Float),  # NULL if an earlier release suspended the link
     Index("link_unread", "id", **where("unread = 1")),
     Index("link_waiting", "id", **where("state = 'waiting'")),
     Index("link_age_limited", "id", **where("age_limited = 1")),
@@ -54,6 +55,7 @@ citizen_report = Table(
     Column("patient_index", LargeBinary, nullable=False),
     Column("account_index", LargeBinary, nullable=False),  # the author, who may be a representative
     Column("body", LargeBinary, nullable=False),  # encrypted: the citizen's text and the operator's reply
+    Column("source_version", INT64),  # the EMIAS version of the record when it was reported
     Index("citizen_report_pair", "pair"),
     Index("citizen_report_patient", "patient_index"),
     Index("citizen_report_state", "state", "id"),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from sqlalchemy import Column, Float, Index, String, Table
+from sqlalchemy import Column, Float, Index, LargeBinary, PrimaryKeyConstraint, String, Table
 
 from medmost.store.schema.columns import INT64, metadata
 
@@ -33,4 +33,49 @@ record_clinic = Table(
     Column("pair", INT64, primary_key=True, autoincrement=False),
     Column("organization", String, nullable=False),  # OID
     Index("record_clinic_organization", "organization", "pair"),
+)
+
+pair_cause = Table(
+    "pair_cause",  # see `store.records.causes.PairCause`
+    metadata,
+    Column("pair", INT64, primary_key=True, autoincrement=False),
+    Column("kind", String, nullable=False),
+    Column("state", String, nullable=False),
+    Column("cause", String, nullable=False),
+    Column("detail", String, nullable=False),
+    Column("variant", String, nullable=False),
+    Column("exposed", INT64, nullable=False),
+    Column("since", Float),
+    Index("pair_cause_task", "cause", "kind", "detail", "pair", "exposed", "since"),
+    Index("pair_cause_state", "state", "kind", "pair"),
+    Index("pair_cause_variant", "variant", "kind", "state", "pair"),
+)
+
+task = Table(
+    "task",  # only what users add: the tasks themselves are derived
+    metadata,
+    Column("id", String, primary_key=True),
+    Column("owner", String, nullable=False),
+    Column("waiting_since", Float),
+    Column("waiting_until", Float),
+)
+
+task_note = Table(
+    "task_note",
+    metadata,
+    Column("id", INT64, primary_key=True),
+    Column("task", String, nullable=False),
+    Column("at", Float, nullable=False),
+    Column("author", String, nullable=False),
+    Column("body", LargeBinary, nullable=False),  # encrypted
+    Index("task_note_task", "task", "id"),
+)
+
+task_note_patient = Table(
+    "task_note_patient",  # the patients whose erasure deletes a note
+    metadata,
+    Column("note", INT64, nullable=False),
+    Column("patient_index", LargeBinary, nullable=False),
+    PrimaryKeyConstraint("patient_index", "note"),
+    Index("task_note_patient_note", "note"),
 )

@@ -10,7 +10,7 @@ import structlog
 
 from medmost.store import retention
 from medmost.store.channels import bookings, policy_checks
-from medmost.store.controls import drift
+from medmost.store.controls import drift, task_notes
 from medmost.store.database import Database
 from medmost.store.history import journal
 from medmost.store.leader import Leader, Leadership
@@ -18,6 +18,7 @@ from medmost.store.records import deliveries, pairs
 from medmost.store.retention import DAY
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.pruning import prune_batch
+from medmost.sync.pairs.causes import classify_next_batch
 from medmost.sync.pairs.clinics import prepare_clinics
 from medmost.sync.pairs.context import Context
 
@@ -35,6 +36,8 @@ async def run_housekeeping(context: Context, database: Database, leadership: Lea
             continue
 
     await prepare_clinics(context, database)
+    await in_batches(lambda tx: classify_next_batch(tx, context))
+    await in_batches(lambda tx: task_notes.purge(tx, now - periods.decided * DAY))
     await in_batches(lambda tx: _purge_expired_pairs(tx, now))
     for kind in context.horizons:
         await _prune(context, database, leadership, kind)

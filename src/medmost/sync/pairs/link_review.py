@@ -148,6 +148,9 @@ class LinkReview:
         for link in reviewed:
             self._set_suspension(link, covered[link.id], self._with_number(link))
         changed = [(old, new) for old, new in zip(stored, reviewed, strict=True) if old != new]
+        for old, new in changed:
+            if new.suspension != old.suspension:
+                new.suspended_at = work.now if new.suspension else None
         links.save(work.tx, work.context.cipher, [new for _, new in changed])
         for id_ in sorted(self._ended):
             links.revoke(work.tx, id_, work.now)

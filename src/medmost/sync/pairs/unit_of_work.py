@@ -26,6 +26,7 @@ from medmost.store.transaction import Transaction, lock_exclusive, lock_keys
 from medmost.sync.pairs import lost_reports
 from medmost.sync.pairs.authorization import Access, authorize
 from medmost.sync.pairs.availability import index_offers
+from medmost.sync.pairs.causes import index_causes
 from medmost.sync.pairs.clinics import REVIEW_STATES, index_clinics
 from medmost.sync.pairs.context import Context
 from medmost.sync.pairs.dictionaries import dictionaries_of
@@ -287,6 +288,7 @@ class UnitOfWork(WorkingSet):
             index_offers(tx, changed)
         gaps.update_index(tx, changed)
         index_clinics(tx, self._listed_pairs(changed))
+        index_causes(tx, self.context, changed, self.now)
         pairs.save(
             tx,
             cipher,

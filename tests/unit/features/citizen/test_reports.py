@@ -32,7 +32,8 @@ from medmost.features.notifications.rules import NotificationRules
 from medmost.features.notifications.state import Event, NotifierState
 from medmost.features.pairs.release import release_pair
 from medmost.features.pairs.schemas import ReleasePair
-from medmost.features.status.approvals import pending_attention_items
+from medmost.features.tasks.schemas import ListTasks
+from medmost.features.tasks.service import list_tasks
 from medmost.store import retention
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels.citizen_reports import Topic
@@ -125,10 +126,13 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
     assert [item.record for item in await scenario.pages.reports(scenario.anna)] == [None]
     assert records(env, G, "result") == [], "the correction is held, so the outdated copy is withdrawn"
     assert await scenario.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
-    assert [item["count"] for item in await env.database.read(pending_attention_items)] == [1]
+    assert [(task.cause, task.count) for task in await list_tasks(scenario.app, ListTasks())] == [
+        ("disputed", 1)
+    ]
 
     await scenario.decide(id_, confirmed=True)
-    assert (await scenario.records(), await env.database.read(pending_attention_items)) == ([], [])
+    assert await scenario.records() == []
+    assert [task.cause for task in await list_tasks(scenario.app, ListTasks())] == ["disowned"]
     with pytest.raises(Fatal, match="MM-REPORT-NONE"):
         await scenario.decide(id_, confirmed=True)
 

@@ -215,7 +215,7 @@ async def test_persistent_difference_is_reported_once(
         )
         env.register.responses[ANNA] = person((ANNA, True))
         await env.run_checks(NOTIFY_AFTER_SECONDS / DAY)
-        assert await env.backend.database.read(policy_checks.count_differing) == 0
+        assert await env.backend.database.read(lambda tx: policy_checks.differing(tx, 0, 10)) == []
 
 
 async def test_emias_is_read_again_before_a_difference_is_recorded(tmp_path: Path) -> None:
@@ -299,7 +299,7 @@ async def test_checks_work_on_postgresql(tmp_path: Path, fresh_postgresql: Fresh
         await env.backend.synchronize()
         assert await env.run_checks(1) == [ANNA]
         assert (await env.check()).finding == "agrees"
-        assert await env.backend.database.read(policy_checks.count_differing) == 0
+        assert await env.backend.database.read(lambda tx: policy_checks.differing(tx, 0, 10)) == []
         patient = patient_index(env.backend.context.cipher, ANNA)
         await env.backend.database.write(lambda tx: policy_checks.expedite_patient(tx, patient))
         await env.backend.database.write(lambda tx: erasure.delete_rows(tx, [patient]))

@@ -1,0 +1,73 @@
+"""Indexes why each pair needs an operator, so that lists can count and group pairs without decryption."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from medmost.domain.record import BOTH, Pair
+from medmost.domain.states import PairState
+from medmost.domain.visibility import shows_wrong_copy
+from medmost.logging import mask
+from medmost.mapping.invalid_values import unknown_code, without_row_numbers
+from medmost.store.records import causes, pairs
+from medmost.store.records.causes import PairCause
+from medmost.store.records.pairs import PairRow
+from medmost.store.transaction import Transaction
+from medmost.sync.pairs.context import Context
+from medmost.sync.pairs.review_reasons import review_reason
+
+MAX_DETAIL_LENGTH = 120
+
+
+def index_causes(tx: Transaction, context: Context, rows: Iterable[PairRow], now: float | None) -> None:
+    """Update the index before pairs are saved. Pairs that neither are nor were listed cost no statement.
+
+    If `now` is None, the stored start times are retained.
+    """
+    listed, ended = [], []
+    for row in rows:
+        pair = row.pair
+        exposed = shows_wrong_copy(pair, row.state, row.behind) and context.kind(pair.kind).personal
+        if exposed or row.state in causes.STATES:
+            state = str(row.state)
+            cause = review_reason(pair) or (state if state in causes.STATES else "withdrawing")
+            detail = _detail(pair) if cause in ("invalid", "refused", "correction_held") else ""
+            variant = _variant(context, pair) if state == PairState.INVALID else ""
+            listed.append(PairCause(pair.id, pair.kind, state, cause, detail, variant, int(exposed), now))
+        elif row.was_exposed or (row.stored is not None and row.stored.state in causes.STATES):
+            ended.append(pair.id)
+        row.was_exposed = exposed
+    if listed:
+        causes.save(tx, listed)
+    if ended:
+        causes.delete(tx, ended)
+
+
+def _detail(pair: Pair) -> str:
+    for side in reversed(BOTH):
+        for problem in pair.side(side).problems:
+            field = mask(without_row_numbers(problem.field))[:MAX_DETAIL_LENGTH]
+            return f"{side} {field} {problem.reason}"
+    # The text after the code may quote the record.
+    return mask(" ".join((pair.rejection or "").partition(":")[0].split()[:2]))[:MAX_DETAIL_LENGTH]
+
+
+def _variant(context: Context, pair: Pair) -> str:
+    errors = [
+        (
+            side.value,
+            without_row_numbers(problem.field),
+            problem.reason,
+            unknown_code(context.mappings[pair.kind], side, pair.side(side), problem) or problem.value_class,
+        )
+        for side in BOTH
+        for problem in pair.side(side).problems
+    ]
+    return context.cipher.blind(f"key {pair.kind}", repr(errors)).hex()[:16]
+
+
+def classify_next_batch(tx: Transaction, context: Context) -> int:
+    """Find the causes of some pairs that an earlier release held, and return their number."""
+    ids = [id_ for kind in context.mappings for id_ in causes.unclassified(tx, kind, pairs.READ_BATCH_SIZE)]
+    index_causes(tx, context, pairs.by_ids(tx, context.cipher, ids).values(), None)
+    return len(ids)

@@ -1,0 +1,191 @@
+"""Tests for the task list: grouping, urgency, waits, notes and counts."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from medmost.dispatch import run
+from medmost.domain.errors import Fatal
+from medmost.features.citizen.schemas import DecideReport
+from medmost.features.pairs.schemas import ListCauses, ListPairs
+from medmost.features.stages.schemas import SetPause
+from medmost.features.status.attention import attention_of, concerns
+from medmost.features.status.collect import status
+from medmost.features.status.schemas import ShowCounts
+from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, UpdateTask
+from medmost.store.backends.postgresql import PostgresqlDatabase
+from medmost.store.channels import citizen_reports
+from medmost.store.records import pairs
+from medmost.sync.inbound.patient_links import close_link
+from medmost.sync.pairs.causes import classify_next_batch
+from support.console.server import app_of
+from support.memory.app import ManualClock, memory_env
+from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
+from support.memory.patients import result
+
+NEXT_WEEK = "2026-11-25"
+
+
+@pytest.fixture
+async def clinic(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Clinic]:
+    clock, database = ManualClock(), None
+    if getattr(request, "param", "") == "postgresql":
+        database = await PostgresqlDatabase(request.getfixturevalue("fresh_postgresql")()).open()
+    async with memory_env(tmp_path, clock=clock, patient_keys=True, database=database) as env:
+        clinic = Clinic(env, clock)
+        clinic.app = app_of(env, tmp_path)
+        for number, person in ((FIRST, ANNA), (SECOND, ZOYA)):
+            await clinic.register(number, person)
+            await clinic.link(number, account=number[-9:])
+        yield clinic
+
+
+async def add_invalid(clinic: Clinic, count: int) -> list[str]:
+    docs = [result((FIRST, SECOND)[n % 2], f"bad-{n}") | {"status": "ODD"} for n in range(count)]
+    refs = [clinic.env.emias.put("result", doc) for doc in docs]
+    await clinic.sync()
+    return refs
+
+
+async def edit_result(clinic: Clinic, ref: str, **changes: Any) -> None:
+    clinic.clock.at += 60
+    clinic.env.emias.edit("result", ref, **changes)
+    await clinic.sync()
+
+
+async def listed(clinic: Clinic) -> list[tuple[str, int]]:
+    return [(task.cause, task.exposed) for task in await run(clinic.app, ListTasks())]
+
+
+async def confirm_report(clinic: Clinic, topic: str) -> None:
+    cipher = clinic.env.context.cipher
+
+    def add(tx: Any) -> int:
+        (row,) = pairs.by_ids(tx, cipher, pairs.latest_ids(tx, "result", 1)).values()
+        about: Any = {"pair": row.pair.id, "link": 1, "kind": "result", "patient": row.patient_index}
+        contents = citizen_reports.ReportContents("1", "")
+        return citizen_reports.add(
+            tx, cipher, contents, topic=citizen_reports.Topic(topic), author="1", at=clinic.clock.at, **about
+        )
+
+    await run(clinic.app, DecideReport(id=await clinic.env.database.write(add), confirmed=True, reply="Да"))
+
+
+@pytest.mark.parametrize("clinic", ["sqlite", "postgresql"], indirect=True)
+async def test_one_cause_is_one_task_and_only_displayed_records_are_decrypted(
+    clinic: Clinic, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refs, decrypted, decrypt = await add_invalid(clinic, 220), [], pairs._decrypt_row
+    monkeypatch.setattr(pairs, "_decrypt_row", lambda *args: decrypted.append(1) or decrypt(*args))
+    (task,) = await run(clinic.app, ListTasks())
+    assert (task.cause, task.count, task.citizens, task.since) == ("invalid", 220, 2, clinic.clock.at)
+    assert sorted((await run(clinic.app, ListTaskRefs(task.id)))["emias"]) == sorted(refs)
+    assert (
+        (await run(clinic.app, ShowCounts()))["tasks"]
+        == (await status(clinic.env.engine))["tasks"]["open"]
+        == 1
+    )
+    assert not decrypted
+    (cause,) = await run(clinic.app, ListCauses())
+    assert (cause.count, cause.code, len(decrypted)) == (220, "ODD", 5)
+    await run(clinic.app, UpdateTask(task.id, note="Позвонили", waiting_until=NEXT_WEEK))
+    details = await run(clinic.app, ShowTask(task.id, values=True))
+    assert (len(details.records), len(details.notes), len(decrypted)) == (50, 1, 55)
+    assert len(await run(clinic.app, ListPairs(after=details.more, limit=500))) == 170
+
+
+async def test_wait_ends_on_its_date_or_when_the_cause_returns(clinic: Clinic) -> None:
+    (ref,) = await add_invalid(clinic, 1)
+    (task,) = await run(clinic.app, ListTasks())
+    for wrong in ({"waiting_until": "2020-01-01"}, {"waiting_until": "soon"}, {"owner": "nobody"}):
+        with pytest.raises(Fatal, match="MM-TASK-INPUT"):
+            await run(clinic.app, UpdateTask(task.id, **wrong))
+    await run(clinic.app, UpdateTask(task.id, waiting_until=NEXT_WEEK))
+    await edit_result(clinic, ref, conclusion="Ещё не исправлено")
+    assert (await run(clinic.app, ShowCounts()))["tasks"] == 0
+    await edit_result(clinic, ref, status="FINAL")
+    assert await listed(clinic) == []
+    clinic.env.emias.put("result", result(FIRST, "again") | {"status": "ODD"})
+    await clinic.sync()
+    assert [(again.id, again.waiting_until) for again in await run(clinic.app, ListTasks())] == [
+        (task.id, None)
+    ]
+    await run(clinic.app, UpdateTask(task.id, waiting_until=NEXT_WEEK))
+    clinic.clock.at += 8 * 86_400
+    assert (await run(clinic.app, ShowCounts()))["tasks"] == 1
+
+
+async def test_notes_are_encrypted_and_erased_with_any_of_their_patients(clinic: Clinic) -> None:
+    await add_invalid(clinic, 2)
+    (task,) = await run(clinic.app, ListTasks())
+    await run(clinic.app, UpdateTask(task.id, note="Звонила Чужова"))
+    assert (await run(clinic.app, ShowTask(task.id, values=True))).notes[0].text == "Звонила Чужова"
+    assert (await run(clinic.app, ShowTask(task.id))).notes == []
+
+    def bodies(tx: Any) -> list[bytes]:
+        return [row[0] for row in tx.execute("SELECT body FROM task_note")]
+
+    assert "Чужова".encode() not in (await clinic.env.database.read(bodies))[0]
+    await clinic.erase(SECOND)
+    assert await clinic.env.database.read(bodies) == []
+
+
+async def test_held_correction_comes_first_and_is_counted_until_it_is_withdrawn(clinic: Clinic) -> None:
+    assert await clinic.sends(FIRST, "Калий")
+    (ref,) = clinic.env.emias.refs("result")
+    await add_invalid(clinic, 1)
+    await run(clinic.app, SetPause(paused=True, kind="result"))
+    await edit_result(clinic, ref, status="ODD", conclusion="Исправлено")
+    current = await status(clinic.env.engine)
+    first = concerns(current, attention_of(current), "en", {})[0]
+    assert (first.what, first.severity_label, current["tasks"]["outdated_copies"]) == (
+        "correction_held",
+        "urgent",
+        1,
+    )
+    await run(clinic.app, SetPause(paused=False, kind="result"))
+    await clinic.sync()
+    assert await listed(clinic) == [("correction_held", 0), ("invalid", 0)]
+
+
+async def test_strangers_record_stays_listed_without_consent_while_it_is_on_display(clinic: Clinic) -> None:
+    assert await clinic.sends(FIRST, "Чужой")
+    await run(clinic.app, SetPause(paused=True, kind="result"))
+    await confirm_report(clinic, "not_mine")
+    await clinic.env.database.write(lambda tx: close_link(tx, clinic.env.context, 1, "citizen"))
+    assert await listed(clinic) == [("disowned", 1)]
+    await run(clinic.app, SetPause(paused=False, kind="result"))
+    await clinic.sync()
+    assert (clinic.has_sent("Чужой"), await listed(clinic)) == (False, [])
+
+
+async def test_confirmed_error_is_a_task_until_the_clinic_changes_the_record(clinic: Clinic) -> None:
+    assert await clinic.sends(FIRST, "Калий")
+    await confirm_report(clinic, "error")
+    assert await listed(clinic) == [("confirmed_error", 0)]
+    await edit_result(clinic, clinic.env.emias.refs("result")[0], conclusion="Исправлено")
+    assert await listed(clinic) == []
+
+
+async def test_suspended_links_are_one_task_dated_by_the_suspension(clinic: Clinic) -> None:
+    clinic.clock.at += 3600
+    for ref in list(clinic.cards):
+        await clinic.edit(ref, first_name="Евстигнея")
+    (task,) = await run(clinic.app, ListTasks(cause="link"))
+    assert (task.count, task.citizens, task.since) == (2, 2, clinic.clock.at)
+
+
+async def test_pairs_from_an_earlier_release_are_classified_without_losing_their_age(clinic: Clinic) -> None:
+    await add_invalid(clinic, 3)
+    expected, database = await run(clinic.app, ListTasks()), clinic.env.database
+    await database.write(lambda tx: tx.execute("UPDATE pair_cause SET detail = '', variant = 'unclassified'"))
+    assert [cause.count for cause in await run(clinic.app, ListCauses())] == [3]
+    clinic.clock.at += 3600
+    assert [
+        await database.write(lambda tx: classify_next_batch(tx, clinic.env.context)) for _ in range(2)
+    ] == [3, 0]
+    assert await run(clinic.app, ListTasks()) == expected

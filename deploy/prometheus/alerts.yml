@@ -63,6 +63,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: очередь растёт, добавьте процессы deliver / the backlog is growing, add deliver workers
+      - alert: MedmostOutdatedCopies
+        expr: max(medmost_outdated_copies) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: гражданам видны ошибочные или устаревшие записи / citizens see wrong or outdated records
       - alert: MedmostBrake
         expr: sum(medmost_brakes) > 0
         for: 1m

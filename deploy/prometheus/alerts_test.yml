@@ -98,3 +98,16 @@ tests:
       - {series: 'medmost_commits_stalled{code="MM-STATE-STANDBY"}', values: 0x90 1x3 0x30}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 2h, exp_samples: []}
+
+  - name: an outdated copy raises an alert only if it stays on display
+    interval: 1m
+    input_series:
+      - {series: medmost_outdated_copies, values: 1x3 0x10 1x20}
+    alert_rule_test:
+      - {alertname: MedmostOutdatedCopies, eval_time: 20m}
+      - alertname: MedmostOutdatedCopies
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: гражданам видны ошибочные или устаревшие записи / citizens see wrong or outdated records

@@ -55,6 +55,7 @@ MODULES: Final = (
     "pairs.labels",
     "pairs.release",
     "pairs.service",
+    "patients.service",
     "runs.audit.finding_values",
     "runs.audit.service",
     "runs.migration.service",

@@ -86,6 +86,12 @@ class Metrics:
         self._state = self._gauge(
             "state_bytes", "Size of the state database, by table; `all` on SQLite", ["table"]
         )
+        self._outdated = self._gauge(
+            "outdated_copies", "Wrong or outdated copies that Gosuslugi still displays", []
+        )
+        self._visible = self._gauge(
+            "visible_records_ratio", "Share of linked citizens' records that they can see", ["system"]
+        )
         self._decided = self._gauge("decided_conflicts", "Conflicts decided by the owner of a field", [])
 
     def _kind(self, kind: str) -> str:
@@ -122,7 +128,11 @@ class Metrics:
         self._brakes.clear()
         for brake in status.get("brakes", []):
             self._brakes.labels(label("brake", brake["code"])).inc()
+        self._outdated.set(status.get("tasks", {}).get("outdated_copies", 0))
         self._decided.set(status.get("decided_conflicts", 0))
+
+    def set_coverage(self, visible: int, total: int) -> None:
+        _set(self._visible, ("gosuslugi",), visible / total if total else None)
 
     def set_roles(self, roles: Iterable[str]) -> None:
         """Set the roles of this process. They are validated at startup, so they are a fixed set."""

@@ -42,14 +42,22 @@ class DemoDoctor(msgspec.Struct, frozen=True):
     citizen: Body
 
 
-async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> DemoDoctor | None:
-    """Choose a doctor with a final laboratory result, and stop the simulator from signing for that doctor."""
+async def reserve_doctor(
+    folder: Path, emias_url: str, people: list[Body], showcase: Body | None
+) -> DemoDoctor | None:
+    """Choose a doctor with a final laboratory result, and stop the simulator from signing for that doctor.
+
+    The doctors of the showcase citizen come last, so that those results are signed right after linking.
+    """
     citizens = {
         person["policy_number"]: person for person in people if person["trusted"] and not person["planted"]
     }
     async with aiohttp.ClientSession(emias_url) as emias:
         results = await export(emias, "results")
-    for result in reversed(results):
+    number = showcase and showcase["policy_number"]
+    needed = {_doctor_of(result) for result in results if result.get("policyNumber") == number}
+    results.reverse()
+    for result in sorted(results, key=lambda result: _doctor_of(result) in needed):
         if (result.get("status"), result.get("type")) == ("FINAL", "LAB") and result[
             "policyNumber"
         ] in citizens:
@@ -59,6 +67,10 @@ async def reserve_doctor(folder: Path, emias_url: str, people: list[Body]) -> De
             settings.write_text(text, encoding="utf-8")
             return DemoDoctor(snils, citizens[result["policyNumber"]])
     return None
+
+
+def _doctor_of(result: Body) -> str:
+    return str((result.get("doctor") or {}).get("snils"))
 
 
 async def invite_visitor(app: App, signer: DemoDoctor | None, password: str) -> list[str]:

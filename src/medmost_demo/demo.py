@@ -181,9 +181,9 @@ class DemoSetup(msgspec.Struct, frozen=True):
 async def prepare_visit(
     folder: Path, options: argparse.Namespace, people: list[dict[str, Any]], portal_url: str, emias_url: str
 ) -> DemoSetup:
-    showcase = await welcome.choose_showcase(people, portal_url, emias_url)
+    showcase = await welcome.choose_showcase(people, portal_url, emias_url, channels=options.channels)
     others = [person for person in people if person is not showcase]
-    signer = await channels.reserve_doctor(folder, emias_url, others) if options.channels else None
+    signer = await channels.reserve_doctor(folder, emias_url, others, showcase) if options.channels else None
     return DemoSetup(portal_url, emias_url, showcase, others, signer)
 
 
@@ -422,7 +422,11 @@ async def run_live(app: App, visit: DemoSetup, stop: asyncio.Event, options: arg
 
 
 async def _print_welcome(app: App, visit: DemoSetup, options: argparse.Namespace) -> None:
-    suggestions = [welcome.link_suggestion(visit.portal_url, visit.showcase)] if visit.showcase else []
+    suggestions = (
+        [welcome.link_suggestion(visit.portal_url, visit.showcase, channels=options.channels)]
+        if visit.showcase
+        else []
+    )
     if options.channels:
         suggestions += await channels.invite_visitor(app, visit.signer, welcome.PASSWORD)
     else:

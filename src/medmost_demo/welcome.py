@@ -24,14 +24,27 @@ def is_adult_user(person: Body) -> bool:
     return bool(person["trusted"]) and person["age"] >= 18
 
 
-async def choose_showcase(people: list[Body], portal_url: str, emias_url: str) -> Body | None:
+async def choose_showcase(
+    people: list[Body], portal_url: str, emias_url: str, *, channels: bool = False
+) -> Body | None:
     """Return the adult with the fewest records on Gosuslugi and the most varied records in EMIAS.
 
     Citizens whose policy is only in EMIAS come first, because the portal's simulated activity never books a
-    visit for them.
+    visit for them. With `channels`, the citizen needs a final laboratory result that can be signed.
     """
     on_portal = await _count_records(portal_url, "Номер полиса")
     in_emias = await _count_records(emias_url, "policyNumber")
+    if channels:
+        async with aiohttp.ClientSession(emias_url) as emias:
+            results = await export(emias, "results")
+        signable = {
+            row.get("policyNumber")
+            for row in results
+            if (row.get("status"), row.get("type")) == ("FINAL", "LAB")
+        }
+        people = [
+            person for person in people if is_adult_user(person) and person["policy_number"] in signable
+        ] or people
 
     def rank(person: Body) -> tuple[int, bool, int, int]:
         records = in_emias[person["policy_number"]]
@@ -55,7 +68,13 @@ def credentials(citizen: Body) -> str:
     return f"{citizen['login']} / {citizen['password']}"
 
 
-def link_suggestion(portal_url: str, citizen: Body) -> str:
+def link_suggestion(portal_url: str, citizen: Body, *, channels: bool = False) -> str:
+    if channels:
+        message = _(
+            "Link a policy at {portal_url}/cabinet as {credentials}. Signed results appear on the health "
+            "page, and “Records sent” explains each missing record."
+        )
+        return localized(message.format(portal_url=portal_url, credentials=credentials(citizen)))
     return localized(
         _(
             "Link a policy. Sign in at {portal_url}/cabinet as {credentials}: the health page (second tab) "
@@ -67,7 +86,9 @@ def link_suggestion(portal_url: str, citizen: Body) -> str:
 def default_suggestions() -> list[str]:
     return [
         localized(_("Book a visit on the third tab. The console's overview shows it being sent to EMIAS.")),
-        localized(_("Resolve a conflict. Open Conflicts in the console and choose the correct value.")),
+        localized(
+            _("Resolve a conflict. Open Tasks, Conflicts in the console and choose the correct value.")
+        ),
     ]
 
 

@@ -35,8 +35,8 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning"),  # Apprise imports it
     *MARKS,
 ]
-UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading"}
-"""Routes that the console requests itself, or that appear at the bottom of the menu."""
+UNLINKED_ROUTES = {"/sign-in/again", "/sign-out", "/own/reading", "/pairs/{pair:int}/identity"}
+"""Routes that the console requests itself, or that only the account menu or an identity hold links to."""
 CONDITIONAL_ACTIONS = {
     "/own/passkey",
     "/own/passkey/remove",
@@ -44,6 +44,7 @@ CONDITIONAL_ACTIONS = {
     "/conflicts/{id_:int}/undo",
     "/bulk/{id_:int}/undo",
     "/pairs/{pair:int}/leave",
+    "/pairs/{pair:int}/withdrawn",
     "/links/{id_:int}/confirm",
     "/mappings/{kind:str}/amend",
     "/mappings/{kind:str}/reject",

@@ -126,7 +126,7 @@ async def find_patient(page: Page) -> None:
     await page.keyboard.press("/")
     await page.locator(":focus").fill(policy(50)["policyNumber"])
     await page.keyboard.press("Enter")
-    await expect(page.locator("[data-pair]")).to_contain_text("Чижова А.")
+    await expect(page.locator("h1")).to_contain_text("Чижова Алёна")
 
 
 async def view_invalid_record(page: Page) -> None:

@@ -16,6 +16,7 @@ from medmost.app import App
 from medmost.config.horizons import horizons_of
 from medmost.dispatch import operate
 from medmost.features.keys import reindex, rotation
+from medmost.features.patients import store as patient_store
 from medmost.server.jobs import jobs
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.leader import SoleProcess
@@ -113,7 +114,10 @@ async def assert_scans_are_detected(large: LargeInstallation) -> None:
     assert large.scans().keys() == queries
 
 
-async def test_routine_work_scans_no_growing_table(large: LargeInstallation) -> None:
+async def test_routine_work_scans_no_growing_table(
+    large: LargeInstallation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(patient_store, "SAMPLE_SIZE", 10)  # a full sample would cover most of these tables
     scans_by_job = {}
     await assert_scans_are_detected(large)
     await large.operate("sync")

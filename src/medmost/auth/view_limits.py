@@ -12,6 +12,9 @@ HOUR: Final = 3600.0
 RECORD_ROUTES: Final = (
     "/pairs/{pair}",
     "/api/v1/pairs/{pair}",
+    "/pairs/{pair}/identity",
+    "/patients/{pair}",
+    "/api/v1/patients/{pair}",
     "/conflicts/{id_}",
     "/api/v1/conflicts/{id_}",
     "/documents/{id_}/file",

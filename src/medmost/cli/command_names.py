@@ -16,7 +16,7 @@ SECTIONS: Final = (
     Section("Getting started", "demo init access check accept".split()),
     Section("Running the service", "run worker status sync pause resume".split()),
     Section("Resolving problems", "shift conflicts pairs dead brakes notify".split()),
-    Section("Citizens and documents", "link documents dictionaries erase".split()),
+    Section("Citizens and documents", "patient link documents dictionaries erase".split()),
     Section("Rollout and reconciliation", "stage gate entries migrate audit runs".split()),
     Section("Configuration", "config mapping system channel".split()),
     Section("Administration", "user backup restore state key journal".split()),

@@ -57,6 +57,7 @@ config_app = typer.Typer(no_args_is_help=True, help="Inspect the settings")
 GROUPS: Final[dict[str, typer.Typer]] = {
     "pairs": pairs_app,
     "conflicts": conflicts_app,
+    "patient": LazyGroup("medmost.features.patients.cli", help="Explain which records a citizen sees"),
     "link": LazyGroup("medmost.features.links.cli", help="Manage links between accounts and policies"),
     "stage": LazyGroup("medmost.features.stages.cli", help="Manage the rollout stages"),
     "channel": LazyGroup("medmost.features.stages.channel_cli", help="Manage the channels to Gosuslugi"),

@@ -27,6 +27,7 @@ from medmost.features.mappings import schemas as mappings
 from medmost.features.notifications import schemas as notifications
 from medmost.features.pairs import schemas as pairs
 from medmost.features.pairs.views import WAITING
+from medmost.features.patients import schemas as patients
 from medmost.features.schedule import schemas as schedule
 from medmost.features.stages import schemas as stages
 from medmost.features.status import schemas as status
@@ -154,6 +155,11 @@ ROUTES: Final = (
           query={"clinic": ShortText, "after": After}, by_user=VALUES),
     route("GET /api/v1/tasks/{task:str}/refs", tasks.ListTaskRefs, "work", query={"clinic": ShortText}),
     route("POST /api/v1/tasks/{task:str}", tasks.UpdateTask, "work", body=("owner", "waiting_until", "note")),
+    route("POST /api/v1/patients/search", patients.FindPatients, "work", body=("text",)),
+    route("GET /api/v1/patients/{pair:int}", patients.ShowPatient, "work",
+          query={"after": After}, by_user=VALUES),
+    route("POST /api/v1/patients/{pair:int}/read", patients.ReadPatient, "work"),
+    route("POST /api/v1/links/explain", links.ExplainLinks, "work", body=("links",)),
     route("GET /api/v1/clinics", pairs.ListClinics, "work"),
     route("POST /api/v1/mappings/{kind:str}/amend", mappings.AmendMapping, "mappings",
           body=("field", "side", "value", "means", "after", "format")),

@@ -162,28 +162,20 @@ ADVICE_LABELS: Final = Choices(
     {
         "ambiguous": Label("An operator decides on the record's page."),
         "approval": Label("Review the proposal and approve it."),
-        "brake": Label("This data type is not synchronized until an operator reviews the stop."),
         "certificate": Label("Order and register a new one in time."),
-        "conflict": Label("Choose the correct value."),
         "consent": Label(
             "Ask the citizens to renew their consent, or disable the channel. medmost check lists the "
             "recipients."
         ),
-        "dead": Label("Not delivered within 72 hours. Retry or discard the delivery."),
         "gap": Label(
             "These records are sent without a missing or unusable value. The clinic can correct it."
         ),
         "withheld": Label("These records are restricted, or a doctor must communicate them in person."),
-        "drift": Label("The format of a field has changed. Check the mapping."),
-        "duplicate": Label("Two records have the same key. Remove one."),
         "insurance": Label(
             "Ask the policyholder which policy is in force and correct the record in EMIAS. "
             "Synchronization continues."
         ),
         "invalid": Label("Fix the record in its system. The new version is read automatically."),
-        "link": Label(
-            "Check the reason in the list of links, then resume the link, revoke it or obtain a new consent."
-        ),
         "other": Label("Look up the error code to find the cause."),
         "outage": Label("Changes are queued and will be sent when the system responds."),
         "paused": Label("An operator paused sending. Changes are queued."),
@@ -194,7 +186,6 @@ ADVICE_LABELS: Final = Choices(
         "refused": Label(
             "The system rejected the record. See its response for the reason and fix the record."
         ),
-        "report": Label("Check the record with the clinic and reply to the citizen."),
         "stale": Label("This data has not been updated recently. Check the polling schedule and limits."),
     }
 )

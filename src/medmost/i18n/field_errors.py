@@ -10,12 +10,23 @@ from medmost.i18n.formatting import as_text, translate_value_class
 from medmost.i18n.labels import Choices, Label
 from medmost.i18n.names import Lang
 
-_DEDICATED_MESSAGES: Final = {"a date of the calendar": "date", "a time of the calendar": "time"}
+_DEDICATED_MESSAGES: Final = {
+    "a date of the calendar": "date",
+    "a time of the calendar": "time",
+    "a supported status": "status",
+    "a supported attachment": "attachment",
+    "a readable item": "item",
+    "a supported value": "value",
+}
 """Expected formats that have a dedicated message, which already describes the valid values."""
 _MAX_QUOTED_CHARS: Final = 100
 
 FIELD_ERROR_LABELS: Final = Choices(
     {
+        "status": Label("a record with this status cannot be published"),
+        "attachment": Label("the content is only in an attachment that cannot be delivered"),
+        "item": Label("this part of the record is missing or cannot be read"),
+        "value": Label("the value is missing or cannot be interpreted safely"),
         "date": Label("there is no such date"),
         "failed": Label("an internal error occurred while the record was processed"),
         "format": Label("wrong format"),
@@ -33,9 +44,14 @@ FIELD_ERROR_LABELS: Final = Choices(
 )
 
 
+def error_code(reason: str, allowed: str) -> str:
+    """Return the most specific key of `FIELD_ERROR_LABELS` for an error."""
+    return _DEDICATED_MESSAGES.get(allowed, reason)
+
+
 def invalid_reason(reason: str, allowed: str, lang: Lang) -> str:
     """Return the localized reason why a value is invalid, such as «такой даты нет»."""
-    return FIELD_ERROR_LABELS[lang].get(_DEDICATED_MESSAGES.get(allowed, reason), reason)
+    return FIELD_ERROR_LABELS[lang].get(error_code(reason, allowed), reason)
 
 
 def invalid_value(value: Any) -> str:

@@ -65,6 +65,7 @@ ACTION_LABELS: Final = Choices(
         "link_follow": Label("New policy's holder reviewed"),
         "link_renew": Label("Consent renewed"),
         "link_review": Label("Link reviewed"),
+        "link_reason": Label("Reason for a withdrawal recorded"),
         "link_revoke": Label("Consent withdrawn"),
         "link_waits": Label("Consents awaiting EMIAS"),
         "mapping_amend": Label("Mapping changed in the web console"),

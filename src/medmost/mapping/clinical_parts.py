@@ -104,9 +104,22 @@ def _join(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
+def _expected_at(path: str) -> str:
+    """Describe the content that a connector needs at a path that it could not interpret."""
+    if path.endswith("status"):
+        return "a supported status"
+    if path.startswith(("presentedForm", "media")):
+        return "a supported attachment"
+    return "a readable item" if path.endswith("]") else "a supported value"
+
+
 def _unread(added: Any) -> list[Problem]:
     unread = added.get(UNREAD) if isinstance(added, dict) else None
-    return [Problem(str(path), UNMAPPED, "object") for path in unread] if isinstance(unread, list) else []
+    return (
+        [Problem(str(path), UNMAPPED, "object", _expected_at(str(path))) for path in unread]
+        if isinstance(unread, list)
+        else []
+    )
 
 
 def _mapped_paths(rule: KindRule, side: Side) -> Iterator[Keys]:

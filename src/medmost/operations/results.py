@@ -63,3 +63,11 @@ class UnknownCode(Struct, kw_only=True):
     count: int
     first_at: float
     last_at: float
+
+
+class Coverage(Struct, frozen=True):
+    """The number of linked citizens' records, and the number that they can see on Gosuslugi."""
+
+    visible: int = 0
+    total: int = 0
+    is_sample: bool = False

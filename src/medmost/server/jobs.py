@@ -23,6 +23,7 @@ from medmost.features.keys.secret_reload import SecretReloader
 from medmost.features.links.bulk_import import link_waiting
 from medmost.features.notifications.forwarding import forward_events
 from medmost.features.notifications.self_checks import certificate_events, disk_event, send_heartbeat_request
+from medmost.features.patients.service import measure_coverage
 from medmost.features.runs.scheduler import execute_slices, run_requested_jobs
 from medmost.features.stages.monitor import TrialMonitor
 from medmost.features.stages.pauses import end_expired_pauses
@@ -109,6 +110,8 @@ async def refresh_metrics(app: App, stop: asyncio.Event) -> None:
         app.metrics.set_oldest_due(await app.database.read(partial(_oldest_due, app=app)))
         if app.context.clock.now() - sized_at >= SIZES_SECONDS:
             sized_at = app.context.clock.now()
+            coverage = await measure_coverage(app)
+            app.metrics.set_coverage(coverage.visible, coverage.total)
             app.metrics.set_sizes(await app.database.read(size_metrics))
         await sleep_unless_stopped(stop, METRICS_SECONDS)
 

@@ -35,6 +35,7 @@ from medmost.features.documents.remd.callbacks import PATH, RemdEndpoint
 from medmost.features.documents.remd.client import load_error_actions
 from medmost.features.links.consent_terms import GapMonitor, terms_of
 from medmost.features.notifications.state import Event
+from medmost.features.patients.service import measure_coverage
 from medmost.features.status.approvals import pending_attention_items
 from medmost.features.status.attention import attention_of
 from medmost.features.status.collect import status
@@ -42,6 +43,7 @@ from medmost.features.status.conditions import current_conditions
 from medmost.files.tempdir import delete_abandoned_directories
 from medmost.operations.base import Attention
 from medmost.operations.progress import Operate, Progress
+from medmost.operations.results import Coverage
 from medmost.server.control_socket import serve_control
 from medmost.server.jobs import jobs
 from medmost.server.recovering import serve_through_outages
@@ -246,6 +248,15 @@ def console_ports(
             lambda tx: pending_attention_items(tx) + consent_gaps.attention(tx)
         )
 
+    measured: list[tuple[float, Coverage]] = []
+
+    async def coverage() -> Coverage:
+        """Reuse a recent measurement, for longer if it had to read many records."""
+        if not measured or time.monotonic() >= measured[0][0]:
+            result = await measure_coverage(app)
+            measured[:] = [(time.monotonic() + min(result.total / 100, 60), result)]
+        return measured[0][1]
+
     async def alarm() -> None:
         """Notify the security officer that a user is viewing an unusually large number of records."""
         at = datetime.fromtimestamp(app.context.clock.now(), UTC)
@@ -257,6 +268,7 @@ def console_ports(
         metrics=app.metrics.render,
         ready=ready,
         attention=attention,
+        coverage=coverage,
         conditions=partial(current_conditions, app),
         gate=Auth(
             app.database,

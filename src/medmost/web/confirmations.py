@@ -38,6 +38,8 @@ CONFIRMATION_LABELS: Final = Choices(
         "paused": Label("Sending is paused."),
         "proposed": Label("Proposed. Another user must approve it."),
         "task_saved": Label("The task is saved."),
+        "read_new": Label("New or changed records were read from EMIAS."),
+        "read_nothing": Label("No new records were read for this patient."),
         "released": Label("Checked. The record is released."),
         "report_decided": Label("The decision was saved. The citizen will see it on their page."),
         "resolved": Label("Conflict resolved."),

@@ -54,7 +54,7 @@ GROUPS: Final[tuple[tuple[Label | None, tuple[tuple[str, Label, Right], ...]], .
 OWN_PAGES: Final[dict[Role, tuple[str, ...]]] = {
     Role.DOCTOR: ("/signing", "/help"),
     Role.CLERK: ("/entries", "/", "/help"),
-    Role.LINK_OFFICER: ("/links", "/", "/waiting", "/help"),
+    Role.LINK_OFFICER: ("/links", "/", "/tasks", "/help"),
     Role.SECURITY: ("/journal", "/", "/help"),
     Role.AUDITOR: ("/journal", "/runs", "/", "/help"),
 }

@@ -12,6 +12,7 @@ from medmost.domain.record import Side
 from medmost.i18n.names import Titles
 from medmost.operations.base import Attention, Request, ResponseT
 from medmost.operations.conditions import Conditions
+from medmost.operations.results import Coverage
 from medmost.systems.soap.envelope import IncomingCall, SoapResponse
 from medmost.web.proxies import LOOPBACK
 
@@ -47,6 +48,7 @@ class ConsolePorts:
         ready: Returns the reasons why medmost is not ready, or an empty list. May be sync or async.
         attention: Returns the items that need an operator's attention. May be sync or async.
         conditions: Returns the data for the banners and the menu. It is called for every page.
+        coverage: Returns the number of records that linked citizens can see.
         gate: The authentication service.
         run: Executes an operation and returns its result. Pages use the same operations as commands.
         support: Support information displayed to users.
@@ -66,6 +68,7 @@ class ConsolePorts:
     gate: Auth
     run: OperationRunner
     conditions: Callable[[], Awaitable[Conditions]] = _no_conditions
+    coverage: Callable[[], Coverage | Awaitable[Coverage]] = Coverage
     support: str = ""
     linking: CitizenService | None = None
     provider: Provider | None = None

@@ -63,6 +63,8 @@ async def populate_all_pages(env: ConsoleEnv) -> dict[str, str]:
         "/tasks/{task:str}": f"/tasks/{tasks[0]['id']}",
         "/conflicts/{id_:int}": f"/conflicts/{conflicts['rows'][0]['id']}",
         "/pairs/{pair:int}": f"/pairs/{ambiguous_pair}",
+        "/patients/{pair:int}": f"/patients/{ambiguous_pair}",
+        "/pairs/{pair:int}/identity": f"/pairs/{ambiguous_pair}/identity",
         "/bulk/{id_:int}": f"/bulk/{bulk['id']}",
         "/entries/{id_:int}": f"/entries/{comparison}",
         "/runs/{what:str}/{id_:int}": f"/runs/audit/{runs[0]['id']}",

@@ -113,6 +113,8 @@ RECORD_STATE_LABELS: Final = Choices(
         "coming": CitizenLabel("Queued for sending"),
         "correcting": CitizenLabel("Being corrected: do not rely on the previous version"),
         "delayed": CitizenLabel("Sending is delayed"),
+        "hidden": CitizenLabel("Registered, but Gosuslugi does not show this type of document"),
+        "not_booked": CitizenLabel("At the clinic only: not booked through Gosuslugi"),
         "invalid": CitizenLabel("Invalid data, needs correction"),
         "not_final": CitizenLabel("Not sent: the result is not final"),
         "paused": CitizenLabel("Sending is paused"),
@@ -162,6 +164,9 @@ STATUS_LABELS: Final = Choices(
         "booked_only": CitizenLabel("Gosuslugi shows only the appointments that were booked through it."),
         "checked": CitizenLabel("Records under review: {detail}."),
         "coming": CitizenLabel("Records waiting to be sent: {detail}."),
+        "hidden": CitizenLabel(
+            "Documents of a type that Gosuslugi does not show: {detail}. Ask the clinic for a copy."
+        ),
         "held": CitizenLabel("Sending is paused. The records will be sent when it resumes."),
         "not_final": CitizenLabel(
             "Records without a final result: {detail}. Only final results are sent to REMD."

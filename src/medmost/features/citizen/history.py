@@ -15,6 +15,8 @@ from medmost.domain.values.moscow_time import moscow_time
 from medmost.domain.visibility import Reason
 from medmost.domain.wait_reasons import WaitReason
 from medmost.features.citizen.policies import PolicyChoice
+from medmost.features.documents.edition_choice import EditionCatalog
+from medmost.features.documents.visibility import portal_catalog
 from medmost.features.links.matching import person_of_holder
 from medmost.store.channels import documents
 from medmost.store.records import deliveries, links, pairs
@@ -155,10 +157,10 @@ def describe(
     pending = {
         item.pair: item for item in deliveries.of_pairs(tx, [row.pair.id for row in existing]).values()
     }
-    records = []
+    records, catalog = [], portal_catalog(tx, context)
     for row in existing:
         kind, fields = row.pair.kind, _readable_fields(context, row)
-        state, sent_at = _delivery_status(tx, context, row, pending.get(row.pair.id))
+        state, sent_at = _delivery_status(tx, context, row, pending.get(row.pair.id), catalog)
         if state == "coming" and sync_status is not None:
             state = _obstacle_to_sending(kind, sync_status)[0] or state
         definition = context.mappings[kind].kind
@@ -191,15 +193,16 @@ def _readable_fields(context: Context, row: PairRow) -> Fields:
 
 
 def _delivery_status(
-    tx: Transaction, context: Context, row: PairRow, delivery: Delivery | None
+    tx: Transaction, context: Context, row: PairRow, delivery: Delivery | None, catalog: EditionCatalog
 ) -> tuple[str, float | None]:
     """Return a record's status and the time at which it was last sent."""
     pair = row.pair
     sent_at: float | None = max(pair.gosuslugi.sent_at, pair.emias.sent_at) or None
-    latest = None
-    if context.mappings[pair.kind].kind.channel == "remd":
+    latest, is_hidden, channel = None, False, context.mappings[pair.kind].kind.channel
+    if channel == "remd":
         stored = documents.of_pair(tx, context.cipher, pair.id)
         latest = stored[-1].state if stored else None
+        is_hidden = latest is DocumentState.REGISTERED and catalog.is_shown(stored[-1].edition) is False
         submitted = (DocumentState.SENT, DocumentState.REGISTERED)
         sent_at = max((item.changed_at for item in stored if item.state in submitted), default=None)
     if pair.superseded:
@@ -208,10 +211,13 @@ def _delivery_status(
         return _BY_PAIR_STATE[row.state], sent_at
     if row.state == PairState.IN_SYNC:
         if pair.gosuslugi.presence != Presence.HERE:
-            return "clinic_only", sent_at
+            return "not_booked" if channel == "fer" else "clinic_only", sent_at
         if pair.emias.presence != Presence.HERE:
             return "portal_only", sent_at
-        return "registered" if latest is DocumentState.REGISTERED else "both", sent_at
+        return (
+            "hidden" if is_hidden else "registered" if latest is DocumentState.REGISTERED else "both",
+            sent_at,
+        )
     if latest is DocumentState.SENT:
         return "registry", sent_at
     if delivery is None:
@@ -258,6 +264,7 @@ def _missing_reason(
     for code, matching in (
         ("signature", ("signature",)),
         ("coming", ("coming", "registry", "delayed", "paused", "waiting")),
+        ("hidden", ("hidden",)),
         ("not_final", ("not_final",)),
     ):
         if count := sum(state in matching for state in states):

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from medmost.domain.record import Side
+from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.features.documents.drafts import DraftBuilder
-from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL
+from medmost.features.documents.edition_choice import KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL, EditionCatalog
 from medmost.operations.base import LocalizedText
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.context import Context
@@ -16,6 +17,12 @@ from medmost.translation import gettext as _
 def document_kinds(context: Context) -> list[str]:
     """Return the data types that are sent to Gosuslugi as documents."""
     return [name for name, mapping in context.mappings.items() if Side.GOSUSLUGI in mapping.kind.ours]
+
+
+def portal_catalog(tx: Transaction, context: Context) -> EditionCatalog:
+    """Return the editions' status in the loaded dictionaries. It is empty if no documents are sent."""
+    oids = (KINDS_OF_DOCUMENTS, SHOWN_ON_PORTAL)
+    return EditionCatalog.of(DictionaryCache().get_many(tx, oids) if document_kinds(context) else {})
 
 
 def visibility_warnings(tx: Transaction, drafts: DraftBuilder, kinds: Iterable[str]) -> list[LocalizedText]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
-from msgspec import UNSET, Struct, UnsetType
+from msgspec import UNSET, Meta, Struct, UnsetType
 
 from medmost.operations.base import Request, Short, WriteOperation, operation
 from medmost.operations.rights import Right
@@ -27,6 +27,21 @@ class Link(Struct, kw_only=True):
     created_at: float
     refusal: dict[str, str] | None = None
     suspension: dict[str, str] | UnsetType = UNSET
+
+
+class LinkEvidence(Struct):
+    """The start of a link's current state, its policy's pair and the attributes that caused a suspension."""
+
+    since: float | None
+    pair: int | None
+    differing: list[str]
+
+
+@operation("link.explain", Right.LINKS)
+class ExplainLinks(Request[dict[int, LinkEvidence]]):
+    """Get the evidence for a decision on each link"""
+
+    links: Annotated[list[Annotated[int, Meta(ge=0, le=2**53)]], Meta(max_length=50)]
 
 
 @operation("link.list", Right.LINKS)
@@ -142,3 +157,4 @@ class RevokeLink(WriteOperation[Revoked]):
     """Revoke a link: the patient's medical records are no longer sent, but the policy still is"""
 
     id: int
+    reason: str = ""

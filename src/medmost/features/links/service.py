@@ -9,19 +9,24 @@ from medmost.app import App
 from medmost.domain.consent import Suspension
 from medmost.domain.errors import Fatal
 from medmost.domain.values import parse
+from medmost.features.common.service import append_journal_entry
 from medmost.features.links.consent_terms import consequences_of, store_receipt, terms_of
+from medmost.features.links.evidence import differing_attributes
 from medmost.features.links.schemas import (
     STATES,
     ConfirmLink,
+    ExplainLinks,
     FindLinks,
     Followed,
     FollowLink,
     Link,
+    LinkEvidence,
     ListLinks,
     Revoked,
     RevokeLink,
 )
 from medmost.features.pairs.search import patients_with_snils
+from medmost.logging import mask_user_text
 from medmost.store.records import links, patients
 from medmost.store.transaction import Transaction
 from medmost.sync.engine.recovery import withdraw_durably
@@ -176,4 +181,24 @@ async def revoke_link(app: App, request: RevokeLink) -> Revoked:
     receipt = partial(store_receipt, link_id=request.id, consequences=consequences)
     if not await withdraw_durably(app.context, app.database, request.id, request.actor, receipt):
         raise Fatal("MM-LINK-NONE", _("there is no active link {id}").format(id=request.id))
+    if reason := mask_user_text(request.reason.strip()[:500]):
+        entry = {"act": "link.reason", "actor": request.actor, "link": request.id, "reason": reason}
+        await app.database.write(lambda tx: append_journal_entry(tx, app, entry))
     return Revoked(request.id)
+
+
+async def explain_links(app: App, request: ExplainLinks) -> dict[int, LinkEvidence]:
+    """Return the evidence for each link that exists."""
+
+    def read(tx: Transaction) -> dict[int, LinkEvidence]:
+        return {
+            link.id: LinkEvidence(
+                link.revoked_at or (link.suspended_at if link.suspension else link.created_at),
+                link.policy_pair or None,
+                differing_attributes(tx, app.context, link),
+            )
+            for id_ in request.links
+            if (link := links.by_id(tx, app.context.cipher, id_))
+        }
+
+    return await app.database.read(read)

@@ -10,7 +10,16 @@ from litestar.response import Redirect
 from medmost.auth.roles import Right
 from medmost.domain.errors import Fatal, MedmostError
 from medmost.features.links.choices import LINK_STATE_LABELS
-from medmost.features.links.schemas import STATES, ConfirmLink, FindLinks, ImportLinks, ListLinks, RevokeLink
+from medmost.features.links.schemas import (
+    STATES,
+    ConfirmLink,
+    ExplainLinks,
+    FindLinks,
+    ImportLinks,
+    ListLinks,
+    RevokeLink,
+)
+from medmost.features.pairs.choices import ATTRIBUTE_LABELS
 from medmost.features.pairs.schemas import ListClinics
 from medmost.translation import Message
 from medmost.web.filters import date_range_filter, integer_filter, list_address, parse_filters
@@ -59,6 +68,8 @@ async def _page(
         search_text=form.get("search_text", ""),
         entered=form.get("entered") or {},
         invalid_field=form.get("invalid_field"),
+        evidence=await ports.run(ExplainLinks([link.id for link in rows[:LIST_PAGE_SIZE]])),
+        attribute_labels=ATTRIBUTE_LABELS,
         link_state_labels=LINK_STATE_LABELS,
     )
 
@@ -117,7 +128,7 @@ async def confirm(request: WebRequest, ports: Ports, id_: Id) -> Response[str] |
 
 
 @post("/links/{id_:int}/revoke", include_in_schema=False, opt=LINKS, status_code=303)
-async def revoke(ports: Ports, id_: Id) -> Redirect:
+async def revoke(request: WebRequest, ports: Ports, id_: Id) -> Redirect:
     """Revoke a link, which stops synchronization and erases the stored records."""
-    await ports.run(RevokeLink(id_))
+    await ports.run(RevokeLink(id_, str((await request.form()).get("reason", ""))))
     return Redirect("/links?said=revoked", status_code=303)

@@ -15,7 +15,7 @@ from medmost.store.transaction import Transaction
 
 SUMMARY_FIELDS: Final = {
     "visit": ("speciality_name", "starts_at"),
-    "result": ("title", "taken_at"),
+    "result": ("title", "issued_at"),
     "vaccination": ("infection", "date"),
     "request": ("service_name", "submitted_at"),
     "schedule": ("speciality_name", "doctor_last_name"),
@@ -74,6 +74,9 @@ def _short_name(app: App, policy: PairRow) -> str:
 
 def _summary(app: App, row: PairRow) -> list[str]:
     fields, code_labels = available_fields(app, row), coded_value_labels(app, row.pair.kind)
+    fields = fields | {
+        "issued_at": fields.get("issued_at") or fields.get("taken_at")
+    }  # as the citizen sees it
 
     def text(name: str) -> Any:
         return code_labels.get(name, {}).get(str(fields[name]), fields[name])

@@ -278,6 +278,8 @@ class Card(PairCard, kw_only=True):
     codes: dict[str, dict[str, str]]
     open: dict[str, int]
     insurance: InsuranceCheck | None = None
+    has_patient: bool = False
+    incoming: dict[str, str] = {}  # the JSON of an invalid record by system, if values were requested
     reasons: list[str] = []  # all review reasons; `hold` is the first
     display: str = ""  # what the citizen should see of a personal record (`domain.visibility.Display`)
 

@@ -13,7 +13,8 @@ from medmost.domain.values import parse
 from medmost.domain.values.pair_ids import parse_pair_id
 from medmost.features.common.service import masked_key
 from medmost.features.pairs.schemas import MANUAL_REVIEW_STATES
-from medmost.store.records import pairs, patients, refs
+from medmost.store.channels import documents
+from medmost.store.records import links, pairs, patients, refs
 from medmost.store.records.links import patient_index
 from medmost.store.transaction import Transaction
 from medmost.translation import gettext as _
@@ -28,33 +29,41 @@ _DELIVERY_SUFFIX: Final = re.compile(r":(?:gosuslugi|emias)$")
 def find_pair_ids(tx: Transaction, app: App, name: str) -> list[int]:
     """Return the IDs of the pairs that `name` identifies.
 
-    A current or previous policy number or a SNILS matches all records of the patient. A pair ID, an ID in
-    either system or a masked key matches individual records.
+    A current or previous policy number, a SNILS or a linked account matches all records of the patient. A
+    pair ID, an ID in either system, a document number or a masked key matches individual records.
 
     Raises:
         Fatal: MM-CLI-SEARCH if `name` is none of these.
     """
     name = name.strip()
     snils, policy = parse.snils(name), parse.policy_number(name)
-    matches = _find_by_identifier(tx, app, name)
-    if matches or (snils is None and policy is None):
-        if not matches:
-            raise Fatal(
-                "MM-CLI-SEARCH",
-                _(
-                    "there is no such record; search by policy number (16 digits, or 9 for a temporary "
-                    "certificate), SNILS (11 digits, including 2 check digits) or record ID in either system"
-                ),
-            )
+    if matches := _find_by_identifier(tx, app, name):
         return matches
-    patient_indexes = (
-        {patient_index(app.context.cipher, policy or "")}
-        if snils is None
-        else patients_with_snils(tx, app, snils)
-    )
-    ids: list[int] = []
-    for index in sorted({alias for patient in patient_indexes for alias in patients.group(tx, patient)}):
+    cipher, ids = app.context.cipher, _find_by_document_number(tx, app, name)
+    numbers = [link.policy_number for link in links.all_for_account(tx, cipher, name)]
+    if not (ids or numbers or snils or policy):
+        raise Fatal(
+            "MM-CLI-SEARCH",
+            _(
+                "there is no such record; search by policy number (16 digits, or 9 for a temporary "
+                "certificate), SNILS (11 digits, including 2 check digits) or record ID in either system"
+            ),
+        )
+    indexes = {patient_index(cipher, number) for number in (*numbers, policy) if number}
+    indexes |= patients_with_snils(tx, app, snils) if snils else set()
+    for index in sorted({alias for patient in indexes for alias in patients.group(tx, patient)}):
         ids += pairs.ids_of_patient(tx, index, list(app.context.mappings))
+    return list(dict.fromkeys(ids))
+
+
+def _find_by_document_number(tx: Transaction, app: App, number: str) -> list[int]:
+    """Return the personal records whose whole natural key, or whose document's UID, is `number`."""
+    document = documents.by_uid(tx, app.context.cipher, number)
+    ids = [document.pair] if document else []
+    for name, mapping in app.context.mappings.items():
+        if mapping.kind.personal and len(mapping.kind.key) == 1:
+            index = app.context.cipher.blind(f"key {name}", number)
+            ids += pairs.ids_by_keys(tx, name, [index]).get(index, [])
     return ids
 
 

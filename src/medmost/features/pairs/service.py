@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import orjson
@@ -192,6 +193,12 @@ def _build_card(tx: Transaction, app: App, row: PairRow, include_values: bool) -
         if app.context.kind(kind_name).personal
         else "",
         reasons=review_reasons(row.pair),
+        has_patient=row.patient_index is not None,
+        incoming={
+            side.value: json.dumps(state.doc, ensure_ascii=False, indent=2, default=str)
+            for side in BOTH
+            if include_values and (state := row.pair.side(side)).problems and state.has_doc
+        },
     )
 
 

@@ -1,4 +1,4 @@
-"""Pages for the review list, record details and search by policy number."""
+"""Pages for the review list and record details."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from litestar.response import Redirect
 from msgspec import UNSET
 
 from medmost.auth.roles import RECORDS, VALUES, WORK, Right
-from medmost.domain.errors import MedmostError
 from medmost.features.common.views import assignments_of, fingerprint_of, kinds_of, record_names
 from medmost.features.conflicts.views import field_comparisons
 from medmost.features.links.schemas import FollowLink
@@ -24,7 +23,6 @@ from medmost.features.pairs.choices import (
 )
 from medmost.features.pairs.schemas import (
     INSURANCE,
-    FindPairs,
     ListCauses,
     ListClinics,
     ListPairs,
@@ -33,6 +31,7 @@ from medmost.features.pairs.schemas import (
     ShowIdentity,
     UnreadCause,
 )
+from medmost.i18n.field_errors import invalid_reason
 from medmost.i18n.formatting import as_text, format_value
 from medmost.i18n.journal_entries import record_history
 from medmost.i18n.labels import Label
@@ -46,7 +45,6 @@ from medmost.web.rendering import render_screen
 
 WAITING: Final = ("quarantined", "ambiguous", "refused", "invalid", INSURANCE, "foreign", "gap", "withheld")
 PAGE_SIZE: Final = 50
-MAX_REFS_IN_MESSAGE: Final = 50
 MAX_VALUE_LENGTH: Final = 100
 
 
@@ -103,8 +101,8 @@ async def _causes(request: WebRequest, ports: ConsolePorts, query: dict[str, Any
 
 def clinic_message(cause: UnreadCause, lang: Lang) -> str:
     """Return a message for the clinic that maintains these records. It uses the remote system's IDs."""
-    reason = CLINIC_REASON_LABELS[lang].get(cause.reason, CLINIC_REASON_LABELS[lang]["format"])
-    refs = cause.refs[:MAX_REFS_IN_MESSAGE]
+    reason = CLINIC_REASON_LABELS[lang].get(cause.reason, invalid_reason(cause.reason, cause.allowed, lang))
+    refs = cause.refs
     omitted_count = cause.count - len(refs)
     message = Label(
         "Hello,\n\n"
@@ -159,7 +157,7 @@ async def identity(request: WebRequest, ports: Ports, pair: Id) -> Response[str]
     return render_screen(
         request,
         "identity.html",
-        card=await ports.run(ShowCard(pair, True)),  # counts as a view of the record's values
+        card=await ports.run(ShowCard(pair, True)),
         review=await ports.run(ShowIdentity(pair)),
         attribute_labels=ATTRIBUTE_LABELS,
         person_role_labels=PERSON_ROLE_LABELS,
@@ -194,20 +192,3 @@ async def follow(request: WebRequest, ports: Ports, pair: Id) -> Redirect:
     same = (await request.form()).get("answer") == "same"
     await ports.run(FollowLink(pair, same))
     return Redirect(f"/pairs/{pair}?said={'followed' if same else 'another'}", status_code=303)
-
-
-@get("/search", include_in_schema=False, opt=RECORDS)
-async def search_page(request: WebRequest) -> Response[str]:
-    return render_screen(request, "search.html", rows=None, entered="")
-
-
-@post("/search", include_in_schema=False, opt=RECORDS, status_code=200)
-async def search(request: WebRequest, ports: Ports) -> Response[str]:
-    """Search by policy number. The number is sent in the request body, so it never appears in a URL."""
-    text = str((await request.form()).get("text", ""))
-    try:
-        rows = await ports.run(FindPairs(text))
-    except MedmostError as error:
-        return render_screen(request, "search.html", rows=None, error=error, entered=text)
-    names = await record_names(request, ports, [row.pair for row in rows])
-    return render_screen(request, "search.html", rows=rows, entered=text, record_names=names)

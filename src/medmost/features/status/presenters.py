@@ -26,6 +26,7 @@ from medmost.i18n.labels import Label
 from medmost.i18n.names import Lang, Titles, duration, kind_name, parse, system_name
 from medmost.logging import mask
 from medmost.operations.base import Attention
+from medmost.operations.results import Coverage
 
 REVIEW_STATES: Final = ("conflict", "invalid", "ambiguous", "quarantined", "refused")
 """The pair states that need an operator's decision."""
@@ -94,6 +95,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     health: str
     health_label: str
     figures: list[Figure]
+    mission: list[Figure] = []
     updated: str
     systems: list[SystemView]
     kinds: list[KindView]
@@ -180,6 +182,33 @@ def _figures(status: Mapping[str, Any], lang: Lang) -> list[Figure]:
             format_number(tasks.get("open", 0), lang),
             note(Label("of which urgent: {count}"), count=tasks.get("urgent", 0)),
             "bad" if tasks.get("urgent") else "busy" if tasks.get("open") else "",
+        ),
+    ]
+
+
+def mission_figures(status: Mapping[str, Any], coverage: Coverage, lang: Lang) -> list[Figure]:
+    """Return the share of records that citizens can see, and the number of outdated copies on display."""
+    outdated = status.get("tasks", {}).get("outdated_copies", 0)
+    note = (
+        Label("{count} of {total} records in a sample")
+        if coverage.is_sample
+        else Label("{count} of {total} records")
+    )
+    return [
+        Figure(
+            "visible",
+            Label("Visible to linked citizens").text(lang),
+            _percent(coverage.visible, coverage.total, lang),
+            note.text(lang).format(
+                count=format_number(coverage.visible, lang), total=format_number(coverage.total, lang)
+            ),
+        ),
+        Figure(
+            "outdated",
+            Label("Outdated copies on display").text(lang),
+            format_number(outdated, lang),
+            Label("wrong or superseded, and not yet withdrawn").text(lang),
+            "bad" if outdated else "",
         ),
     ]
 

@@ -12,12 +12,13 @@ from litestar import Response, get
 from litestar.params import FromPath, QueryParameter
 from litestar.response import ServerSentEvent
 from litestar.response.sse import ServerSentEventMessage
+from msgspec import structs
 
 from medmost.auth.roles import AUTO_REFRESH, STATE, Right, SignedInUser
 from medmost.features.common.views import fingerprint_of
 from medmost.features.status.attention import filter_for_user
 from medmost.features.status.choices import HEALTH_LABELS
-from medmost.features.status.presenters import View, build_overview
+from medmost.features.status.presenters import View, build_overview, mission_figures
 from medmost.features.status.schemas import ShowCounts, ShowShift
 from medmost.i18n.names import Lang
 from medmost.web.banners import Banner, banners
@@ -64,9 +65,10 @@ async def overview(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> 
     """Return the overview, restricted to the information that the user may see."""
     status = await ports.status()
     attention, reasons = await maybe_await(ports.attention()), await maybe_await(ports.ready())
-    return build_overview(
+    view = build_overview(
         status, filter_for_user(attention, me), reasons, datetime.now(UTC), lang, titles=ports.titles
     )
+    return structs.replace(view, mission=mission_figures(status, await maybe_await(ports.coverage()), lang))
 
 
 async def _banners(ports: ConsolePorts, lang: Lang, me: SignedInUser | None) -> list[Banner]:

@@ -89,6 +89,7 @@ CAUSES: Final = {
     **_review("identity", "MM-LINK-NUMBER-REUSED", _COMPARE),
     **_review("disputed", "", _REPLY),
     **_review("new_policy", "", Label("An operator decides on the record's page.")),
+    **_review("orphaned", "", Label("An operator decides on the record's page.")),
     **_review("surplus", "MM-DUPLICATE", _REMOVE),
     "duplicate": Cause(
         Label("possible duplicate"), SERIOUS, "MM-DUPLICATE", "/tasks?cause=duplicate", _REMOVE

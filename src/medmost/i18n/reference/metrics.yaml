@@ -20,5 +20,7 @@ medmost_state_bytes: Размер базы данных по таблицам; �
 medmost_system_maintenance: 1 во время окна обслуживания
 medmost_system_reachable: 1, если на последний запрос получен ответ
 medmost_token_seconds: Число секунд до окончания срока действия токена
+medmost_outdated_copies: Ошибочные или устаревшие копии, которые ещё видны на Госуслугах
+medmost_visible_records_ratio: Доля записей подключённых граждан, которые им видны
 medmost_webhooks_total: Полученные вебхуки по результатам обработки
 medmost_writes_total: Запросы на запись по результатам

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from medmost.domain.record import BOTH, Pair
 from medmost.domain.states import PairState
 from medmost.domain.visibility import shows_wrong_copy
+from medmost.i18n.field_errors import error_code
 from medmost.logging import mask
 from medmost.mapping.invalid_values import unknown_code, without_row_numbers
 from medmost.store.records import causes, pairs
@@ -47,7 +48,7 @@ def _detail(pair: Pair) -> str:
     for side in reversed(BOTH):
         for problem in pair.side(side).problems:
             field = mask(without_row_numbers(problem.field))[:MAX_DETAIL_LENGTH]
-            return f"{side} {field} {problem.reason}"
+            return f"{side} {field} {error_code(problem.reason, problem.allowed)}"
     # The text after the code may quote the record.
     return mask(" ".join((pair.rejection or "").partition(":")[0].split()[:2]))[:MAX_DETAIL_LENGTH]
 

@@ -127,7 +127,8 @@ async def test_reported_record_is_hidden_and_stopped_until_the_report_is_rejecte
     assert records(env, G, "result") == [], "the correction is held, so the outdated copy is withdrawn"
     assert await scenario.rows("SELECT kind FROM event WHERE event = 'disputed'") == [("result",)]
     assert [(task.cause, task.count) for task in await list_tasks(scenario.app, ListTasks())] == [
-        ("disputed", 1)
+        ("correction_held", 1),
+        ("report", 1),
     ]
 
     await scenario.decide(id_, confirmed=True)
@@ -359,7 +360,8 @@ async def test_remd_gets_nothing_of_a_reported_record(tmp_path: Path, reported_w
             await register.work()
             await remd.deliver(env)
         (record,) = await scenario.records()
-        assert (record.state, record.sent_at is None) == (reported_when, reported_when == "signature")
+        state = reported_when.replace("registered", "hidden")  # the portal hides the configured edition
+        assert (record.state, record.sent_at is None) == (state, reported_when == "signature")
         requests_before = len(register.received)
         await scenario.report()
         await remd.sign_all(env, tmp_path)

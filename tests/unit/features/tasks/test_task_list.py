@@ -16,12 +16,14 @@ from medmost.features.stages.schemas import SetPause
 from medmost.features.status.attention import attention_of, concerns
 from medmost.features.status.collect import status
 from medmost.features.status.schemas import ShowCounts
+from medmost.features.tasks.causes import CAUSES
 from medmost.features.tasks.schemas import ListTaskRefs, ListTasks, ShowTask, UpdateTask
 from medmost.store.backends.postgresql import PostgresqlDatabase
 from medmost.store.channels import citizen_reports
 from medmost.store.records import pairs
 from medmost.sync.inbound.patient_links import close_link
 from medmost.sync.pairs.causes import classify_next_batch
+from medmost.sync.pairs.review_reasons import REVIEW_REASONS
 from support.console.server import app_of
 from support.memory.app import ManualClock, memory_env
 from support.memory.clinic import ANNA, FIRST, SECOND, ZOYA, Clinic
@@ -81,13 +83,14 @@ async def test_one_cause_is_one_task_and_only_displayed_records_are_decrypted(
 ) -> None:
     refs, decrypted, decrypt = await add_invalid(clinic, 220), [], pairs._decrypt_row
     monkeypatch.setattr(pairs, "_decrypt_row", lambda *args: decrypted.append(1) or decrypt(*args))
-    (task,) = await run(clinic.app, ListTasks())
+    held_field, task = await run(clinic.app, ListTasks())
+    assert held_field.cause == "drift"
     assert (task.cause, task.count, task.citizens, task.since) == ("invalid", 220, 2, clinic.clock.at)
     assert sorted((await run(clinic.app, ListTaskRefs(task.id)))["emias"]) == sorted(refs)
     assert (
         (await run(clinic.app, ShowCounts()))["tasks"]
         == (await status(clinic.env.engine))["tasks"]["open"]
-        == 1
+        == 2
     )
     assert not decrypted
     (cause,) = await run(clinic.app, ListCauses())
@@ -189,3 +192,7 @@ async def test_pairs_from_an_earlier_release_are_classified_without_losing_their
         await database.write(lambda tx: classify_next_batch(tx, clinic.env.context)) for _ in range(2)
     ] == [3, 0]
     assert await run(clinic.app, ListTasks()) == expected
+
+
+def test_every_review_reason_of_a_pair_is_a_cause() -> None:
+    assert REVIEW_REASONS.keys() - CAUSES.keys() == {"link_suspended"}

@@ -1,0 +1,1 @@
+"""The patient page: the link, the policy numbers, and whether the citizen sees each record."""

@@ -1,0 +1,63 @@
+"""The reasons why a citizen does not see a record, and who can do what about each."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from medmost.features.patients.schemas import Explanation
+from medmost.features.tasks.causes import CAUSES
+from medmost.i18n.labels import Choices, Label
+
+_CONSENT: Final = Label("The citizen can consent on Gosuslugi, or on paper through a consent officer.")
+_AUTOMATIC: Final = Label("No action is needed. Sending continues automatically.")
+_COPY: Final = Label("The citizen can request the record at the clinic.")
+_EXPLANATIONS: Final = {
+    **{name: (cause.label, cause.advice) for name, cause in CAUSES.items()},
+    "never_linked": (Label("the policy has never been linked"), _CONSENT),
+    "withdrawn": (Label("the consent was withdrawn"), _CONSENT),
+    "consent_ended": (Label("the consent is no longer valid"), _CONSENT),
+    "link_refused": (Label("the link was rejected"), _CONSENT),
+    "link_waiting": (Label("the link awaits verification in EMIAS"), _AUTOMATIC),
+    "suspended": (Label("a link is suspended"), Label("A consent officer reviews it under “Consents”.")),
+    "paused": (
+        Label("sending is paused"),
+        Label("An operator can end the pause, safety stop or field hold."),
+    ),
+    "waiting": (
+        Label("the rollout does not include this record yet"),
+        Label("A shift lead can advance the rollout stage."),
+    ),
+    "coming": (Label("queued for sending"), _AUTOMATIC),
+    "parent": (
+        Label("the policy or another related record must be sent first"),
+        Label("An operator checks why that record is held."),
+    ),
+    "delayed": (Label("a system is not responding"), _AUTOMATIC),
+    "registry": (Label("awaiting registration in REMD"), _AUTOMATIC),
+    "not_final": (
+        Label("the result is preliminary or canceled"),
+        Label("It is sent after the clinic issues a final result."),
+    ),
+    "hidden": (Label("registered in REMD, but Gosuslugi hides this edition"), _COPY),
+    "not_booked": (Label("the visit was not booked through Gosuslugi"), _COPY),
+    "clinic_only": (Label("the channel does not send this record"), _COPY),
+    "horizon": (Label("older than the history horizon"), _COPY),
+    "restricted": (
+        Label("the clinic has restricted this record"),
+        Label("Only the clinic can disclose it. Do not tell the citizen its contents."),
+    ),
+}
+VISIBLE_LABELS: Final = Choices(
+    {
+        "yes": Label("visible"),
+        "no": Label("not visible"),
+        "previous": Label("last delivered version"),
+        "notice": Label("correction notice"),
+        "wrong": Label("wrong copy"),
+    }
+)
+
+
+def explanation(code: str, since: float | None = None) -> Explanation:
+    text, advice = ({"ru": label.text("ru"), "en": label.text("en")} for label in _EXPLANATIONS[code])
+    return Explanation(code, text, advice, since)

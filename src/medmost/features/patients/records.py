@@ -1,0 +1,89 @@
+"""Explains whether the citizen sees each record on Gosuslugi, and why not."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from medmost.app import App
+from medmost.domain.states import DeliveryState, PairState, Presence
+from medmost.domain.visibility import Reason, shows_wrong_copy
+from medmost.domain.wait_reasons import WaitReason
+from medmost.features.citizen import history
+from medmost.features.pairs.service import pair_line
+from medmost.features.patients.choices import explanation
+from medmost.features.patients.schemas import Explanation, PatientRecord
+from medmost.store.channels import documents
+from medmost.store.records import causes, deliveries
+from medmost.store.records.deliveries import Delivery
+from medmost.store.records.pairs import PairRow
+from medmost.sync.pairs.authorization import visibility_of
+from medmost.sync.pairs.working_set import WorkingSet
+
+_DELIVERED: Final = ("both", "registered", "portal_only")
+_BY_CITIZEN_STATE: Final = {"signature": "unsigned", "checked": "conflict", "correcting": "correction_held"}
+
+
+def explain_records(
+    app: App,
+    work: WorkingSet,
+    rows: list[PairRow],
+    status: dict[str, Any],
+    *,
+    obstacle: Explanation | None,
+    values: bool,
+) -> list[PatientRecord]:
+    """Describe records with the titles, dates and states of the citizen's own page."""
+    ids = [row.pair.id for row in rows]
+    described = {record.id: record for record in history.describe(work.tx, app.context, rows, status)}
+    held = causes.of_pairs(work.tx, ids)
+    pending = {delivery.pair: delivery for delivery in deliveries.of_pairs(work.tx, ids).values()}
+    records = []
+    for row in rows:
+        own, reasons = described.get(row.pair.id), visibility_of(work, row).reasons
+        cause: Explanation | None
+        if hold := held.get(row.pair.id):
+            cause = explanation(hold.cause, hold.since)
+        elif reasons & {Reason.NO_CONSENT, Reason.LINK_SUSPENDED}:
+            cause = obstacle or explanation("suspended")
+        elif excluded := reasons & {Reason.RESTRICTED, Reason.HORIZON}:
+            cause = explanation(max(excluded).value, row.observed_at.get("emias"))
+        else:
+            cause = _delivery_cause(row, own.state if own else "coming", pending.get(row.pair.id))
+        own = own if values and Reason.RESTRICTED not in reasons else None
+        records.append(
+            PatientRecord(
+                record=pair_line(app, row, values),
+                title=own.what if own else "",
+                date=own.when if own else "",
+                visible=_on_display(app, work, row, cause),
+                cause=cause,
+            )
+        )
+    return records
+
+
+def _delivery_cause(row: PairRow, state: str, delivery: Delivery | None) -> Explanation | None:
+    if state in _DELIVERED:
+        return None
+    code = _BY_CITIZEN_STATE.get(state, state)
+    if delivery is None:
+        return explanation(code, row.observed_at.get("emias"))
+    if delivery.state == DeliveryState.DEAD:
+        code = "dead"
+    elif code == "coming" and delivery.reason.startswith((WaitReason.PARENT, WaitReason.PREVIOUS_HOLDER)):
+        code = "parent"
+    return explanation(code, delivery.first_at)
+
+
+def _on_display(app: App, work: WorkingSet, row: PairRow, cause: Explanation | None) -> str:
+    pair = row.pair
+    if pair.gosuslugi.presence != Presence.HERE or pair.retraction == "confirmed":
+        return "no"
+    edition = app.context.kind(pair.kind).ours and documents.registered_edition(work.tx, pair.id)
+    if edition and app.drafts.catalog(work.tx).is_shown(edition) is False:
+        return "no"
+    if shows_wrong_copy(pair, row.state, row.behind):
+        return "wrong"
+    if pair.superseded:
+        return "notice"
+    return "yes" if cause is None or row.state == PairState.FOREIGN or row.behind == "E" else "previous"

@@ -250,7 +250,7 @@ async def test_longest_menu_fits_a_window_800_pixels_high(matrix: Matrix) -> Non
     await page.goto(matrix.env.url)
     for control in await page.locator("#menu a, header :is(a, button, input):visible").all():
         await expect(control).to_be_in_viewport(ratio=1)
-    assert await page.locator("#menu li").count() == await page.locator("#menu li svg").count() > 15
+    assert await page.locator("#menu li").count() == await page.locator("#menu li svg").count() > 12
 
 
 async def test_audited_roles_cover_every_page(matrix: Matrix) -> None:

@@ -82,10 +82,11 @@ async def test_overview_starts_with_figures_and_problems(env: ConsoleEnv) -> Non
     await start_outage(env, 3)
     async with env.browser("viewer") as client:
         html = await fetch_page(client, "/?lang=en")
-    in_sync, waiting, oldest, review = texts(html, r'data-figure="\w+">(.*?)</div>')
+    _, outdated, in_sync, waiting, oldest, review = texts(html, r'data-figure="\w+">(.*?)</div>')
     assert (in_sync, waiting) == ("In sync 25.0 % 1 of 4 records", "Waiting 3 of which failed: 0")
     assert re.match(r"Oldest waiting \d+ (s|min)", oldest)
-    assert review == "Needs review 0 of which conflicts: 0"
+    assert review == "Open tasks 0 of which urgent: 0"
+    assert outdated.startswith("Outdated copies on display 0")
     order = [
         html.index(part) for part in ("data-figure", 'data-attention="outage"', "data-chart", "data-system")
     ]

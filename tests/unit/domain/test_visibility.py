@@ -10,7 +10,7 @@ from medmost.domain.record import BOTH, Pair, SideState
 from medmost.domain.retractions import plan_retractions, rejection_of_booking
 from medmost.domain.states import Hold, Presence
 from medmost.domain.summaries import summary_of
-from medmost.domain.visibility import Consent, visibility
+from medmost.domain.visibility import Consent, shows_wrong_copy, visibility
 from support.memory.app import mappings
 
 G, E = BOTH
@@ -102,3 +102,12 @@ def test_retraction_is_resolved_without_the_values_of_the_record(shown, baseline
     sent.for_retraction, sent.expected = True, 1
     pairing.resolve_unconfirmed_write(pair, VISIT, G, in_flight=False, deadline_passed=False)
     assert (pair.gosuslugi.sent, pair.emias.baseline["status"]) == (None, baseline)
+
+
+def test_a_wrong_copy_counts_until_it_is_withdrawn():
+    assert shows_wrong_copy(delivered(RESULT, disowned=True), "no_consent", "")
+    assert shows_wrong_copy(delivered(RESULT, retraction="failed"), "refused", "")
+    assert shows_wrong_copy(delivered(RESULT), "invalid", "G")
+    assert not shows_wrong_copy(delivered(RESULT), "behind", "G")
+    assert not shows_wrong_copy(delivered(RESULT, disowned=True, gosuslugi=None), "ambiguous", "")
+    assert not shows_wrong_copy(delivered(RESULT, disowned=True, retraction="confirmed"), "ambiguous", "")

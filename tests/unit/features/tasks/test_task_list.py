@@ -11,7 +11,7 @@ import pytest
 from medmost.dispatch import run
 from medmost.domain.errors import Fatal
 from medmost.features.citizen.schemas import DecideReport
-from medmost.features.pairs.schemas import ListCauses, ListPairs
+from medmost.features.pairs.schemas import ListCauses, ListPairs, ShowCard
 from medmost.features.stages.schemas import SetPause
 from medmost.features.status.attention import attention_of, concerns
 from medmost.features.status.collect import status
@@ -196,3 +196,13 @@ async def test_pairs_from_an_earlier_release_are_classified_without_losing_their
 
 def test_every_review_reason_of_a_pair_is_a_cause() -> None:
     assert REVIEW_REASONS.keys() - CAUSES.keys() == {"link_suspended"}
+
+
+async def test_unreadable_part_is_named_and_the_incoming_record_is_shown(clinic: Clinic) -> None:
+    clinic.env.emias.put("result", result(FIRST, "LAB-9") | {"medmost": {"unread": ["result[0]"]}})
+    await clinic.sync()
+    (task,) = await run(clinic.app, ListTasks())
+    assert "missing or cannot be read" in task.description["en"]
+    (record,) = (await run(clinic.app, ShowTask(task.id))).records
+    assert "LAB-9" in (await run(clinic.app, ShowCard(record.pair, values=True))).incoming["emias"]
+    assert (await run(clinic.app, ShowCard(record.pair))).incoming == {}

@@ -38,6 +38,7 @@ from medmost.features.booking.codes import load_codes
 from medmost.features.booking.local_visits import LocalRecords
 from medmost.features.documents.cda.editions import load_editions
 from medmost.features.documents.channel import RemdChannel
+from medmost.features.documents.dictionaries.fhir_state import FhirState
 from medmost.features.documents.dictionaries.loader import import_from_config
 from medmost.features.documents.drafts import DraftBuilder
 from medmost.features.documents.remd.callbacks import apply_result
@@ -332,6 +333,12 @@ async def _connect(
 ) -> dict[Side, System]:
     """Create the clients of both systems, and route kinds with a dedicated Gosuslugi channel through it."""
     systems = await connect_exchanges(config, context, database, leaders, renewals)
+    if context.normalized_kinds:
+        from medmost.systems.fhir.system import FhirSystem  # only needed for FHIR servers
+
+        if isinstance(server := systems[Side.EMIAS], FhirSystem):
+            samples = config.environment.name == "stand"
+            server.use_state(FhirState(database, drafts.dictionary_cache, samples=samples))
     settings = config.systems.gosuslugi
 
     def documents() -> KindChannel:

@@ -71,6 +71,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     # write, and it may contain other users' changes.
     read_back: bool = False
     skew_ms: int = 0  # the clock skew that medmost has subtracted from `stamp`
+    superseded: bool = False  # a tombstone of a record whose content has moved into another record
 
     @property
     def modified_ms(self) -> int | None:

@@ -196,6 +196,14 @@ class DraftBuilder:
         created = self._time(created_at)
         registered = documents.registered_edition(tx, row.pair.id) if version > 1 else None
         if (edition := self._edition(tx, kind, record, created.date(), registered)) is None:
+            deciding = {
+                name for number in self.editions_of(kind) for name in dict(self.editions[number].when)
+            }
+            if empty := sorted(name for name in deciding if record.get(name) is None):
+                title = context.kind(kind).field_title(empty[0])
+                raise missing_data_error(
+                    [DataProblem(empty[0], *join(": ", (title, _("the value is missing"))))]
+                )
             raise _no_document_error(_("no edition applies to it"))
         number = DocumentNumber(str(row.pair.id), version)
         data = document_data(

@@ -429,7 +429,11 @@ def _count_for_brakes(
     """Count deletes and updates not made by medmost toward the brakes (rule: brakes-count-others)."""
     if row.pair.side(observation.side).presence != Presence.GONE:
         _count_update(work, row, observation, None if pending_write else old_fields)
-    elif old_presence == Presence.HERE and (pending_write is None or pending_write.op != "delete"):
+    elif (
+        old_presence == Presence.HERE
+        and not observation.superseded
+        and (pending_write is None or pending_write.op != "delete")
+    ):
         work.count_for_brakes(observation.side, observation.kind, delete=True)
 
 

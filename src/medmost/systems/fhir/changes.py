@@ -23,6 +23,7 @@ from medmost.systems.contract import Cursor, Page
 from medmost.systems.fhir.client import BATCH_SIZE, PER_REQUEST, FhirClient, Parameters, member
 from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.listing import ListScanner, ScanBatch, version_key
+from medmost.systems.fhir.normalize.standalone import REF_PREFIX, is_laboratory
 from medmost.systems.fhir.reader import PART_TYPES, FhirReader
 from medmost.systems.http.context_vars import KNOWN_FOR_SECONDS
 
@@ -88,6 +89,8 @@ class ChangeFeed:
         await self._reader.prepare(PER_REQUEST, recheck=type_ == "Patient")
         async for batch in self.scan(type_, self._lists.definition.ask, None, to_the_end=True):
             yield await self._page(_Cycle(kind, type_, {}, set()), batch)
+        async for page in self._all_standalone(_Cycle(kind, type_, {}, set()), to_the_end=True):
+            yield replace(page, cursor={})
 
     async def changes(self, kind: str, cursor: Cursor | None) -> AsyncIterator[Page]:
         began, is_stored = self._client.clock.monotonic(), KNOWN.get() is not None
@@ -184,6 +187,7 @@ class ChangeFeed:
             changed = [resource for resource in resources if resource.get("id") not in unchanged]
         parts: list[Doc] = []
         records = await self._reader.records(cycle.kind, changed, PER_REQUEST, parts)
+        records += await self._superseded(cycle, parts)
         if has_parts and known is not None:
             # A later version of a part can also change other records that share it. The first cannot,
             # except for records that are held because it was missing, and those are read again anyway.
@@ -199,6 +203,8 @@ class ChangeFeed:
             records = await self._records_within_filter(cycle, owners, loaded)
             # A lagging replica may have returned an earlier version than the listed one.
             used = {part.get("id"): part for part in loaded}
+            records += await self._superseded(cycle, loaded)
+            records += await self._standalone(cycle, [part for part in changed if part.get("id") not in used])
             cycle.add(
                 _version(part)
                 for part in batch.resources
@@ -206,6 +212,48 @@ class ChangeFeed:
             )
             cursor = cycle.advance("parts", self._text(batch.checkpoint))
             yield Page(tuple(records), cursor, scanned=len(changed))
+
+    async def _all_standalone(self, cycle: _Cycle, *, to_the_end: bool = False) -> AsyncIterator[Page]:
+        """Yield every laboratory Observation that belongs to no report."""
+        is_enabled = cycle.type == "DiagnosticReport" and self._reader.reads_standalone
+        if is_enabled and await self._client.provides("Observation", PER_REQUEST):
+            since = instant(cycle.cursor.get("parts"))
+            async for batch in self.scan("Observation", BY_TIME, since, to_the_end=to_the_end):
+                unused = [part for part in batch.resources if not cycle.is_handled(_version(part))]
+                records = await self._as_results(cycle, unused)
+                cursor = cycle.advance("parts", self._text(batch.checkpoint))
+                yield Page(tuple(records), cursor, scanned=len(unused))
+
+    async def _standalone(
+        self, cycle: _Cycle, changed: list[Doc], deleted: Iterable[str] = ()
+    ) -> list[Observation]:
+        """Return the standalone results that changed and deleted Observations affect."""
+        if cycle.type != "DiagnosticReport":
+            return []
+        panels = await self._reader.panels_above([*changed, *({"id": id_} for id_ in deleted)], PER_REQUEST)
+        return await self._as_results(cycle, [*changed, *panels])
+
+    async def _as_results(self, cycle: _Cycle, observations: list[Doc]) -> list[Observation]:
+        """Return the records of the standalone Observations, and tombstones for those that no longer are."""
+        reader, by_id = self._reader, {str(entry.get("id")): entry for entry in observations}
+        paired = await reader.standalone_ids(cycle.kind, by_id)
+        candidates = [
+            entry
+            for id_, entry in by_id.items()
+            if id_ in paired or (reader.reads_standalone and is_laboratory(entry))
+        ]
+        parts: list[Doc] = []
+        records = await self._records_within_filter(cycle, candidates, parts)
+        members = await self._superseded(cycle, [part for part in parts if part.get("id") not in by_id])
+        return [r for r in records if not r.gone or r.ref.removeprefix(REF_PREFIX) in paired] + members
+
+    async def _superseded(self, cycle: _Cycle, parts: list[Doc]) -> list[Observation]:
+        """Return the tombstones of the standalone results that have become parts of another record."""
+        by_id = {str(part.get("id")): part for part in parts if part.get("resourceType") == "Observation"}
+        paired = [by_id[id_] for id_ in sorted(await self._reader.standalone_ids(cycle.kind, by_id))]
+        return [
+            record for record in await self._reader.records(cycle.kind, paired, PER_REQUEST) if record.gone
+        ]
 
     async def _deleted(self, cycle: _Cycle, type_: str, since: datetime) -> AsyncIterator[Page]:
         """Yield the records that were deleted or, if `type_` is the type of their parts, that lost one."""
@@ -220,6 +268,11 @@ class ChangeFeed:
             else:
                 owners = await reader.owners_of_deleted(cycle.type, deleted, PER_REQUEST)
                 records = await self._records_within_filter(cycle, owners)
+                own = {
+                    REF_PREFIX + id_: deleted[id_] for id_ in await reader.standalone_ids(cycle.kind, deleted)
+                }
+                records += await reader.tombstones(cycle.kind, own, PER_REQUEST)
+                records += await self._standalone(cycle, [], deleted)
             cursor = cycle.advance(position, page.next or "")
             yield Page(tuple(records), cursor, scanned=len(page.entries) if page.next else 0)
 
@@ -229,9 +282,10 @@ class ChangeFeed:
         """Apply the file's own search filter, such as `_tag`, to resources that were found through a part."""
         filters = filled_all(self._lists.definition.ask, {})
         filters.pop("_sort", None)
-        if filters:
+        if filters and owners:
+            type_ = owners[0]["resourceType"]
             ids, owners = [str(owner["id"]) for owner in owners], []
             for start in range(0, len(ids), BATCH_SIZE):
                 selected = {"_id": ",".join(ids[start : start + BATCH_SIZE])}
-                owners += await self._client.search(cycle.type, filters | selected, PER_REQUEST)
+                owners += await self._client.search(type_, filters | selected, PER_REQUEST)
         return await self._reader.records(cycle.kind, owners, PER_REQUEST, parts)

@@ -308,6 +308,8 @@ class FhirClient:
             try:
                 if by == "id":
                     await self._load_by_id(graph, type_, group, until)
+                elif by == "reference":
+                    await self._load_referrers(graph, group, until)
                 elif by != "beneficiary":
                     for lookup in group:
                         graph.loaded[lookup] = await self.find(lookup, until)
@@ -315,6 +317,8 @@ class FhirClient:
                     await self._load_coverages(graph, group, until)
             except Refused:
                 if by == "beneficiary":  # without its Coverage, a Patient would look valid but different
+                    raise
+                if by == "reference" and type_ != "PractitionerRole":  # a report's part would look standalone
                     raise
 
     async def find(self, lookup: Lookup, until: float) -> list[Doc]:
@@ -339,6 +343,19 @@ class FhirClient:
             if not graph.loaded[lookup]:  # a search index may lag behind, but a read does not
                 missed, __ = await self.read(type_, lookup.value, until)
                 graph.loaded[lookup] = [missed] if missed and missed.get("id") == lookup.value else []
+
+    async def _load_referrers(self, graph: Graph, group: list[Lookup], until: float) -> None:
+        type_, name, wanted = group[0].type, group[0].qualifier, {lookup.value: lookup for lookup in group}
+        if not (await self.capabilities(until)).has_type(type_):
+            return
+        found = await self.search_any(
+            type_, "has-member" if name == "hasMember" else name, list(wanted), until
+        )
+        for resource in {resource.get("id"): resource for resource in found}.values():
+            for reference in _objects(resource.get(name)) or _objects([resource.get(name)]):
+                target = graph.target({"reference": str(reference.get("reference"))})
+                if target and (lookup := wanted.get(f"{target.type}/{target.id}")):
+                    graph.loaded[lookup].append(resource)
 
     async def _load_coverages(self, graph: Graph, group: list[Lookup], until: float) -> None:
         patients = [f"Patient/{lookup.value}" for lookup in group]

@@ -116,9 +116,17 @@ def number_text(value: Any, path: str) -> str:
 
 
 def unit_of(quantity: Doc) -> str:
-    """Return the unit of a Quantity. The UCUM code "1" means that there is none."""
-    code = string(quantity, "code")
-    return string(quantity, "unit") or ("" if code == "1" else code)
+    """Return the unit of a Quantity. The UCUM code "1" means that there is none.
+
+    Any other number is an unresolved dictionary code, and a value without its unit could be misread.
+    """
+    code, is_russian = string(quantity, "code"), "1.2.643." in string(quantity, "system")
+    unit = string(quantity, "unit") or code
+    if unit == code == "1" and not is_russian:
+        return string(quantity, "unit")
+    if unit == code and code.isdigit():
+        raise UnreadableError("valueQuantity.code")
+    return unit
 
 
 def amount_text(quantity: Doc, path: str) -> str:
@@ -173,6 +181,12 @@ def day_of(text: str) -> str:
         return text if moment is None else moment.astimezone(MOSCOW).date().isoformat()
     except OverflowError:  # 9999-12-31T23:59:59Z, which some servers use for "no end"
         return text[:DATE_LENGTH]
+
+
+def local_day(text: str) -> str:
+    """Return the date at the place of an event. UTC does not reveal the place, so it is read as Moscow."""
+    moment = instant(text)
+    return text[:DATE_LENGTH] if moment is not None and moment.utcoffset() else day_of(text)
 
 
 def date_text(text: str) -> str:

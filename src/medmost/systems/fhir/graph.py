@@ -13,17 +13,18 @@ from typing import Literal, NamedTuple
 
 from medmost.domain.record import Doc
 from medmost.systems.fhir.datatypes import element, elements, string
+from medmost.systems.fhir.terminology import Terminology
 
 _LITERAL = re.compile(r"(?:(.*)/)?([A-Z][A-Za-z]+)/([^/?#,|\s]+)(?:/_history/([^/?#\s]+))?")
 
 
 class Lookup(NamedTuple):
-    """A query for resources of one type: by ID, by ID and version, by identifier or by beneficiary."""
+    """A query for resources of one type: by ID, version, identifier, beneficiary or another reference."""
 
-    by: Literal["id", "version", "identifier", "beneficiary"]
+    by: Literal["id", "version", "identifier", "beneficiary", "reference"]
     type: str
     value: str
-    qualifier: str = ""  # the version, or the identifier's system
+    qualifier: str = ""  # the version, the identifier's system, or the member that contains the reference
 
 
 class Target(NamedTuple):
@@ -51,12 +52,22 @@ class Graph:
     ignored_modifiers: tuple[str, ...] = ()
     loaded: dict[Lookup, list[Doc]] = field(default_factory=dict)
     wanted: set[Lookup] = field(default_factory=set)
-    misses: int = 0
+    terms: Terminology = field(default_factory=Terminology)
+    _misses: int = 0
+
+    @property
+    def misses(self) -> int:
+        """The number of lookups of resources and dictionaries that were not loaded yet."""
+        return self._misses + self.terms.misses
+
+    def referrers(self, type_: str, name: str, resource: Doc) -> list[Doc]:
+        """Return the resources of a type whose member `name` refers to a stored resource."""
+        return self.lookup(Lookup("reference", type_, f"{resource['resourceType']}/{resource['id']}", name))
 
     def lookup(self, query: Lookup) -> list[Doc]:
         if query not in self.loaded:
             self.wanted.add(query)
-            self.misses += 1
+            self._misses += 1
         return self.loaded.get(query, [])
 
     def target(self, reference: Doc) -> Target | None:
@@ -100,3 +111,4 @@ class Normalized:
     parts: list[Doc] = field(default_factory=list)  # other resources whose changes are changes to this record
     incomplete: bool = False  # one of those resources is missing
     quoted: list[Doc] = field(default_factory=list)  # other resources whose security labels apply
+    superseded: bool = False  # it is withdrawn because another record now contains it

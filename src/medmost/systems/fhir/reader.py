@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from datetime import datetime
-from typing import Any
+from typing import Any, Protocol
 
 from medmost.domain.record import Doc, Observation
 from medmost.domain.values.moscow_time import MOSCOW
@@ -17,6 +17,8 @@ from medmost.systems.fhir.datatypes import instant
 from medmost.systems.fhir.graph import Graph, Lookup, Normalized, parse_reference
 from medmost.systems.fhir.normalize import normalize
 from medmost.systems.fhir.normalize.report import MAX_PANEL_DEPTH
+from medmost.systems.fhir.normalize.standalone import REF_PREFIX
+from medmost.systems.fhir.terminology import CodeTable
 from medmost.systems.fhir.versions import counter, microseconds, version_of, version_of_deletion
 from medmost.systems.http.urls import segment
 from medmost.translation import gettext as _
@@ -27,6 +29,16 @@ PART_TYPES = {"DiagnosticReport": "Observation", "Patient": "Coverage"}
 """Resource type -> the type whose changes are also changes to its records."""
 
 
+class LocalState(Protocol):
+    """The parts of medmost's database that the connector reads."""
+
+    async def dictionaries(self, oids: Collection[str]) -> Mapping[str, CodeTable]:
+        """Return those of the official dictionaries that are loaded."""
+
+    async def paired_refs(self, kind: str, refs: Sequence[str]) -> Collection[str]:
+        """Return those of the records that belong to an open pair."""
+
+
 class FhirReader:
     """`types` maps each kind to its resource type. `until` is a monotonic deadline."""
 
@@ -34,6 +46,8 @@ class FhirReader:
         self._client, self._system, self._types = client, system, types
         self._origin = path_reader(system.record.origin or "medmost.origin")
         self._author = path_reader(system.record.changed.by or "medmost.author")
+        self.state: LocalState | None = None
+        self.reads_standalone = system.fhir is None or system.fhir.standalone_observations
         self.has_coverage: bool | None = None
         self._next_check = float("-inf")
         self._min_versions: dict[tuple[str, str], int] = {}  # when a Patient last lost a Coverage
@@ -91,12 +105,17 @@ class FhirReader:
         )
         graph, done = self.graph(), dict[int, Normalized]()
         for resource in resources:
-            graph.loaded[Lookup("id", self._types[kind], str(resource.get("id")))] = [resource]
+            graph.loaded[Lookup("id", str(resource.get("resourceType")), str(resource.get("id")))] = [
+                resource
+            ]
         while len(done) < len(resources):
             await self._client.load(graph, until, has_coverage=bool(self.has_coverage))
+            if graph.terms.wanted:
+                graph.terms.add(await self.state.dictionaries(graph.terms.wanted) if self.state else {})
             for index, resource in enumerate(resources):
                 if index not in done:
-                    misses, record = graph.misses, normalize(resource, graph)
+                    misses = graph.misses
+                    record = normalize(resource, graph, as_report=self._is_standalone(kind, resource))
                     if graph.misses == misses:
                         done[index] = record
         observations = []
@@ -115,7 +134,8 @@ class FhirReader:
                 Observation(
                     side=self._client.side,
                     kind=kind,
-                    ref=id_,
+                    ref=REF_PREFIX + id_ if self._is_standalone(kind, resource) else id_,
+                    superseded=record.superseded,
                     version=max(version, self._min_versions.get((self._types[kind], id_), 0)),
                     doc=None if record.withdrawn else record.doc,
                     origin=_text(self._origin(resource)) or None,
@@ -125,9 +145,20 @@ class FhirReader:
             )
         return observations
 
-    async def read(self, kind: str, id_: str, until: float) -> Observation | None:
+    def _is_standalone(self, kind: str, resource: Doc) -> bool:
+        return self._types[kind] == "DiagnosticReport" and resource.get("resourceType") == "Observation"
+
+    async def standalone_ids(self, kind: str, ids: Collection[str]) -> set[str]:
+        """Return those of the Observations that are synchronized as results of their own."""
+        if self.state is None or not ids or self._types[kind] != "DiagnosticReport":
+            return set()
+        refs = await self.state.paired_refs(kind, [REF_PREFIX + id_ for id_ in sorted(ids)])
+        return {ref.removeprefix(REF_PREFIX) for ref in refs}
+
+    async def read(self, kind: str, ref: str, until: float) -> Observation | None:
         await self.prepare(until)
-        type_ = self._types[kind]
+        id_ = ref.removeprefix(REF_PREFIX)
+        type_ = self._types[kind] if id_ == ref else "Observation"
         resource, response = await self._client.read(type_, id_, until)
         if resource is not None:
             return (await self.records(kind, [resource], until))[0]
@@ -135,9 +166,9 @@ class FhirReader:
             return None
         pages = self.history(f"/{type_}/{segment(id_)}", BEGINNING, until)
         version = max([self.deletions(type_, page).get(id_) or 0 async for page in pages], default=0) or None
-        if version is None and not self._by_time(type_):
+        if version is None and not self._by_time(self._types[kind]):
             version = counter(response.headers.get("ETag"))
-        return self._tombstone(kind, id_, version or version_of_deletion(self._client.time_of(response)))
+        return self._tombstone(kind, ref, version or version_of_deletion(self._client.time_of(response)))
 
     async def tombstones(
         self, kind: str, deleted: Mapping[str, int | None], until: float
@@ -188,13 +219,19 @@ class FhirReader:
             references = (str(member(part, "beneficiary", "reference")) for part in parts)
             ids = {target.id for text in references if (target := parse_reference(text, client.bases))}
             return await client.search_any(type_, "_id", sorted(ids), until)
-        members = added = {f"Observation/{part['id']}" for part in parts}
-        for __ in range(MAX_PANEL_DEPTH):
-            panels = await client.search_any("Observation", "has-member", sorted(added), until)
-            added = {f"Observation/{panel['id']}" for panel in panels if panel.get("hasMember")} - members
-            members = members | added
+        members = {f"Observation/{part['id']}" for part in (*parts, *await self.panels_above(parts, until))}
         reports = await client.search_any(type_, "result", sorted(members), until)
         return list({report["id"]: report for report in reports}.values())
+
+    async def panels_above(self, parts: list[Doc], until: float) -> list[Doc]:
+        """Return the panels that contain these Observations, directly or through other panels."""
+        found: dict[str, Doc] = {}
+        for __ in range(MAX_PANEL_DEPTH):
+            members = sorted({f"Observation/{part['id']}" for part in parts})
+            panels = await self._client.search_any("Observation", "has-member", members, until)
+            parts = [panel for panel in panels if panel.get("hasMember") and panel["id"] not in found]
+            found |= {panel["id"]: panel for panel in parts}
+        return list(found.values())
 
     async def owners_of_deleted(
         self, type_: str, deleted: Mapping[str, int | None], until: float

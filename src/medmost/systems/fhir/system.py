@@ -31,7 +31,8 @@ from medmost.systems.fhir.client import PER_REQUEST, FhirClient, member
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants
 from medmost.systems.fhir.graph import Lookup
 from medmost.systems.fhir.identifiers import search_token, value_of
-from medmost.systems.fhir.reader import FhirReader
+from medmost.systems.fhir.normalize.standalone import REF_PREFIX
+from medmost.systems.fhir.reader import FhirReader, LocalState
 from medmost.systems.fhir.slots import RESERVATION, freed
 from medmost.systems.fhir.write_back import apply_profile, pruned, updated
 from medmost.systems.http.client import HttpClient, SystemResponse
@@ -71,8 +72,18 @@ class FhirSystem(DeclarativeSystem):
         return await self._reader.read(kind, ref, until or self._end())
 
     async def read_many(self, kind: str, refs: Sequence[str]) -> list[Observation]:
-        found = await self._client.search_any(self._types[kind], "_id", refs, PER_REQUEST)
-        return await self._reader.records(kind, [r for r in found if r.get("id") in refs], PER_REQUEST)
+        standalone = [ref.removeprefix(REF_PREFIX) for ref in refs if ref.startswith(REF_PREFIX)]
+        others = [ref for ref in refs if not ref.startswith(REF_PREFIX)]
+        found = [
+            resource
+            for type_, ids in ((self._types[kind], others), ("Observation", standalone))
+            for resource in await self._client.search_any(type_, "_id", ids, PER_REQUEST)
+            if resource.get("id") in ids
+        ]
+        return await self._reader.records(kind, found, PER_REQUEST)
+
+    def use_state(self, state: LocalState) -> None:
+        self._reader.state = state
 
     async def detects_deletes(self, kind: str) -> bool:
         """Return whether the server provides a history in which polling finds the kind's deletions."""

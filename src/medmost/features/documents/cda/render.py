@@ -279,16 +279,24 @@ def _normalize_xml(text: str) -> bytes:
 def as_time(value: Any) -> str:
     """Format a date or timestamp for CDA: 20261121 or 202611211430+0300."""
     text = "" if value is None else str(value)
-    if not text:
+    if not text or _is_partial(value):
         return ""
     if len(text) == len("2026-11-21"):
         return f"{date.fromisoformat(text):%Y%m%d}"
     return f"{datetime.fromisoformat(text):%Y%m%d%H%M%z}"
 
 
+def _is_partial(value: Any) -> bool:
+    """Return whether a date has no day, which is a validation error in a document."""
+    is_partial = len(str(value)) < len("2026-11-21")
+    if is_partial and isinstance(value, Value):
+        value.lacks(_("the date is incomplete"))
+    return is_partial
+
+
 def _format_date(value: Any) -> str:
     text = str(value)
-    return f"{datetime.fromisoformat(text):%d.%m.%Y}" if text else ""
+    return f"{datetime.fromisoformat(text):%d.%m.%Y}" if text and not _is_partial(value) else ""
 
 
 def _digits(value: Any) -> str:

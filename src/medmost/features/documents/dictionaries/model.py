@@ -82,6 +82,31 @@ class Dictionary(msgspec.Struct, frozen=True, dict=True):
             return []
         return [self._coding(row) for row in self.rows if row[index] == value]
 
+    def codes_with(self, column: str, value: str) -> list[str]:
+        """Return the valid codes whose `column` lists `value`. Several values are separated by semicolons."""
+        if column not in self._indexes:
+            codes: dict[str, list[str]] = {}
+            if (index := self.column_index(column)) is not None:
+                for code, row in self._by_code.items():
+                    for listed in row[index].split(";"):
+                        codes.setdefault(listed.strip(), []).append(code)
+            self._indexes[column] = codes
+        found = self._indexes[column].get(value, []) if value else []
+        return [code for code in found if not self.is_expired(self._by_code[code])]
+
+    @property
+    def codes(self) -> list[str]:
+        return list(self._by_code)
+
+    def name_of(self, code: str) -> str:
+        """Return the name of a code, or an empty string if it is unknown."""
+        coding = self.coding(code)
+        return coding.name if coding else ""
+
+    @cached_property
+    def _indexes(self) -> dict[str, dict[str, list[str]]]:
+        return {}
+
     def value(self, code: str, column: str) -> str:
         """Return the value of a column for a code, or an empty string if either is unknown."""
         index, row = self.column_index(column), self._by_code.get(code)

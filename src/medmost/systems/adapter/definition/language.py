@@ -361,6 +361,7 @@ class FhirOptions(FileSection, frozen=True):
     reserve_slots: bool = True  # False if the server itself reserves the Slot of a new Appointment
     transactions: bool = True  # False if the server declares transactions but does not apply them atomically
     unavailable: tuple[NonEmptyString, ...] = ()  # resource types, or `_history`, that a gateway blocks
+    standalone_observations: bool = True  # deliver the laboratory Observations that belong to no report
     # URLs of modifier extensions that do not hold a record.
     ignored_modifiers: tuple[NonEmptyString, ...] = ()
 

@@ -48,7 +48,10 @@ fields:
       - {name: unit, emias: {at: valueQuantity.unit}}
       - {name: low, emias: {at: "referenceRange[0].low.value"}}
       - {name: high, emias: {at: "referenceRange[0].high.value"}}
-      - {name: flag, emias: {at: "interpretation[0].coding[0].code"}}
+      - name: flag
+        emias: {at: "interpretation[0].coding[0].code"}
+        # The connector explains HL7's codes. In a local code system, these letters can mean anything.
+        remarks: {S: null, I: null, R: null, NS: null, ND: null}
   - {name: access_label, emias: {at: "extension[url=urn:medmost:confidentiality].valueCode"}} # from meta.security
 sample:
   emias:

@@ -29,6 +29,12 @@ fields:
   - {name: case_number, emias: {at: encounter.identifier.value}}
   - {name: card_number, emias: {at: "identifier[system=urn:medmost:card].value"}}
   - {name: access_label, emias: {at: "extension[url=urn:medmost:confidentiality].valueCode"}} # from meta.security
+  - name: source_remarks # the connector combines primarySource, reportOrigin and note
+    title: {ru: Дополнительные сведения, en: Additional information}
+    fhir: Immunization.note
+    data: health
+    gosuslugi: {at: Дополнительные сведения, as: text}
+    emias: {at: "extension[url=urn:medmost:remarks].valueString", as: text}
 sample:
   emias:
     resourceType: Immunization

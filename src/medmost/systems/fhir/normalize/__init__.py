@@ -15,7 +15,7 @@ from medmost.domain.record import Doc
 from medmost.systems.adapter.record import ADDED
 from medmost.systems.fhir.datatypes import UnreadableError, copied, descendants, elements
 from medmost.systems.fhir.graph import Graph, Normalized
-from medmost.systems.fhir.normalize import directory, immunization, patient, report
+from medmost.systems.fhir.normalize import directory, immunization, patient, report, standalone
 from medmost.systems.fhir.normalize.references import identify_all
 from medmost.systems.fhir.normalize.security import CONFIDENTIALITY, confidentiality
 
@@ -30,17 +30,20 @@ _NORMALIZERS: dict[str, Callable[[Normalized, Graph], None]] = {
 }
 
 
-def normalize(resource: Doc, graph: Graph) -> Normalized:
+def normalize(resource: Doc, graph: Graph, *, as_report: bool = False) -> Normalized:
     """Return the normalized form of a resource, which is left unchanged.
 
-    The result is final only if the call did not increase `graph.misses`.
+    The result is final only if the call did not increase `graph.misses`. `as_report` presents an Observation
+    as a result of its own.
     """
     record = Normalized(copied(resource))
     record.doc.pop(ADDED, None)
     try:
         try:
             identify_all(record.doc, graph)
-            if (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
+            if as_report:
+                standalone.standalone_observation(record, graph)
+            elif (normalizer := _NORMALIZERS.get(str(resource.get("resourceType")))) is not None:
                 normalizer(record, graph)
         finally:  # a restriction also applies to a record that cannot be read
             _add_confidentiality(record, resource)
@@ -55,14 +58,14 @@ def normalize(resource: Doc, graph: Graph) -> Normalized:
     for part in record.parts:
         if HELD in part:
             record.doc[HELD] = part[HELD]
-    record.withdrawn = record.withdrawn and HELD not in record.doc
+    record.withdrawn = record.superseded or (record.withdrawn and HELD not in record.doc)
     if record.unread:
         record.doc[ADDED] = {"unread": list(dict.fromkeys(record.unread))}
     return record
 
 
 def _add_confidentiality(record: Normalized, resource: Doc) -> None:
-    is_clinical = resource.get("resourceType") in ("DiagnosticReport", "Immunization")
+    is_clinical = record.doc.get("resourceType") in ("DiagnosticReport", "Immunization")
     if is_clinical and (level := confidentiality([resource, *record.parts, *record.quoted])):
         label = {"url": CONFIDENTIALITY, "valueCode": level}
         record.doc["extension"] = [label, *elements(record.doc, "extension")]

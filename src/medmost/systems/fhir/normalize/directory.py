@@ -19,6 +19,7 @@ from medmost.systems.fhir.datatypes import (
 from medmost.systems.fhir.graph import Graph, Normalized
 from medmost.systems.fhir.identifiers import CLINICS, INN, OGRN, SCHEDULE, current_identifier, put_first
 from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.terminology import SNOMED, system_name
 
 _ADDRESS_USES = {"work": 0, "": 0, "temp": 1, "billing": 2}
 _UNCONFIRMED = ("proposed", "pending", "waitlist")
@@ -49,7 +50,11 @@ def schedule(record: Normalized, graph: Graph) -> None:
     for specialty in elements(doc, "specialty"):
         fill_text(specialty)
         # Gosuslugi has a numeric specialty code. The name is synchronized in any case.
-        specialty["coding"] = [c for c in elements(specialty, "coding") if str(c.get("code")).isdigit()]
+        specialty["coding"] = [
+            c
+            for c in elements(specialty, "coding")
+            if str(c.get("code")).isdigit() and system_name(string(c, "system")) != SNOMED
+        ]
 
 
 def slot(record: Normalized, _graph: Graph) -> None:

@@ -6,6 +6,7 @@ remarks, which are appended to the report's conclusion.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -25,13 +26,20 @@ from medmost.systems.fhir.datatypes import (
     string,
     unit_of,
 )
+from medmost.systems.fhir.terminology import TESTS, Terminology, code_in, with_code_first
 
-_INTERPRETATION_SYSTEMS = (
-    "",
-    "http://terminology.hl7.org/CodeSystem/v3-ObservationInterpretation",
-    "http://terminology.hl7.org/CodeSystem/v2-0078",
-    "http://hl7.org/fhir/v2/0078",
+AT_THE_CLINIC = "полный результат можно получить в медицинской организации"
+_INTERPRETATION_SYSTEM = re.compile(
+    r"|.*hl7\.org/.*(interpretation|0078)|.*(\.113883\.(5\.83|12\.78)|\.13\.13\.(99\.2\.257|11\.1381))",
+    re.IGNORECASE,
 )
+"""No system, HL7's systems, and the ministry's dictionaries that use the same codes."""
+_FLAG_WORDS = {
+    "N": "^(normal|норм|в норме)",
+    "L": "low|низк|ниж",
+    "H": "high|высок|выш",
+    "A": "abnormal|отклон|патол",
+}
 _FLAGS = {"N": "N", "A": "A", "AA": "A"} | dict.fromkeys(("L", "LL", "LU", "<"), "L")
 _FLAGS |= dict.fromkeys(("H", "HH", "HU", ">"), "H")
 _FINDINGS = {
@@ -69,6 +77,7 @@ _STATUS_REMARKS = {
     "registered": "результат ещё не готов",
     "preliminary": "предварительное значение",
     "cancelled": "исследование отменено",
+    "unknown": "статус неизвестен, значение может быть неокончательным",
     "final": "",
     "amended": "",
     "corrected": "",
@@ -85,16 +94,21 @@ class ResultRow:
     remarks: list[str] = field(default_factory=list)
 
 
-def row_of(observation: Doc, path: str, status: Any, *, is_group: bool = False) -> ResultRow:
+def row_of(
+    observation: Doc, path: str, status: Any, terms: Terminology, *, is_group: bool = False
+) -> ResultRow:
     """Return the row for an Observation or a component. A group does not need a value of its own."""
     if not isinstance(status, str) or status not in _STATUS_REMARKS:
         raise UnreadableError(f"{path}.status")
-    name = required_label(element(observation, "code"), f"{path}.code")
+    concept = element(observation, "code")
+    test = terms.code(concept, TESTS)
+    name = label(concept) or terms.name(TESTS, test) or terms.attribute(concept, TESTS, "SHORTNAME")
     doc = {
         member: copied(value)
         for member, value in observation.items()
         if member not in _CONSUMED and not member.startswith("value")
     }
+    doc["code"] = with_code_first(concept, test or code_in(concept, ""))
     row = ResultRow(doc, name)
     if status != "cancelled":
         _read_value(row, observation, path)
@@ -105,8 +119,12 @@ def row_of(observation: Doc, path: str, status: Any, *, is_group: bool = False) 
         row.remarks.append(f"значение не получено ({explanation})")
     row.remarks += filter(None, (string(note, "text") for note in elements(observation, "note")))
     is_empty = not (row.value or row.remarks or "interpretation" in doc)
+    if not name and not (is_empty and is_group):  # a heading needs no name
+        raise UnreadableError(f"{path}.code")
     if is_empty and not is_group and status not in ("registered", "cancelled"):
-        raise UnreadableError(f"{path}.value")
+        row.remarks.append(f"значение не указано, {AT_THE_CLINIC}")
+    elif element(observation, "text").get("status") == "additional" and name:
+        row.remarks.append(AT_THE_CLINIC)
     if _STATUS_REMARKS[status] and not (is_empty and is_group):
         row.remarks.append(_STATUS_REMARKS[status])
     if site := label(element(observation, "bodySite")):
@@ -154,6 +172,12 @@ def _range_value(bounds: Doc, path: str) -> tuple[str, str]:
 
 
 def _read_value(row: ResultRow, observation: Doc, path: str) -> None:
+    members = [name for name in observation if name.startswith("value")]
+    if members in (["valueAttachment"], ["valueSampledData"]):
+        row.remarks.append(AT_THE_CLINIC)
+        return
+    if members == ["valueQuantity"] and "value" not in element(observation, "valueQuantity"):
+        return
     row.value, unit = value_text(observation, path)
     quantity = copied(element(observation, "valueQuantity"))
     if quantity and not quantity.pop("comparator", None):
@@ -200,16 +224,28 @@ def _is_comparable(bound: Doc, row: ResultRow) -> bool:
     return same_unit and "value" in bound and "comparator" not in bound
 
 
+def _is_confirmed_by_text(code: str, text: str) -> bool:
+    """Return whether a local code means the same as HL7's. For example, "H" can also be "hemolyzed"."""
+    return code in _FLAGS and (
+        text == code or bool(re.search(_FLAG_WORDS[_FLAGS[code]], text, re.IGNORECASE))
+    )
+
+
 def _read_interpretations(row: ResultRow, observation: Doc, path: str) -> None:
     flags: dict[str, Doc] = {}
     for index, concept in enumerate(elements(observation, "interpretation")):
-        standard = [code for system, code in codes(concept) if system in _INTERPRETATION_SYSTEMS]
+        standard = [
+            code
+            for system, code in codes(concept)
+            if _INTERPRETATION_SYSTEM.fullmatch(system) or _is_confirmed_by_text(code, label(concept))
+        ]
+        standard.sort(key=lambda code: code not in ("LL", "HH", "AA"))
         code = next((code for code in standard if code in _FLAGS or code in _FINDINGS), "")
         if code in _FINDINGS:
             row.remarks.append(_FINDINGS[code])
         if code in _FLAGS:
             flags[_FLAGS[code]] = {"coding": [{"code": _FLAGS[code]}]}
-        elif not code and (local := codes(concept)):
+        elif not code and not label(concept) and (local := codes(concept)):
             flags[local[0][1]] = copied(concept)  # the mapping's dictionary decides, and may hold the record
         elif not code:
             row.remarks.append(required_label(concept, f"{path}.interpretation[{index}]"))

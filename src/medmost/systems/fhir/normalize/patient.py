@@ -28,9 +28,11 @@ from medmost.systems.fhir.identifiers import (
     put_first,
     value_of,
 )
+from medmost.systems.fhir.terminology import NSI, code_in, system_name
 
 MAX_MERGES = 5
-_TYPE_SYSTEMS = (POLICY_TYPES, "urn:oid:1.2.643.5.1.13.13.11.1035")
+_DOCUMENT_TYPES = {"1": "1", "2": "3", "3": "3", "4": "2"}
+"""The codes of dictionary 11.1035, with their equivalents in 99.2.245."""
 _TEMPORARY_LENGTH = 9
 
 
@@ -123,14 +125,14 @@ def _policy_of_coverage(coverage: Doc, identifier: Doc) -> Doc:
 
 
 def _stated_type(owner: Doc) -> str:
-    return next(
-        (
-            code
-            for system, code in codes(element(owner, "type"))
-            if system in _TYPE_SYSTEMS or system.endswith("coverage-document-oms")
-        ),
-        "",
+    """Return the policy type as a code of dictionary 99.2.245."""
+    concept = element(owner, "type")
+    # RuCore has used both dictionaries under one URL. They disagree on code 2, so the number decides it.
+    rucore = (
+        code for system, code in codes(concept) if system.endswith("coverage-document-oms") and code != "2"
     )
+    code = code_in(concept, f"{NSI}11.1035") or next(rucore, "")
+    return code_in(concept, system_name(POLICY_TYPES)) or _DOCUMENT_TYPES.get(code, code)
 
 
 def _in_standard_form(policy: Doc) -> Doc:

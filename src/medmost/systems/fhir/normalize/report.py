@@ -2,82 +2,78 @@
 
 from __future__ import annotations
 
-import base64
-import re
 from collections import Counter
 
 from medmost.domain.record import Doc
-from medmost.systems.fhir.contacts import full_name
 from medmost.systems.fhir.datatypes import (
     UnreadableError,
-    codes,
     copied,
     date_text,
     descendants,
     element,
     elements,
-    fill_text,
+    instant,
     is_partial,
     label,
-    required_label,
     string,
     trim_fractions,
 )
 from medmost.systems.fhir.graph import Graph, Lookup, Normalized
 from medmost.systems.fhir.identifiers import current_identifier, put_first, value_of
-from medmost.systems.fhir.normalize.observations import ResultRow, row_of
+from medmost.systems.fhir.normalize.attachments import read_attachments
+from medmost.systems.fhir.normalize.categories import is_clinical_note, set_category
+from medmost.systems.fhir.normalize.observations import AT_THE_CLINIC, ResultRow, row_of
+from medmost.systems.fhir.normalize.participants import clinic_of, describe_doctor, device_name, set_extension
 from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.terminology import SERVICES, STUDIES, TESTS, Terminology, code_in, with_code_first
 
 DOCUMENT = "urn:medmost:document"
 MAX_PANEL_DEPTH = 6
 _STATUSES = dict.fromkeys(("amended", "corrected", "appended"), "final")
 _STATUSES |= dict.fromkeys(("registered", "partial"), "preliminary")
-_SECTIONS = {
-    "LAB": "LAB BG BLB CH CP GE HM IMM MB MCB MYC OSL PAT PAR SP SR TX URN VR",
-    "DIAG": "DIAG AU CT CTH CUS EC EN IMG NMR NMS OUS PF RAD RUS RX VUS XRC",
-}
-_CATEGORY_CODES = {
-    "http://terminology.hl7.org/CodeSystem/v2-0074": _SECTIONS,
-    "http://hl7.org/fhir/v2/0074": _SECTIONS,
-    "http://terminology.hl7.org/CodeSystem/observation-category": {"LAB": "laboratory", "DIAG": "imaging"},
-    "http://snomed.info/sct": {
-        "LAB": "15220000 108252007 252275004 275711006 19851009 394595002 4241000179101",
-        "DIAG": "394914008 363679005 4201000179104",
-    },
-    "http://loinc.org": {"LAB": "11502-2 26436-6 LP7839-6", "DIAG": "18748-4 LP29684-5 LP29708-2"},
-}
-_CATEGORIES = {
-    (system, code): category
-    for system, groups in (_CATEGORY_CODES | {"": _SECTIONS}).items()
-    for category, members in groups.items()
-    for code in members.split()
-}
-_CHARSET = re.compile(r"charset=\"?([\w-]+)", re.IGNORECASE)
+_CORRECTIONS = {"amended": "исправлен", "corrected": "исправлен", "appended": "дополнен"}
 
 
 def diagnostic_report(record: Normalized, graph: Graph) -> None:
-    doc = record.doc
+    doc = record.doc = graph.terms.named(record.doc)
     status = string(doc, "status")
-    if status == "entered-in-error":
+    if status == "entered-in-error" or is_clinical_note(doc):
         record.withdrawn = True
         return
     doc["status"] = _STATUSES.get(status, status)
     put_first(doc, DOCUMENT, current_identifier(doc, DOCUMENT, graph.today) or {"value": doc.get("id")})
-    fill_text(element(doc, "code"))
-    _name_participants(doc, graph)
     collector = _Collector(record, graph)
     rows = collector.rows()
-    _set_category(doc, collector.observations)
+    observations = [entry for entry in collector.observations if entry.get("status") != "entered-in-error"]
+    set_category(doc, observations)
+    _set_service(doc, graph.terms)
+    _set_equipment(doc, observations, graph)
+    performers = _set_performers(doc, graph)
     doc["contained"] = [row.doc | {"code": row.doc["code"] | {"text": row.name}} for row in rows]
-    lines = [string(doc, "conclusion")]
-    concepts = enumerate(elements(doc, "conclusionCode"))
-    lines += [required_label(concept, f"conclusionCode[{index}]") for index, concept in concepts]
+    findings = [label(concept) for concept in elements(doc, "conclusionCode")]
     doc.pop("conclusionCode", None)
-    lines += _presented_text(doc, has_content=bool(rows) or any(lines))
-    lines += [f"{row.name}: {'; '.join(row.remarks)}" for row in rows if row.remarks]
-    lines += _set_times(doc)
+    lines = [string(doc, "conclusion"), *findings]
+    texts, is_incomplete = read_attachments(doc, graph, has_content=bool(rows) or any(lines))
+    lines += [*texts, *(f"{row.name}: {'; '.join(row.remarks)}" for row in rows if row.remarks)]
+    if is_incomplete or not all(findings):
+        lines.append(f"Часть сведений здесь не показана: {AT_THE_CLINIC}")
+    lines = [_correction(doc | {"status": status}, observations), *lines, *_set_times(doc), *performers]
     if any(lines):
         doc["conclusion"] = "\n".join(dict.fromkeys(filter(None, lines)))
+
+
+def _correction(report: Doc, observations: list[Doc]) -> str:
+    """Return a line that states a correction. R4 has no time for it, so the line gives the last change."""
+    corrected = [entry for entry in (*observations, report) if str(entry.get("status")) in _CORRECTIONS]
+    if not corrected:
+        return ""
+    stamps = (
+        element(entry, "meta").get("lastUpdated", element(report, "meta").get("lastUpdated"))
+        for entry in corrected
+    )
+    latest = max(filter(None, map(instant, stamps)), default=None)
+    when = f", последнее изменение {date_text(latest.isoformat())}" if latest else ""
+    return f"Результат {_CORRECTIONS[corrected[0]['status']]}{when}"
 
 
 class _Collector:
@@ -139,9 +135,11 @@ class _Collector:
         if status == "preliminary" == self._record.doc["status"]:
             status = "final"  # the report's status already says it, so the row needs no remark
         self._check_subject(observation, container, path)
+        terms = self._graph.terms
+        observation = terms.named(observation)
         components, members = elements(observation, "component"), elements(observation, "hasMember")
         is_group = bool(components or members)
-        row = row_of(observation, path, status, is_group=is_group)
+        row = row_of(observation, path, status, terms, is_group=is_group)
         if parent is not None and parent.value:  # such as an organism and its susceptibility tests
             row.name = f"{parent.value}: {row.name}"
         elif parent is not None:
@@ -151,8 +149,8 @@ class _Collector:
         else:  # a heading has no row, but the mapping must still see any unknown members
             self._record.unread += [f"{path}.{name}" for name in ("focus",) if name in observation]
         for index, component in enumerate(components):
-            part = row_of(component, f"{path}.component[{index}]", status)
-            part.name = part.name if part.name == row.name else f"{row.name}: {part.name}"
+            part = row_of(component, f"{path}.component[{index}]", status, terms)
+            part.name = part.name if row.name in ("", part.name) else f"{row.name}: {part.name}"
             self._rows.append(part)
         for index, member in enumerate(members):
             self._visit(member, container, f"{path}.hasMember[{index}]", row, depth + 1)
@@ -199,60 +197,56 @@ def _set_times(doc: Doc) -> list[str]:
     return [f"Дата исследования: {date_text(taken)}"] if is_partial(taken) else []
 
 
-def _set_category(doc: Doc, observations: list[Doc]) -> None:
-    """Classify the report by its own categories or else by its content. Leave it unchanged if unclear."""
-
-    def categories(resources: list[Doc]) -> set[str]:
-        concepts = (concept for resource in resources for concept in elements(resource, "category"))
-        return {_CATEGORIES[code] for concept in concepts for code in codes(concept) if code in _CATEGORIES}
-
-    stated = elements(doc, "category")
-    found = categories([doc])
-    if not stated:
-        evidence = {"LAB": doc.get("specimen"), "DIAG": doc.get("imagingStudy")}
-        found = categories(observations) | {category for category, present in evidence.items() if present}
-    if len(found) == 1:
-        doc["category"] = [{"coding": [{"code": found.pop()}]}, *stated]
-    elif found:
-        raise UnreadableError("category")
+def _set_service(doc: Doc, terms: Terminology) -> None:
+    """Set the title, the service code and the study code. A foreign code is used only for its text."""
+    concept = element(doc, "code")
+    study = terms.code(concept, STUDIES)
+    service = code_in(concept, SERVICES) or code_in(concept, "")
+    service = service or terms.attribute(concept, STUDIES, "NMU") or terms.attribute(concept, TESTS, "NMU")
+    title = label(concept) or terms.name(STUDIES, study) or terms.name(TESTS, terms.code(concept, TESTS))
+    doc["code"] = with_code_first(concept, "" if ";" in service else service) | (
+        {"text": title} if title else {}
+    )
+    set_extension(doc, "study-code", study)
 
 
-def _name_participants(doc: Doc, graph: Graph) -> None:
-    """Fill in the display names of the interpreter and the specimen from the referenced resources."""
-    for doctor in elements(doc, "resultsInterpreter"):
-        if doctor.get("type") != "Practitioner" and "type" in doctor:
-            doctor.pop("identifier", None)  # an organization's OID is not a doctor's SNILS
-        if "display" not in doctor and (names := elements(doctor, "name")):
-            doctor["display"] = full_name(names[0])
-    for reference in elements(doc, "specimen")[:1]:
-        if "display" not in reference:
-            reference["display"] = label(element(graph.resolve(reference, doc) or {}, "type"))
+def _set_performers(doc: Doc, graph: Graph) -> list[str]:
+    """Put the doctor and the clinic first. Return a line with the name of a clinic that has no OID."""
+    performers, interpreters = elements(doc, "performer"), elements(doc, "resultsInterpreter")
+    clinic = copied(clinic_of(performers or interpreters, doc, graph))
+    doctors = [*interpreters, *(copied(entry) for entry in performers if entry.get("type") != "Organization")]
+    doctors.sort(key=lambda entry: entry.get("type") == "Organization")
+    if doctors:
+        describe_doctor(doctors[0], doc, graph)
+        doc["resultsInterpreter"] = doctors
+    if clinic:
+        doc["performer"] = [clinic, *(entry for entry in performers if entry != clinic)]
+        return []
+    organizations = [entry for entry in performers if entry.get("type") == "Organization"]
+    names = (
+        string(entry, "display") or string(graph.resolve(entry, doc) or {}, "name") for entry in organizations
+    )
+    return [f"Исполнитель: {name}" for name in names if name]
 
 
-def _presented_text(doc: Doc, *, has_content: bool) -> list[str]:
-    """Return the plain-text attachments, and put the attachment with a usable link first.
+def _set_equipment(doc: Doc, observations: list[Doc], graph: Graph) -> None:
+    """Name the devices and the specimen. The Observations' specimen is used if they all have the same one."""
 
-    Other formats are renditions of the structured content. If there is no such content and no link, the
-    attachment is the entire result, and Gosuslugi has no field for it.
-    """
-    forms = elements(doc, "presentedForm")
-    texts = []
-    for index, form in enumerate(forms):
-        content_type, data = string(form, "contentType"), string(form, "data")
-        if data and content_type.lower().startswith("text/plain"):
-            charset = _CHARSET.search(content_type)
-            try:
-                content = base64.b64decode("".join(data.split()), validate=True)
-                texts.append(content.decode(charset[1] if charset else "utf-8-sig").strip())
-            except (ValueError, LookupError):
-                raise UnreadableError(f"presentedForm[{index}].data") from None
-        if not string(form, "url").startswith(("https://", "http://")):
-            form.pop("url", None)  # a citizen cannot open `Binary/17`
-    if forms and not (has_content or texts or any("url" in form for form in forms)):
-        raise UnreadableError("presentedForm[0].data")
-    if not forms and doc.get("media") and not has_content:
-        raise UnreadableError("media")
-    for form in forms:
-        form.pop("data", None)  # not synchronized, so it is not stored either
-    forms.sort(key=lambda form: "url" not in form)
-    return texts
+    def references(name: str) -> list[tuple[Doc, Doc]]:
+        return [
+            (element(entry, name), entry if "contained" in entry else doc)
+            for entry in observations
+            if name in entry
+        ]
+
+    def specimen_name(reference: Doc, container: Doc) -> str:
+        return string(reference, "display") or label(
+            graph.terms.named(element(graph.resolve(reference, container) or {}, "type"))
+        )
+
+    devices = dict.fromkeys(device_name(*entry, graph) for entry in references("device"))
+    set_extension(doc, "device", ", ".join(filter(None, devices)))
+    if specimens := elements(doc, "specimen"):
+        specimens[0]["display"] = specimen_name(specimens[0], doc)
+    elif len(names := {specimen_name(*entry) for entry in references("specimen")}) == 1:
+        doc["specimen"] = [{"display": names.pop()}]

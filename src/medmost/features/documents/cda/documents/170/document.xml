@@ -16,9 +16,10 @@
 <component><structuredBody>
   <component><section>
     {% call header.section("IMM") %}Иммунизация{% endcall %}
-    <text>{{ record.infection }}: {{ record.vaccine }}, {{ record.date | day }}, доза {{ record.dose }}
+    <text>{% if record.infection %}{{ record.infection }}: {% endif %}{{ record.vaccine }}, {{ record.date | day }}, доза {{ record.dose or "не указана" }}
       {%- if record.series %}, серия {{ record.series }}{% endif %}
-      {%- if record.reaction %}, реакция: {{ record.reaction }}{% endif %}</text>
+      {%- if record.reaction %}, реакция: {{ record.reaction }}{% endif %}
+      {%- if record.source_remarks is defined and record.source_remarks %}. {{ record.source_remarks }}{% endif %}</text>
     <entry><substanceAdministration classCode="SBADM" moodCode="EVN">
       <code {{ code("1.2.643.5.1.13.13.99.2.848", record.group_code) }}/>
       <effectiveTime value="{{ record.date | time }}"/>
@@ -32,7 +33,7 @@
       {% endif %}
       <entryRelationship typeCode="COMP">{% call header.fact("9025") %}<value xsi:type="ST" nullFlavor="NAV"/>{% endcall %}</entryRelationship>
       {# Only the prefix of a dose identifies a booster: RV1 is one and V1 is not. A bare number is ambiguous. #}
-      {% set booster = {"R": "true", "V": "false"}.get((record.dose | string)[:1]) if record.dose else none %}
+      {% set booster = {"RV": "true", "R": "true", "V": "false"}.get((record.dose | string).rstrip("0123456789 -")) if record.dose else none %}
       {% if booster %}
       <entryRelationship typeCode="COMP">{% call header.fact("9026") %}<value xsi:type="BL" value="{{ booster }}"/>{% endcall %}</entryRelationship>
       {% endif %}

@@ -41,7 +41,7 @@
     <entry>{% call header.fact("8024") %}<value xsi:type="ST">{{ document.set }}</value>{% endcall %}</entry>
     {% endblock %}
     <entry>{% call header.fact("1805") %}<value xsi:type="ST">
-      {%- for test in record.observations %}{{ narrative.result(test) }}; {% endfor -%}
+      {%- for test in record.observations or () %}{{ narrative.result(test) }}; {% endfor -%}
       {{ record.title }}</value>{% endcall %}</entry>
     <entry>{% call header.fact("1806") %}<value xsi:type="ST">{{ record.conclusion }}</value>{% endcall %}</entry>
   </section></component>

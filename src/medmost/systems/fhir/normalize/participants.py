@@ -1,0 +1,81 @@
+"""Read the doctor, the clinic and the device from the standard elements, for deliveries and documents.
+
+The results are stored in the `urn:medmost:` extensions that the mappings read. A server can also set them.
+"""
+
+from __future__ import annotations
+
+from medmost.domain.record import Doc
+from medmost.systems.fhir.contacts import current_name, full_name, name_parts
+from medmost.systems.fhir.datatypes import copied, element, elements, has_ended, label, string
+from medmost.systems.fhir.graph import Graph
+from medmost.systems.fhir.normalize.references import identify
+from medmost.systems.fhir.terminology import POSTS, code_in
+
+PRIVATE = "urn:medmost:"
+
+
+def set_extension(owner: Doc, name: str, value: str) -> None:
+    """Add a private extension, unless the value is empty or the server has set the extension itself."""
+    existing = elements(owner, "extension")
+    if value and all(extension.get("url") != PRIVATE + name for extension in existing):
+        owner["extension"] = [*existing, {"url": PRIVATE + name, "valueString": value}]
+
+
+def describe_doctor(doctor: Doc, container: Doc, graph: Graph) -> None:
+    """Add the name and the post to a reference to a Practitioner or a PractitionerRole."""
+    if doctor.get("type", "Practitioner") != "Practitioner":
+        doctor.pop("identifier", None)  # an organization's OID is not a doctor's SNILS
+        return
+    role = _role(doctor, container, graph)
+    reference = element(role, "practitioner") if role else doctor
+    person = (graph.resolve(reference, container, "Practitioner") if doctor.get("type") else None) or {}
+    name = current_name(person, graph.today) or {}
+    family, given = name_parts(name)
+    if family:
+        doctor.setdefault("display", full_name(name))
+    for part, value in zip(
+        ("last-name", "first-name", "patronymic"), (family, *given) if given else (), strict=False
+    ):
+        set_extension(doctor, part, value)
+    roles = [role]
+    if not role and "lastUpdated" in element(person, "meta") and graph.terms.table(POSTS):
+        stored = graph.referrers("PractitionerRole", "practitioner", person)
+        roles = [entry for entry in stored if entry.get("active", True) and not has_ended(entry, graph.today)]
+    qualifications = [element(entry, "code") for entry in elements(person, "qualification")]
+    posts = _posts([concept for entry in roles for concept in elements(entry, "code")]) or _posts(
+        qualifications
+    )
+    if len(posts) == 1:
+        set_extension(doctor, "post", posts.pop())
+
+
+def _posts(concepts: list[Doc]) -> set[str]:
+    return {code_in(concept, POSTS) for concept in concepts} - {""}
+
+
+def _role(reference: Doc, container: Doc, graph: Graph) -> Doc:
+    is_role = graph.type_of(reference, container) == "PractitionerRole"
+    return (graph.resolve(reference, container) if is_role else None) or {}
+
+
+def clinic_of(actors: list[Doc], container: Doc, graph: Graph) -> Doc | None:
+    """Return the first Organization with an OID among the actors, or else among their employers."""
+    organizations = [actor for actor in actors if actor.get("type") == "Organization"]
+    for actor in () if organizations else actors:
+        if employer := copied(element(_role(actor, container, graph), "organization")):
+            identify(employer, container, graph, "Organization")
+            organizations.append(employer)
+    return next((organization for organization in organizations if "identifier" in organization), None)
+
+
+def device_name(reference: Doc, container: Doc, graph: Graph) -> str:
+    if display := string(reference, "display"):
+        return display
+    device = graph.resolve(reference, container) or {}
+    if device.get("resourceType") == "DeviceMetric":
+        device = graph.resolve(element(device, "source"), container) or {}
+    names = sorted(elements(device, "deviceName"), key=lambda name: name.get("type") != "model-name")
+    return (
+        string(names[0], "name") if names else string(device, "modelNumber") or label(element(device, "type"))
+    )

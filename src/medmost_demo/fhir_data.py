@@ -25,12 +25,19 @@ from medmost.store.records.pairs import PairRow
 from medmost.store.transaction import Transaction
 from medmost.sync.pairs.review_reasons import HOLD_LABELS
 from medmost.systems.adapter.definition.load import shipped
+from medmost.systems.fhir.normalize.standalone import REF_PREFIX
 from medmost.terminal.output import lang, localized, out, print_localized
 from medmost.terminal.progress import show_progress
 from medmost.translation import Message
 from medmost.translation import gettext as _
 from medmost_demo.fhir_clinic import put_all
-from medmost_demo.fhir_files import Dataset, add_fictional_identifiers, batches, read_directory
+from medmost_demo.fhir_files import (
+    Dataset,
+    add_fictional_identifiers,
+    batches,
+    read_directory,
+    standalone_observations,
+)
 
 FIRST_ACCOUNT = 1_900_000_000
 _INDEX = re.compile(r"\[\d+\]")
@@ -38,7 +45,11 @@ _INDEX = re.compile(r"\[\d+\]")
 
 @dataclass
 class Tally:
-    synchronized: int = 0
+    delivered: int = 0
+    with_gap: int = 0
+    withheld: int = 0
+    not_loaded: int = 0
+    gaps: Counter[str] = field(default_factory=Counter)
     not_applicable: int = 0
     held: Counter[str] = field(default_factory=Counter)
 
@@ -111,7 +122,7 @@ class FhirData:
         for kind, type_ in (shipped("fhir-r4").collections or {}).items():
             ids = pairs.ids_in_states(tx, [kind], pairs.OPEN, 2**31 - 1, after=0)
             rows = {
-                f"{type_}/{row.pair.emias.ref}": row
+                _resource_key(type_, str(row.pair.emias.ref)): row
                 for start in range(0, len(ids), pairs.READ_BATCH_SIZE)
                 for row in pairs.by_ids(
                     tx, app.context.cipher, ids[start : start + pairs.READ_BATCH_SIZE]
@@ -119,18 +130,29 @@ class FhirData:
             }
             tally, withheld = Tally(), suspended.withheld_ids(tx, app, [kind])
             tallies[kind] = tally
-            for key in (key for key in self._resources if key.startswith(f"{type_}/")):
+            keys = {key for key in self._resources if key.startswith(f"{type_}/")}
+            keys.update(standalone_observations(self._resources) if kind == "result" else ())
+            for key in sorted(keys | (rows.keys() & self._resources.keys())):
                 if key in self._not_loaded:
-                    tally.held[localized(_("rejected by the FHIR server"))] += 1
+                    tally.not_loaded += 1
                 elif key not in rows:  # withdrawn, not done, merged or expired
                     tally.not_applicable += 1
                 elif rows[key].state == PairState.IN_SYNC:
-                    tally.synchronized += 1
+                    gaps = [gap.field for gap in rows[key].pair.emias.gaps]
+                    tally.gaps.update(gaps)
+                    tally.with_gap += bool(gaps)
+                    tally.delivered += not gaps
+                elif rows[key].state == PairState.WITHHELD:
+                    tally.withheld += 1
                 elif rows[key].pair.id in withheld:
                     tally.held[HOLD_LABELS[lang()][suspended.REASON]] += 1
                 else:
                     tally.held[_reason(rows[key])] += 1
         return tallies
+
+
+def _resource_key(type_: str, ref: str) -> str:
+    return f"Observation/{ref.removeprefix(REF_PREFIX)}" if ref.startswith(REF_PREFIX) else f"{type_}/{ref}"
 
 
 def _reason(row: PairRow) -> str:
@@ -151,12 +173,16 @@ def _reason(row: PairRow) -> str:
 
 
 def _print(app: App, tallies: dict[str, Tally]) -> None:
-    headings = localized(_("Data type|Synchronized|Held|Not applicable"))
+    headings = localized(_("Data type|Delivered|With a gap|Held|Withheld|Not applicable|Not loaded"))
     table = Table(*headings.split("|"), box=None)
     for kind, tally in tallies.items():
-        table.add_row(kind, *map(str, (tally.synchronized, tally.held.total(), tally.not_applicable)))
+        counts = tally.delivered, tally.with_gap, tally.held.total(), tally.withheld
+        table.add_row(kind, *map(str, (*counts, tally.not_applicable, tally.not_loaded)))
     out.print(table)
     for kind, tally in tallies.items():
+        if tally.gaps:
+            fields = ", ".join(f"{field} ({count})" for field, count in tally.gaps.most_common())
+            print_localized(_("Gaps, {kind}: {fields}").format(kind=kind, fields=fields))
         if tally.held:
             name = Message(f"{kind} ({app.context.kind(kind).title_ru})", kind)  # the name is an English word
             print_localized(_("Held, {kind}:").format(kind=name))

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections import ChainMap
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from medmost.domain.record import Doc
 from medmost.mapping.checks.kind import RESOURCES
 from medmost.systems.fhir.datatypes import descendants
 from medmost.systems.fhir.identifiers import CLINICS, FRMO_ROOT, OMS, POLICY_TYPES, SNILS, belongs_to
+from medmost.systems.fhir.normalize.standalone import is_laboratory
 from medmost.translation import Message
 from medmost.translation import gettext as _
 
@@ -28,8 +30,17 @@ SYNCHRONIZED = (
     "DiagnosticReport",
     "Immunization",
 )
-SUPPORTING = ("Observation", "Practitioner", "PractitionerRole", "HealthcareService", "Location", "Specimen")
-"""These types are loaded only if a synchronized resource refers to them."""
+SUPPORTING = (
+    "Observation",
+    "Practitioner",
+    "PractitionerRole",
+    "HealthcareService",
+    "Location",
+    "Specimen",
+    "Device",
+)
+"""These types are loaded only if a synchronized resource refers to them, except laboratory Observations."""
+_ABSENT = {"url": "http://hl7.org/fhir/StructureDefinition/data-absent-reason", "valueCode": "unknown"}
 BATCH_SIZE = 100
 _LITERAL = re.compile(r"(?:.*/)?([A-Z]\w+/[^/]+)(?:/_history/[^/]+)?")
 _VALID_ID = re.compile(r"(?!\d+$)[A-Za-z0-9.-]{1,64}")  # HAPI FHIR reserves numeric IDs
@@ -47,8 +58,8 @@ class Dataset:
 
 def read_directory(directory: Path) -> Dataset:
     """Read every file in a directory tree. A file that is not FHIR JSON is rejected as a whole."""
-    dataset, aliases = Dataset(), dict[str, str]()
-    local_urls: list[tuple[Doc, dict[str, str]]] = []
+    dataset, by_directory = Dataset(), dict[Path, dict[str, str]]()
+    local_urls: list[tuple[Doc, dict[str, str], dict[str, str]]] = []
     for path in sorted(directory.rglob("*")):
         name = path.relative_to(directory)
         if not path.is_file() or any(part.startswith(".") for part in name.parts):
@@ -59,10 +70,11 @@ def read_directory(directory: Path) -> Dataset:
             dataset.rejected[str(name)] = error.args[0]
             continue
         urls: dict[str, str] = {}
+        aliases = by_directory.setdefault(path.parent, {})  # unrelated exports use the same IDs
         for url, resource in entries:
             type_, id_ = resource["resourceType"], str(resource.get("id", ""))
             original = f"{type_}/{id_}"
-            if not _VALID_ID.fullmatch(id_):
+            if not _VALID_ID.fullmatch(id_) or dataset.resources.get(original, resource) != resource:
                 known = aliases.get(original, "").partition("/")[2] if id_ else ""
                 resource["id"] = known or f"demo-{len(dataset.resources)}"
             key = urls[url] = aliases[original] = f"{type_}/{resource['id']}"
@@ -70,11 +82,11 @@ def read_directory(directory: Path) -> Dataset:
             for identifier in _identifiers(resource):
                 aliases[f"{type_}?identifier={identifier.get('system')}|{identifier.get('value')}"] = key
             dataset.resources[key] = resource
-            local_urls.append((resource, urls))
+            local_urls.append((resource, urls, aliases))
     loadable = {*SYNCHRONIZED, *SUPPORTING, "Coverage"}
     dataset.resources = {k: r for k, r in dataset.resources.items() if r["resourceType"] in loadable}
-    for resource, urls in local_urls:
-        _rewrite_references(resource, urls, aliases, dataset.resources)
+    for resource, urls, aliases in local_urls:
+        _rewrite_references(resource, urls, ChainMap(aliases, *by_directory.values()), dataset.resources)
     return dataset
 
 
@@ -105,13 +117,27 @@ def batches(resources: dict[str, Doc]) -> Iterator[list[Doc]]:
             batch.append(resources[key])
 
     for key, resource in resources.items():
-        if resource["resourceType"] not in SUPPORTING:
+        if resource["resourceType"] not in SUPPORTING or _is_laboratory_value(resource):
             visit(key)
         if len(batch) >= BATCH_SIZE:
             yield batch
             batch = []
     if batch:
         yield batch
+
+
+def standalone_observations(resources: dict[str, Doc]) -> list[str]:
+    """Return the keys of the laboratory Observations that are not part of a report or a panel."""
+    parts = {
+        str(member.get("reference"))
+        for resource in resources.values()
+        for __, member in descendants([resource.get("result"), resource.get("hasMember")])
+    }
+    return [key for key, resource in resources.items() if _is_laboratory_value(resource) and key not in parts]
+
+
+def _is_laboratory_value(resource: Doc) -> bool:
+    return resource["resourceType"] == "Observation" and is_laboratory(resource)
 
 
 def _json_values(path: Path) -> list[Any]:
@@ -156,9 +182,9 @@ def _entries(value: Any, url: str) -> Iterator[tuple[str, Doc]]:
 
 
 def _rewrite_references(
-    resource: Doc, urls: dict[str, str], aliases: dict[str, str], loaded: dict[str, Doc]
+    resource: Doc, urls: dict[str, str], aliases: Mapping[str, str], loaded: dict[str, Doc]
 ) -> None:
-    """Rewrite references as a server does. Servers reject dangling ones, so those become text."""
+    """Rewrite references as a server does. Servers reject dangling ones, so those become unknown."""
     for __, member in descendants(resource):
         reference = member.get("reference")
         if not isinstance(reference, str) or reference.startswith("#"):
@@ -168,7 +194,8 @@ def _rewrite_references(
         if reference and key in loaded:
             member["reference"] = key
         else:
-            member.setdefault("display", member.pop("reference"))
+            del member["reference"]
+            member.setdefault("extension", [dict(_ABSENT)])
 
 
 def _identifiers(resource: Doc) -> list[Doc]:

@@ -191,9 +191,10 @@ def natural_key(side: str, collection: str, doc: Doc) -> Any:
         return str(doc["order"]["id"]) if is_gosuslugi else doc.get("orderId")
     if collection == "vaccinations":
         if is_gosuslugi:
-            day, month, year = doc["Дата вакцинации"].split(".")
-            return (doc["Номер полиса"], doc["Инфекция"], f"{year}-{month}-{day}", int(doc["Доза"]))
-        return (doc["policyNumber"], doc["infectionName"], doc["dateVaccination"], doc["doseNumber"])
+            day, dose = "-".join(reversed(doc["Дата вакцинации"].split("."))), doc["Доза"]
+            return (doc["Номер полиса"], doc["Инфекция"], day, int(dose)) if dose.isdigit() else None
+        key = (doc["policyNumber"], doc.get("infectionName"), doc["dateVaccination"], doc.get("doseNumber"))
+        return None if None in key else key
     return slot_of(side, doc) if status_of(side, doc) not in ("cancelled", "rejected") else None
 
 
@@ -202,8 +203,13 @@ def slot_of(side: str, doc: Doc) -> tuple[str, str, str, str]:
     if side == "gosuslugi":
         day, _, at = doc["Начало приёма"].partition(" ")
         starts = "-".join(reversed(day.split("."))) + "T" + at
-        return (doc["Номер полиса"], doc["OID организации"], re.sub(r"\D", "", doc["СНИЛС врача"]), starts)
-    return (doc["policyNumber"], doc["lpuOid"], doc["doctor"]["snils"], doc["startTime"][:16])
+        return (
+            doc["Номер полиса"],
+            doc["OID организации"],
+            re.sub(r"\D", "", doc.get("СНИЛС врача", "")),
+            starts,
+        )
+    return (doc["policyNumber"], doc["lpuOid"], doc.get("doctor", {}).get("snils", ""), doc["startTime"][:16])
 
 
 # ---------------------------------------------------------------- new documents

@@ -114,6 +114,8 @@ CARD_RESTORED, TAKEN_OVER, RELINKED, HISTORY_ROLLBACK = CARD_EVENTS = (
     "database rolled back among mix-ups",
 )
 """A plan that forces one of these events is run by `cards.py`."""
+UNTIDY = "untidy data"
+"""A plan that forces this is run by `untidy.py`."""
 SWAP, SYSTEM_RESTORE, DATABASE_ROLLBACK = RESTORE_EVENTS = (
     "swapped",
     "system restored",

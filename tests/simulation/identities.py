@@ -121,13 +121,14 @@ class IdentityProcess(Process):
 class IdentitySimulation(Simulation):
     process_class = IdentityProcess
     log_class = IdentityLog
+    enabled_collections: tuple[str, ...] = ("policies", "visits", "results")
     log: IdentityLog
     process: IdentityProcess | None
 
     def __init__(self, plan: Plan, directory: Path, kill_at: dict[str, int] | None = None) -> None:
         plan = replace(
             plan,
-            collections=("policies", "visits", "results"),
+            collections=self.enabled_collections,
             patients=0,
             actions=min(plan.actions, 200),
             actions_per_second=0.25,

@@ -44,6 +44,7 @@ from simulation.faults import (
     PROCESS_FAULTS,
     RELEASE,
     RESTORE_EVENTS,
+    UNTIDY,
     WEBHOOK_FAULTS,
     FaultInjector,
 )
@@ -143,6 +144,8 @@ def campaign_plan(seed: int) -> Plan:
         return replace(
             plan, forced_faults=rng.choice([RESTORE_EVENTS, *((name,) for name in RESTORE_EVENTS)])
         )
+    if seed % 20 == 18:
+        return replace(plan, forced_faults=(UNTIDY,))
     if seed % 10 in (5, 9):
         return replace(plan, forced_faults=IDENTITY_EVENTS + (CARD_EVENTS if seed % 10 == 9 else ()))
     if seed % 10 == 0:
@@ -976,6 +979,10 @@ def simulation_class_for(plan: Plan) -> type[Simulation]:
         from simulation.cards import CardSimulation  # avoids a circular import
 
         return CardSimulation
+    if UNTIDY in plan.forced_faults:
+        from simulation.untidy import UntidySimulation  # avoids a circular import
+
+        return UntidySimulation
     if set(plan.forced_faults) & set(IDENTITY_EVENTS):
         from simulation.identities import IdentitySimulation  # avoids a circular import
 

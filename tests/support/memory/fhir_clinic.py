@@ -10,6 +10,8 @@ from typing import Any
 
 from contract.system_harness import MemoryVault
 from medmost.domain.record import Fields, Observation, Reading, Side
+from medmost.features.documents.dictionaries.fhir_state import FhirState
+from medmost.features.documents.dictionaries.loader import DictionaryCache
 from medmost.mapping.load import KindFolders, load_mappings
 from medmost.systems.adapter.definition.language import SystemFile
 from medmost.systems.adapter.definition.load import shipped
@@ -170,6 +172,7 @@ class Clinic:
         """Run a complete medmost between this server and an in-memory Gosuslugi."""
         systems: Any = {Side.GOSUSLUGI: MemorySystem(Side.GOSUSLUGI), Side.EMIAS: self.system}
         async with memory_env(folder, overlay=FOLDERS, systems=systems) as app:  # type: ignore[arg-type]  # also accepted
+            self.system.use_state(FhirState(app.database, DictionaryCache(), samples=True))
             await app.link(POLICY)
             await app.synchronize()
             yield app

@@ -104,7 +104,7 @@ async def test_children_resume_when_parent_is_created(tmp_path: Path) -> None:
                 await deliverer.run_until_idle(0.1)
 
 
-async def test_children_of_rejected_parent_wait_for_it(tmp_path: Path) -> None:
+async def test_optional_reference_to_rejected_parent_is_added_later(tmp_path: Path) -> None:
     """Fixing the parent unblocks its children, because none of them is rejected permanently."""
     clock = ManualClock()
     async with memory_env(tmp_path, clock=clock) as env:
@@ -116,7 +116,10 @@ async def test_children_of_rejected_parent_wait_for_it(tmp_path: Path) -> None:
 
         env.gosuslugi.reject_writes("organization", "invalid_field", "Адрес не найден", head)
         env.gosuslugi.reject_writes(
-            "organization", "unknown_reference", "Нет головной организации", lambda doc: not head(doc)
+            "organization",
+            "unknown_reference",
+            "Нет головной организации",
+            lambda doc: bool(doc.get("Головная организация")),
         )
         ref = env.emias.put(
             "organization", MAPPINGS["organization"].write(E, example | {"parent_oid": None}, None)
@@ -127,13 +130,18 @@ async def test_children_of_rejected_parent_wait_for_it(tmp_path: Path) -> None:
             clock.at += 60
             while await env.engine.deliverers[G]._run_once():
                 pass
-        assert await env.states("organization") == {"refused": 1, "behind": 1}
+        assert await env.states("organization") == {"refused": 1, "level": 1}
         env.gosuslugi.accept_all_writes()
         env.emias.edit("organization", ref, defaultAddress="Москва, Лесная ул., д. 5")
         await env.engine.poll_once()
         while await env.engine.deliverers[G]._run_once():
             pass
+        await env.synchronize()
         assert await env.states("organization") == {"level": 2}
+        assert (
+            env.gosuslugi.doc_where("organization", "OID", child["oid"])["Головная организация"]
+            == example["oid"]
+        )
 
 
 async def test_delivery_needs_manual_retry_after_three_days(tmp_path: Path) -> None:

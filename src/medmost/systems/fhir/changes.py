@@ -147,7 +147,10 @@ class ChangeFeed:
         assert since is not None
         has_parts = self._reader.has_parts(cycle.type)
         has_parts = has_parts and await self._client.provides(PART_TYPES[cycle.type], PER_REQUEST)
-        if has_parts and "deletes" in cycle.cursor:
+        if has_parts and "deletes" not in cycle.cursor:
+            async for page in self._all_standalone(cycle):
+                yield page
+        elif has_parts:
             async for page in self._with_changed_parts(cycle, instant(cycle.cursor.get("parts")) or since):
                 yield page
             async for page in self._deleted(cycle, PART_TYPES[cycle.type], since):

@@ -331,7 +331,7 @@ async def test_history_shows_the_time_sent_and_the_readable_fields(
     clock.at += 3600
     fields = {"policy_number": ANNA, "infection": "Корь", "date": "2020-02-03"}
     vaccination = document("vaccination", E, **fields)
-    env.emias.put("vaccination", vaccination | {"doseNumber": None})
+    env.emias.put("vaccination", vaccination | {"doseNumber": [1]})
     await env.synchronize()
     by_kind = {item.kind: item for item in await scenario.records()}
     assert by_kind["result"].sent_at == sent_at

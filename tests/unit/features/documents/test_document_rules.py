@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import random
 from collections import Counter
 from datetime import date
 
@@ -88,3 +89,40 @@ def test_canceled_result_becomes_a_valid_cancellation_document(reason: str | Non
     assert (document.problems, validation_errors(edition.number, document.body)[0]) == ((), [])
     assert f"Исследование отменено{f': {reason}' if reason else ''}</text>".encode() in document.body
     assert b"observation" not in document.body
+
+
+@pytest.mark.parametrize("number", EDITIONS)
+def test_document_with_any_optional_fields_is_valid_or_names_the_missing_one(number: str) -> None:
+    rng, edition = random.Random(f"{SEED} {number}"), EDITIONS[number]
+    schema, outcomes = etree.XMLSchema(etree.parse(FOLDER / number / "CDA.xsd")), Counter()
+
+    def thinned(fields: dict, rules: tuple, removed: set[str]) -> dict:
+        optional = [rule.name for rule in rules if not rule.required and rule.name not in dict(edition.when)]
+        names = [name for name in optional if rng.random() < 0.07]
+        removed.update(names)
+        return fields | dict.fromkeys(names)
+
+    for _ in range(60):
+        removed: set[str] = set()
+        rules, record = MAPPINGS[edition.kind].rule.fields, example(edition.kind, **dict(edition.when))
+        record["access_label"] = rng.choice([None, "normal", "restricted", "not_for_patient"])
+        if edition.kind == "result":
+            columns = next(rule.rows for rule in rules if rule.rows)
+            row = record["observations"][0] | {"value": rng.choice(["134.5", "<5"])}
+            record |= {"study_code": "7014145", "observations": [thinned(row, columns, removed)]}
+        else:
+            record["dose"] = rng.choice([None, 3, "V1", "RV2"])
+        parents = [
+            thinned(example(kind), MAPPINGS[kind].rule.fields, removed) for kind in ("policy", "organization")
+        ]
+        _, document = make(edition.kind, thinned(record, rules, removed), *parents, among=(number,))
+        outcomes[bool(document.problems)] += 1
+        if document.problems:
+            named = {problem.field.rpartition(".")[2] for problem in document.problems}
+            derived = {"at": "issued_at", **dict.fromkeys(("oid", "system", "region"), "organization_oid")}
+            assert (document.body, {derived.get(name, name) for name in named} - removed) == (b"", set())
+        else:
+            schema.assertValid(etree.fromstring(document.body))
+            if number in MIN_FIRED_RULES:
+                assert validation_errors(number, document.body)[0] == [], removed
+    assert min(outcomes[True], outcomes[False]) >= 5

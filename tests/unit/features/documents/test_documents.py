@@ -16,6 +16,7 @@ from medmost.features.documents.cda.template_data import DocumentNumber
 from support.documents.samples import EDITIONS, NUMBER, example, make, samples
 
 OPTIONAL = (
+    "access_label infection "
     "document_id policy_number category doctor_name doctor_patronymic conclusion document_url "
     "code title status "
     "study_code dose reaction series cancel_reason"

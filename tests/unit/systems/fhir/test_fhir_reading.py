@@ -30,6 +30,7 @@ from support.memory.fhir_clinic import (
 )
 
 FIVE = {"valueQuantity": {"value": 5, "unit": "г/л"}}
+NOTICE = "Часть сведений здесь не показана: полный результат можно получить в медицинской организации"
 MODIFIER = {"modifierExtension": [{"url": "urn:example:negated", "valueBoolean": True}]}
 VALUES: list[tuple[Resource, tuple[str, str | None] | None]] = [
     (FIVE, ("5", "г/л")),
@@ -54,10 +55,14 @@ VALUES: list[tuple[Resource, tuple[str, str | None] | None]] = [
         ("с 01.03.2026 по 03.03.2026 00:00", None),
     ),
     ({"valueCodeableConcept": coded("260373001", "http://snomed.info/sct")}, None),
-    ({"valueSampledData": {"origin": {"value": 0}, "period": 1, "dimensions": 1, "data": "1 2"}}, None),
-    ({"valueQuantity": {"unit": "г/л"}}, None),
+    (
+        {"valueSampledData": {"origin": {"value": 0}, "period": 1, "dimensions": 1, "data": "1 2"}},
+        (None, None),
+    ),
+    ({"valueQuantity": {"unit": "г/л"}}, (None, None)),
     ({"valueRatio": {"numerator": {"value": 1}}}, None),
-    ({}, None),
+    ({}, (None, None)),
+    ({"valueQuantity": {"value": 5, "code": "60"}}, None),
 ]
 REPORT_STATUSES = {
     **dict.fromkeys(("final", "amended", "corrected", "appended"), "final"),
@@ -99,12 +104,17 @@ async def test_mutated_report_is_correct_or_held(seed: int) -> None:
             assert (await clinic.record("result", "r")).gone, case
             continue
         reading = await clinic.reading("result", "r")
-        is_readable = own_status == "entered-in-error" or (expected is not None and own_status != "unknown")
+        is_readable = own_status == "entered-in-error" or expected is not None
         is_deliverable = is_readable and not modified and "other" not in subject and status != "unknown"
         assert bool(reading.problems) != is_deliverable, case
         if is_deliverable:
             rows = [(row["value"], row["unit"]) for row in reading.fields["observations"]]
             assert rows == ([] if own_status == "entered-in-error" else [expected]), case
+            conclusion = reading.fields["conclusion"] or ""
+            assert ("в медицинской организации" in conclusion) == (rows == [(None, None)]), case
+            assert ("статус неизвестен" in conclusion) == (own_status == "unknown"), case
+            is_corrected = bool({status, own_status} & {"amended", "corrected"})
+            assert ("исправлен, последнее изменение 23.11.2026 10:00" in conclusion) == is_corrected, case
             assert (reading.fields["status"], reading.fields["policy_number"]) == (
                 REPORT_STATUSES[status],
                 POLICY,
@@ -114,7 +124,14 @@ async def test_mutated_report_is_correct_or_held(seed: int) -> None:
 
 async def test_mutated_immunization_is_correct_withdrawn_or_held() -> None:
     rng = random.Random(1)
-    dates = {"2026-10-01": "2026-10-01", "2026-09-30T22:30:00Z": "2026-10-01", "2026-10": None, "2026": None}
+    dates = {
+        "2026-10-01": "2026-10-01",
+        "2026-09-30T22:30:00Z": "2026-10-01",
+        "2026-10": "2026-10",
+        "2026": "2026",
+        "2026-10-05T00:00:00+05:00": "2026-10-05",
+        "2026-13": None,
+    }
     modifiers: list[Resource] = [
         MODIFIER,
         {"isSubpotent": True},
@@ -225,7 +242,7 @@ async def test_versioned_reference_reads_that_version_unless_it_was_corrected() 
     [
         ({"category": [coded("RAD")]}, {"category": "diagnostic", "document_id": "r"}),
         ({"category": None, "specimen": [{"display": "Кровь"}]}, {"category": "laboratory"}),
-        ({"category": None}, "category"),
+        ({"category": None}, {"category": None}),
         (
             {"effectivePeriod": {"start": "2026-10-01T05:00:00.123456789Z"}},
             {"taken_at": "2026-10-01T08:00:00+03:00"},
@@ -242,8 +259,12 @@ async def test_versioned_reference_reads_that_version_unless_it_was_corrected() 
         ),
         (
             {"presentedForm": [{"contentType": "application/pdf", "data": "JVBERg=="}]},
-            "presentedForm[0].data",
+            {"conclusion": NOTICE},
         ),
+        ({"presentedForm": [{"url": f"{BASE}/Binary/1"}]}, {"document_url": None, "conclusion": NOTICE}),
+        ({"text": {"status": "additional", "div": "<div>Киста</div>"}}, {"conclusion": NOTICE}),
+        ({"category": [coded("18719-5", "http://loinc.org")]}, {"category": "laboratory"}),
+        ({"performer": [{"display": "Лекарев П."}]}, {"doctor_name": "Лекарев П."}),
         (
             {"subject": {"identifier": {"system": "urn:card", "value": OTHER_POLICY}}},
             {"policy_number": POLICY},
@@ -269,7 +290,7 @@ async def test_combination_vaccine_counts_for_every_disease() -> None:
     clinic = Clinic(patient(), immunization(protocolApplied=protocols))
     assert (await clinic.fields("vaccination", "i"))["infection"] == "Корь, Паротит, Краснуха"
     clinic.put(immunization(protocolApplied=[protocols[0], protocols[1] | {"doseNumberPositiveInt": 2}]))
-    assert await clinic.held_for("vaccination", "i") == ["protocolApplied[1].doseNumber"]
+    assert (await clinic.fields("vaccination", "i"))["dose"] == "1 (Корь, Паротит); 2 (Краснуха)"
 
 
 def phone(number: str, **members: Any) -> Resource:

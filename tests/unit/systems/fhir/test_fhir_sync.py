@@ -16,6 +16,7 @@ from support.memory.fhir_clinic import (
     OTHER_POLICY,
     POLICY,
     Clinic,
+    coded,
     coverage,
     immunization,
     observation,
@@ -153,3 +154,32 @@ async def test_repair_removes_a_refused_vaccination_that_an_earlier_release_deli
         record = app.context.map_observation(await clinic.record("vaccination", "i"))
         await app.database.write(lambda tx: ingest_mapped(tx, app.context, [record], action=REPAIR))
         assert await gosuslugi_docs(app, "vaccination") == []
+
+
+async def test_laboratory_observation_is_shown_once_with_or_without_a_report(tmp_path: Path) -> None:
+    def value(id_: str, number: int | None, **members: Any) -> dict[str, Any]:
+        return observation(id_, valueInteger=number, category=[coded("laboratory")], **members)
+
+    secret = value("secret", 9, meta={"security": [{"code": "NOPAT"}]}, subject=ref("Patient/p"))
+    own = {"subject": ref("Patient/p")}
+    clinic = Clinic(patient(), value("a", 1, **own), secret, observation("pulse", valueInteger=70, **own))
+    clinic.server.now += timedelta(hours=1)
+    async with clinic.synchronized(tmp_path) as app:
+
+        async def shown() -> dict[str, list[str]]:
+            clinic.server.now += timedelta(hours=1)
+            docs = await gosuslugi_docs(app, "result")
+            return {doc["Номер документа"]: [row["Значение"] for row in doc["Показатели"]] for doc in docs}
+
+        assert await shown() == {"Observation:a": ["1"]}
+        clinic.put(value("b", 2, **own), value("panel", None, hasMember=[ref("Observation/a")], **own))
+        assert await shown() == {"Observation:panel": ["1"], "Observation:b": ["2"]}
+        clinic.put(value("a", 3, **own))
+        clinic.server.remove("Observation", "b")
+        assert await shown() == {"Observation:panel": ["3"]}
+        clinic.put(report("Observation/panel"))
+        assert await shown() == {"r": ["3"]}
+        listed = [
+            record.ref async for page in clinic.system.everything("result") for record in page.observations
+        ]
+        assert listed == ["r", "Observation:secret"]

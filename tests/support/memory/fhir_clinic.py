@@ -171,7 +171,8 @@ class Clinic:
     async def synchronized(self, folder: Path) -> AsyncIterator[MemoryEnv]:
         """Run a complete medmost between this server and an in-memory Gosuslugi."""
         systems: Any = {Side.GOSUSLUGI: MemorySystem(Side.GOSUSLUGI), Side.EMIAS: self.system}
-        async with memory_env(folder, overlay=FOLDERS, systems=systems) as app:  # type: ignore[arg-type]  # also accepted
+        kinds = frozenset({"result", "vaccination"})
+        async with memory_env(folder, overlay=FOLDERS, systems=systems, normalized_kinds=kinds) as app:  # type: ignore[arg-type]  # also accepted
             self.system.use_state(FhirState(app.database, DictionaryCache(), samples=True))
             await app.link(POLICY)
             await app.synchronize()

@@ -44,16 +44,20 @@ def full_name(name: Doc) -> str:
 
 
 def current_contact(resource: Doc, system: str, today: str) -> Doc | None:
-    """Return the preferred ContactPoint that is in use and that Gosuslugi can store."""
+    """Return the preferred ContactPoint that is in use and that Gosuslugi can store.
+
+    If there is none, return a malformed one, so that the mapping reports a gap instead of clearing the value.
+    """
     is_person = resource.get("resourceType") != "Organization"
-    usable = [
-        entry
-        for entry in elements(resource, "telecom")
-        if entry.get("system") == system
-        and not has_ended(entry, today)
-        and _is_usable(resource, system, string(entry, "value"), is_person=is_person)
+    entries = [
+        e for e in elements(resource, "telecom") if e.get("system") == system and not has_ended(e, today)
     ]
-    return next(iter(by_preference(usable, _PERSONAL_USES if is_person else _ORGANIZATION_USES, today)), None)
+    ranked = by_preference(entries, _PERSONAL_USES if is_person else _ORGANIZATION_USES, today)
+    parse = normalize.phone if system == "phone" else normalize.email
+    usable = [
+        entry for entry in ranked if _is_usable(resource, system, string(entry, "value"), is_person=is_person)
+    ]
+    return next(iter(usable or [entry for entry in ranked if parse(string(entry, "value")) is None]), None)
 
 
 def keep_current_contacts(resource: Doc, today: str) -> None:

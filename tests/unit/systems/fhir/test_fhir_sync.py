@@ -183,3 +183,10 @@ async def test_laboratory_observation_is_shown_once_with_or_without_a_report(tmp
             record.ref async for page in clinic.system.everything("result") for record in page.observations
         ]
         assert listed == ["r", "Observation:secret"]
+
+
+async def test_malformed_phone_does_not_clear_the_known_one(tmp_path: Path) -> None:
+    clinic = Clinic(patient(telecom=[{"system": "phone", "value": "+79100000001"}]))
+    async with clinic.synchronized(tmp_path) as app:
+        clinic.put(patient(telecom=[{"system": "phone", "value": "нет"}]))
+        assert [doc["Телефон"] for doc in await gosuslugi_docs(app, "policy")] == ["+7(910)0000001"]

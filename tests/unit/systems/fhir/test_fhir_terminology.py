@@ -147,7 +147,6 @@ async def test_held_report_is_read_again_after_dictionaries_are_loaded(tmp_path:
         tmp_path
     ) as app:
         assert await app.states("result") == {"invalid": 1}
-        app.context.normalized_kinds = frozenset({"result"})
         await load_dictionaries(app)
         await reread_invalid(app.context, app.database)
         await app.synchronize()

@@ -74,7 +74,7 @@ async def test_doctor_signs_twenty_documents_on_a_desktop_and_two_on_a_phone(
                 )
                 first = page.locator("[data-document]").first
                 await expect(first.locator("[data-study]")).to_contain_text(
-                    re.compile(r"\w.* · \d\d\.\d\d\.\d{4}")
+                    re.compile(r"\S · \d\d\.\d\d\.\d{4}")
                 )
                 await expect(first.locator("mark")).to_contain_text("выше нормы")
                 await expect(page.locator("[data-count='/signing']")).to_have_text(str(size))

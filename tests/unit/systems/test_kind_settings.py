@@ -23,6 +23,7 @@ from medmost.systems.adapter.kind_router import KindRouter
 from medmost.systems.adapter.patients import FixedPatients, Patient, PatientBatch
 from medmost.systems.adapter.per_patient import Pacer
 from medmost.systems.clock import MachineClock
+from medmost.systems.contract import Write
 from medmost.systems.http.client import TRACE
 from medmost.systems.http.context_vars import set_temporarily
 from medmost.systems.http.transport import HttpRequest, HttpResponse
@@ -57,6 +58,8 @@ class Clinic:
         url = urlsplit(request.url)
         name, __, ref = url.path[1:].partition("/")
         card = url.query.partition("card=")[2]
+        if request.method == "POST":
+            ref, self.owners["new"] = "new", card
         labs = {lab: {"labId": lab, "rev": 1, "card": owner} for lab, owner in self.owners.items()}
         data = labs[ref] if ref in labs else [lab for lab in labs.values() if lab["card"] == card]
         body: Any = {"ok": True, "data": data, "echo": SECRET, "index": {"7701": 1}}
@@ -71,6 +74,9 @@ class Clinic:
 class StoredPatients(FixedPatients):
     async def batch(self, _kind: str, _after: int) -> PatientBatch:
         return PatientBatch(PATIENTS, {PATIENTS[0]: ["a"], PATIENTS[1]: ["b"]}, None)
+
+    async def owner_of(self, _kind: str, doc: dict[str, Any]) -> Patient | None:
+        return next((each for each in PATIENTS if each.policy_number == doc["medmost"]["patient"]), None)
 
 
 def connect(folder: Path, clinic: Clinic, text: str = SYSTEM) -> KindRouter:
@@ -116,6 +122,29 @@ async def test_record_can_be_read_from_its_patients_list(tmp_path: Path) -> None
     assert record is not None
     assert (record.ref, (record.doc or {})["medmost"]) == ("p2/b", {"patient": "7702"})
     assert await system.read("result", "p1/b") is None
+
+
+async def test_record_is_created_under_its_patient(tmp_path: Path) -> None:
+    keys = (
+        "read: {from: list}",
+        "read_only: false",
+        "change: {guard: read}",
+        'create: {ask: {card: "{patient_id}"}}',
+    )
+    clinic = Clinic()
+    system = connect(
+        tmp_path, clinic, SYSTEM.partition("    ids:")[0] + "".join(f"    {key}\n" for key in keys)
+    )
+
+    def write(number: str) -> Write:
+        doc = {"medmost": {"patient": number}}
+        return Write(kind="result", ref=None, doc=doc, base=None, expected=-1, key="key", origin=None)
+
+    created = await system.write(write("7702"))
+    assert isinstance(created, Observation)
+    assert (created.ref, clinic.owners["new"]) == ("p2/new", "p2")
+    with pytest.raises(Refused, match="unknown_record"):
+        await system.write(write("7709"))
 
 
 async def test_lists_use_half_of_the_rate_limit() -> None:

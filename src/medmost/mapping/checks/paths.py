@@ -130,10 +130,12 @@ def _check_positions(
 
 
 def _envelope(errors: RuleErrors, fields: Sequence[RowField], side: Side) -> Iterator[Fatal]:
-    if errors.rule.source is side:  # nothing is written there, so a document's number may be its ID
-        return
     for index, field in enumerate(fields):
         location = field.location(side)
+        # A source is never written to, so its ID can serve as the key and its modification time as a time.
+        is_time = location is not None and (location.form or "").startswith("time")
+        if errors.rule.source is side and (field.name in errors.rule.key or is_time):
+            continue
         for text in _all_paths(location) if location is not None else ():
             if text in errors.envelope[side]:
                 yield errors.error(

@@ -72,7 +72,12 @@ def test_draft_of_every_kind_is_valid_even_if_few_fields_match(tmp_path: Path) -
         "/clinics /patients /schedules /slots /visits /patients/{id}/results /vaccinations /requests".split()
     )
     rows = {"items": {"properties": {"name": {}, "value": {}}}}
-    assert draft(tmp_path, "api.json", swagger({"analytes": rows, "remark": {}}, *paths)).missing_kinds == []
+    assert (
+        draft(
+            tmp_path, "api.json", swagger({"analytes": rows, "remark": {}, "doctor": {}}, *paths)
+        ).missing_kinds
+        == []
+    )
     reading = validated(tmp_path)["result"].read(
         Side.EMIAS, {"id": 7, "remark": "x", "analytes": [{"odd": 1}]}
     )

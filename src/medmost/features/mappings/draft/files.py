@@ -79,6 +79,13 @@ def _draft_kinds(api: Api) -> tuple[dict[str, str], dict[str, Any], dict[str, An
             path: values for path, values in resource.members.items() if path not in (*metadata, patient_id)
         }
         matches = likely_members([field for field in rule.fields if field.emias], Side.EMIAS, members)
+        # An unmatched field may retain its built-in path, whose section no other field can read.
+        sections = {
+            field.emias.at.rpartition(".")[0]
+            for field in rule.fields
+            if field.emias and field.name not in matches
+        }
+        matches = {name: path for name, path in matches.items() if path not in sections}
         if rule.source is Side.EMIAS and rule.key[0].endswith("_id") and len(rule.key) == 1:
             matches.setdefault(rule.key[0], resource.id)
         if kind == "policy":

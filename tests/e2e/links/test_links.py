@@ -200,6 +200,8 @@ async def test_duplicate_policy_or_account_is_rejected(linking: Linking) -> None
 
 
 async def test_list_masks_numbers_by_default(linking: Linking) -> None:
+    while len(await run_operation(linking.systems, "link.list")) < 2:
+        await linking.link(linking.citizen())
     masked_rows = await ok(linking.systems, "link", "list", "--json")
     full_rows = await run_operation(linking.systems, "link.list", values=True)
     assert len(masked_rows) == len(full_rows) >= 2

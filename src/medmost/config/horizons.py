@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from medmost.domain.errors import Fatal
 from medmost.domain.horizon import Horizon
 from medmost.domain.record import BOTH
-from medmost.mapping.checks.kind import TIME_CANONS
 from medmost.mapping.compiler import KindMapping, lens_of
+from medmost.mapping.formats import TIME_CANONS
 from medmost.mapping.language import RowField
 from medmost.translation import gettext as _
 

@@ -95,7 +95,7 @@ NOTIFICATIONS: Final = {
             "What to do: fix the cause under “Needs review”, and ask the clinic to contact the patients."
         ),
     ),
-    "not_withdrawn": (
+    "retraction": (
         NotificationText("a copy cannot be withdrawn, {kind} ({count})"),
         NotificationText(
             "Since {since}, {system} has rejected withdrawals: {count} ({code}). Data type: {kind}.\n"

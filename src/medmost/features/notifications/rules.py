@@ -57,7 +57,7 @@ _DIGEST_EVENTS: Final = {
     "reassigned": ("patient", "corrected"),
     "disputed": ("patient", "disputed"),
     "outdated": ("patient", "outdated"),
-    "not-withdrawn": ("patient", "not_withdrawn"),
+    "not-withdrawn": ("patient", "retraction"),
     "reading": ("reading", "reading"),
     "checkpoint": ("checkpoint", "checkpoint"),
     "insurance": ("refused", "insurance"),

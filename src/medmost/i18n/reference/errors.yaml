@@ -2012,6 +2012,20 @@ notifications:
       ru:
         - "Гражданин сообщил о чужой записи. Она скрыта и не передаётся."
         - "Проверьте запись вместе с поликлиникой и примите решение на странице `/reports`."
+    MM-NTF-OUTDATED:
+      en:
+        - "The correction of a delivered record is held."
+        - "Fix the cause. The outdated copy is withdrawn meanwhile."
+      ru:
+        - "Исправление отправленной записи задержано."
+        - "Устраните причину. Устаревшая копия на это время отзывается."
+    MM-NTF-RETRACTION:
+      en:
+        - "A wrong or outdated copy cannot be withdrawn."
+        - "Have the system's support withdraw it, and confirm that on the record's page."
+      ru:
+        - "Не удаётся отозвать ошибочную или устаревшую копию."
+        - "Попросите поддержку системы отозвать её и подтвердите это на странице записи."
     MM-NTF-LINK:
       en:
         - links were suspended or stopped covering a policy

@@ -66,9 +66,9 @@ async def test_poll_resumes_from_stored_cursor(remote: AnyHarness) -> None:
         await remote.spread_in_time()
     await remote.wait_out_overlap()  # changes in the second that a poll starts belong to the next poll
     received: set[str] = set()
-    cursor = None
+    cursor, own = None, set(await remote.versions())  # a shared server can have records of other tests
     async for page in remote.adapter(page_size=4).changes("policy", None):
-        received |= {observation.ref for observation in page.observations}
+        received |= {observation.ref for observation in page.observations} & own
         cursor = orjson.loads(orjson.dumps(page.cursor))
         if len(received) > 6:
             break

@@ -80,7 +80,7 @@ async def make_report(app: App, request: MakeReport) -> ReportFile:
     return ReportFile(f"medmost-{request.what}-{request.id}{suffix}", content)
 
 
-async def ask_run(app: App, request: StartRun) -> dict[str, int]:
+async def start_run(app: App, request: StartRun) -> dict[str, int]:
     """Queue a run and return its ID immediately. The scheduler starts it within seconds if it is idle."""
     what = _parse_run_type(request.what)
     resolve_kinds(app, request.kind)

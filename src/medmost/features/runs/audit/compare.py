@@ -7,7 +7,6 @@ Neither the systems nor the database are modified.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial
@@ -39,7 +38,7 @@ from medmost.features.runs.audit.schemas import (
     AuditReport,
     KindCounts,
 )
-from medmost.features.runs.audit.scratch_db import ScratchDb
+from medmost.features.runs.audit.scratch_db import ScratchDb, in_thread
 from medmost.features.runs.audit.sql_compare import ComparedObject, SqlComparison
 from medmost.mapping.version import kind_hash
 from medmost.store.database import Database
@@ -78,7 +77,7 @@ async def audit(
         notes: The file that caches the digests of records that need no consent, so that the next audit maps
             only changed records.
     """
-    with await asyncio.to_thread(ScratchDb, memory, notes) as scratch_db:
+    with await in_thread(ScratchDb, memory, notes) as scratch_db:
         auditor = _Audit(context, database, systems, progress, scratch_db)
         auditor.report.mapping = mapping
         for kind in kinds:
@@ -259,18 +258,18 @@ class _Audit(Classifier):
             self.copies[kind.name],
         )
         name = cipher.blind("audit name", rules)[:6].hex()
-        comparison = await asyncio.to_thread(
+        comparison = await in_thread(
             partial(SqlComparison, self._scratch_db, digester, name=name, temporary=kind.personal)
         )
         self._comparisons[kind.name] = comparison
         await reader.load_into(comparison, digester)
-        await asyncio.to_thread(comparison.classify, self._context.clock.now())
+        await in_thread(comparison.classify, self._context.clock.now())
         counts = self.report.kinds[kind.name] = _initial_counts(kind, comparison)
         counts.recalled, counts.from_list = reader.cache_hits, reader.from_list
         await self._compare_totals(kind, counts, reader)
         await self.confirm_copies(pauses)
         batches = comparison.mismatches()
-        while (batch := await asyncio.to_thread(next, batches, None)) is not None:
+        while (batch := await in_thread(next, batches, None)) is not None:
             await self.classify_batch(kind, counts, batch)
         await self._find_orphans(kind, counts, comparison)
         await self.check_side_effects(kind.name)
@@ -291,7 +290,7 @@ class _Audit(Classifier):
             batches = comparison.orphans(field, self._comparisons[parent])
             # A channel that has no list of parents, such as КУ ФЭР, cannot show that one is missing.
             unlisted = self._context.kind(parent).asks
-            while (batch := await asyncio.to_thread(next, batches, None)) is not None:
+            while (batch := await in_thread(next, batches, None)) is not None:
                 orphans = [item for item in batch if not any(item.refs.get(side) for side in unlisted)]
                 await self.classify_batch(kind, counts, orphans)
 

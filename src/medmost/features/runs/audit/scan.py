@@ -14,6 +14,7 @@ from medmost.domain.record import Observation, Side
 from medmost.features.runs.audit.copies import CopyChecker
 from medmost.features.runs.audit.digest import Digester, RecordDigest
 from medmost.features.runs.audit.known_state import paired_refs, stored_documents
+from medmost.features.runs.audit.scratch_db import in_thread
 from medmost.features.runs.audit.sql_compare import SqlComparison
 from medmost.store.database import Database
 from medmost.store.records import links
@@ -79,7 +80,7 @@ class RecordLoader:
         while True:
             query = partial(paired_refs, kind=kind, after=after, limit=PAIR_PAGE_SIZE)
             refs, after = await self._database.read(query)
-            await asyncio.to_thread(comparison.bind, refs)
+            await in_thread(comparison.bind, refs)
             if not after:
                 return
 
@@ -134,13 +135,11 @@ class RecordLoader:
         self, side: Side, observations: Sequence[Observation], comparison: SqlComparison, digester: Digester
     ) -> None:
         """Add records to the comparison. Records that are unchanged in the cache are not mapped."""
-        docs = await asyncio.to_thread(_document_digests, observations, digester)
+        docs = await in_thread(_document_digests, observations, digester)
         cached: set[int] = set()
         if comparison.cached_count:
             async with self._db_lock:
-                cached = await asyncio.to_thread(
-                    comparison.retain_cached, [doc for doc in docs if doc is not None]
-                )
+                cached = await in_thread(comparison.retain_cached, [doc for doc in docs if doc is not None])
             self.cache_hits += sum(doc in cached for doc in docs)
         uncached = [
             (observation, doc)
@@ -149,21 +148,19 @@ class RecordLoader:
         ]
         digests = await self._map_and_digest(uncached, digester)
         async with self._db_lock:
-            await asyncio.to_thread(comparison.add, side, digests)
+            await in_thread(comparison.add, side, digests)
 
     async def _map_and_digest(
         self, uncached: Sequence[tuple[Observation, int | None]], digester: Digester
     ) -> list[RecordDigest]:
         """Map and digest records in a worker thread, so that requests to both systems can continue."""
-        records = await asyncio.to_thread(
-            self._context.map_page, [observation for observation, _ in uncached]
-        )
+        records = await in_thread(self._context.map_page, [observation for observation, _ in uncached])
         restricted = {item.observation.ref for item in records if item.reading and item.reading.restricted}
         await self._copies.collect([record.observation for record in records], restricted)
         linked: set[bytes] = set()
         if digester.kind.personal or self._context.cipher.has_erasures:
             linked = await self._database.read(partial(self._linked_patients, records=records))
-        return await asyncio.to_thread(self._digests, records, [doc for _, doc in uncached], linked, digester)
+        return await in_thread(self._digests, records, [doc for _, doc in uncached], linked, digester)
 
     def _digests(
         self,

@@ -6,11 +6,12 @@ Digests of personal records are deleted when the audit ends.
 
 from __future__ import annotations
 
+import asyncio
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Any
+from typing import Any, TypeVar
 
 import structlog
 
@@ -25,6 +26,19 @@ ROW_BYTES = 250
 
 THREAD_MEMORY_MB = 125
 """The megabytes that DuckDB needs for each thread. With less, it spills to disk unnecessarily."""
+
+
+T = TypeVar("T")
+
+
+async def in_thread(function: Callable[..., T], *arguments: Any, **keywords: Any) -> T:
+    """Like `asyncio.to_thread`, but a cancellation waits for the call, so the database can then be closed."""
+    call = asyncio.ensure_future(asyncio.to_thread(function, *arguments, **keywords))
+    try:
+        return await asyncio.shield(call)
+    except asyncio.CancelledError:
+        await asyncio.gather(call, return_exceptions=True)
+        raise
 
 
 class ScratchDb:

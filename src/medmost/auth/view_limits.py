@@ -13,6 +13,7 @@ RECORD_ROUTES: Final = (
     "/pairs/{pair}",
     "/api/v1/pairs/{pair}",
     "/pairs/{pair}/identity",
+    "/api/v1/pairs/{pair}/identity",
     "/patients/{pair}",
     "/api/v1/patients/{pair}",
     "/conflicts/{id_}",

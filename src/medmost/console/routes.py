@@ -170,6 +170,7 @@ ROUTES: Final = (
     route("GET /api/v1/pairs/{pair:int}", pairs.ShowCard, "work", by_user=VALUES),
     route("POST /api/v1/pairs/{pair:int}/release", pairs.ReleasePair, "work"),
     route("POST /api/v1/pairs/{pair:int}/follow", links.FollowLink, "work", body=("same",)),
+    route("GET /api/v1/pairs/{pair:int}/identity", pairs.ShowIdentity, "work"),
     route("POST /api/v1/pairs/names", pairs.NamePairs, "work", body=("pairs",)),
     route("POST /api/v1/pairs/describe", pairs.DescribePairs, "work", body=("pairs",)),
     route("POST /api/v1/search", pairs.FindPairs, "work", body=("policy_number",)),

@@ -66,9 +66,10 @@ SMALL_TABLES = (
     "pulse",
     "proposal",
     "task",
-    "pair_cause",  # only the records that need an operator
 )
 """Tables that stay small regardless of the amount of data, so a full scan is acceptable."""
+TASK_GROUPING = "SCAN item USING COVERING INDEX pair_cause_task"
+"""This index contains only the records that need an operator."""
 FAST_COUNT_QUERY = "SELECT COUNT(*) FROM delivery"
 """SQLite counts a table without decoding its rows, at about a million rows in 20 ms."""
 
@@ -148,7 +149,7 @@ async def test_overview_does_not_scan_large_tables(env: ConsoleEnv, tmp_path: Pa
         for query in selects:
             plan = [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {query}")]
             scans = [step for step in plan if step.startswith("SCAN") and step.split()[1] not in SMALL_TABLES]
-            assert scans == [], query
+            assert scans in ([], [TASK_GROUPING]), query
 
 
 async def test_tallies_match_row_counts(env: ConsoleEnv) -> None:

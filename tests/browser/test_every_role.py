@@ -45,6 +45,7 @@ CONDITIONAL_ACTIONS = {
     "/bulk/{id_:int}/undo",
     "/pairs/{pair:int}/leave",
     "/pairs/{pair:int}/withdrawn",
+    "/pairs/{pair:int}/identity",
     "/links/{id_:int}/confirm",
     "/mappings/{kind:str}/amend",
     "/mappings/{kind:str}/reject",

@@ -77,6 +77,7 @@
 
   // Keyboard shortcuts: j and k move between rows, g followed by a letter opens a page, and a digit chooses an option.
   const PAGE_SHORTCUTS = { o: "/", c: "/conflicts", w: "/waiting", d: "/dead", s: "/stages", j: "/journal" };
+  const TASK_TABS = ["/conflicts", "/waiting", "/dead"];
   const ROW_SELECTOR = "tbody tr, article.entry";
   let awaitingPageKey = false; // true after g is pressed
 
@@ -130,7 +131,8 @@
     if (awaitingPageKey) {
       awaitingPageKey = false;
       const path = PAGE_SHORTCUTS[key];
-      if (path && document.querySelector(`.menu a[href="${path}"]`)) location.assign(path);
+      const menuPath = TASK_TABS.includes(path) ? "/tasks" : path;
+      if (path && document.querySelector(`.menu a[href="${menuPath}"]`)) location.assign(path);
       return;
     }
     const radio = document.querySelectorAll("form.decision-form input[type=radio]")[Number(key) - 1];

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import date
 from typing import Any, Final, NamedTuple
 
@@ -18,6 +19,7 @@ from medmost.features.links.consent_wording import (
 from medmost.translation import gettext as _
 
 NOT_IN_EFFECT: Final = "MM-LINK-CONSENT"
+_SLASHED_DATE: Final = re.compile(r"(?<![\d/])(\d\d?)/(\d\d?)/\d")
 Row = dict[str, Any]
 
 
@@ -57,6 +59,9 @@ def consent_in_effect(row: Row, today: date) -> dict[str, Any]:
 
 
 def _last_date(text: str) -> date | None:
+    """Return the latest date in a cell. Return None for 03/04/2026, in which the month may come first."""
+    if any(int(day) <= 12 and int(day) != int(month) for day, month in _SLASHED_DATE.findall(text)):
+        return None
     return (parse.document_date(text, serial=True) or max(dates_in(text), default=None)) if text else None
 
 

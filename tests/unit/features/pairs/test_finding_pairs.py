@@ -68,12 +68,12 @@ def test_copy_restored_under_a_new_id_stays_in_its_pair(bench: Bench) -> None:
     assert (refs(bench), bench.row.state) == ([(g, "restored")], "level")
 
 
-@pytest.mark.parametrize("pair", [1, 99])
-def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int) -> None:
+@pytest.mark.parametrize(("pair", "hold"), [(1, None), (99, "orphaned")])
+def test_origin_id_from_before_a_restore_is_ignored(bench: Bench, pair: int, hold: str | None) -> None:
     """The pair ID in the origin ID now belongs to another record, or has not been assigned yet."""
     bench.synced_policy()
     bench.receive(msgspec.structs.replace(visit(bench, E, "v"), origin=CIPHER.origin_id(pair, 0)))
-    assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", None)]
+    assert [(row.pair.kind, row.pair.hold) for row in bench.rows()] == [("policy", None), ("visit", hold)]
 
 
 def test_origin_id_of_a_lost_pair_stops_sending(bench: Bench) -> None:

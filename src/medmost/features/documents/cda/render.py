@@ -290,7 +290,7 @@ def _is_partial(value: Any) -> bool:
     """Return whether a date has no day, which is a validation error in a document."""
     is_partial = len(str(value)) < len("2026-11-21")
     if is_partial and isinstance(value, Value):
-        value.lacks(_("the date is incomplete"))
+        value.report_error(_("the date is incomplete"))
     return is_partial
 
 

@@ -110,3 +110,7 @@ def test_invalid_template_is_rejected(tmp_path: Path, text: str) -> None:
     with pytest.raises(Fatal) as raised:
         make("result", example("result"), editions=load_editions(tmp_path))
     assert raised.value.code == "MM-DOC-TEMPLATE"
+
+
+def test_date_without_a_day_is_reported() -> None:
+    assert problems_by_field("vaccination", date="2019")["date"].endswith("the date is incomplete")

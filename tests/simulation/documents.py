@@ -83,8 +83,14 @@ NEXT_STATUSES = {
     "booked": ("arrived", "fulfilled", "noshow", "cancelled", "rejected"),
     "arrived": ("fulfilled", "noshow"),
 }
+ENDED = ("cancelled", "rejected")
+TOOK_PLACE = ("arrived", "fulfilled", "noshow")
 FINAL = ("fulfilled", "noshow", "cancelled", "rejected")
 DOCTORS = ("08765430300", "11223344595")
+CLOSED_HOUR = 22
+"""An hour that the portal still offers although the clinic has removed it from its schedules."""
+MOVE_NOTE = " [перенос на "
+"""The start of the explanation that medmost appends to the comment of a visit that could not be moved."""
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 
 
@@ -124,7 +130,7 @@ def normalize_value(value_type: str, value: Any) -> str | None:
     return (
         re.sub(r"\D", "", value)
         if value_type == "phone"
-        else " ".join(normalize("NFC", value).split()).casefold()
+        else " ".join(normalize("NFC", value).split()).casefold().partition(MOVE_NOTE)[0]
     )
 
 

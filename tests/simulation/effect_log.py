@@ -14,6 +14,7 @@ from simulation.documents import (
     PERSONAL,
     RARE_FIELD,
     SOURCE_SYSTEM,
+    TOOK_PLACE,
     TRACKED_FIELDS,
     Doc,
     TrackedField,
@@ -81,10 +82,9 @@ class EffectLog:
     writes: int = 0
     count: int = 0
     links: dict[str, list[list[float]]] = field(default_factory=lambda: defaultdict(list))
-    previously_unlinked: set[str] = field(default_factory=set)
     decision_counts: dict[int, int] = field(default_factory=dict)  # conflict ID -> accepted decisions
-    exempt: Counter[tuple[str, str]] = field(default_factory=Counter)
-    """(ref, field) -> the number of submitted decisions that medmost has not rejected."""
+    decisions: dict[tuple[str, str], list[float]] = field(default_factory=lambda: defaultdict(list))
+    """(ref, field) -> the times of the submitted decisions that medmost has not rejected."""
     predecessors: dict[str, str] = field(default_factory=dict)  # a moved visit's ref -> its previous ref
     renamed: dict[str, str] = field(default_factory=dict)  # old policy number -> new number
     released_at: float = float("inf")  # when a release renamed a field
@@ -94,7 +94,9 @@ class EffectLog:
     keys: dict[tuple[str, str, str], set[Any]] = field(default_factory=lambda: defaultdict(set))
     deleted: dict[tuple[str, Any], set[str]] = field(default_factory=lambda: defaultdict(set))
     overwritten: list[tuple[Effect, str, str, str | None]] = field(default_factory=list)
-    statuses: dict[tuple[str, str], list[str]] = field(default_factory=lambda: defaultdict(list))
+    statuses: dict[tuple[str, str], list[tuple[float, str]]] = field(
+        default_factory=lambda: defaultdict(list)
+    )
     identifiers: set[str] = field(default_factory=set)  # must never appear in logs or files
     lines: list[str] = field(default_factory=list)
     reassigned: set[tuple[str, Any, str | None]] = field(default_factory=set)
@@ -103,6 +105,7 @@ class EffectLog:
     moved: dict[str, str] = field(default_factory=dict)
     visit_moves: VisitMoves = field(default_factory=VisitMoves)
     history: RecordHistory = field(default_factory=RecordHistory)
+    retracted: set[str] = field(default_factory=set)  # outdated copies that medmost has deleted
     substituted_records: set[tuple[str, str, str]] = field(default_factory=set)
     """The (side, collection, ref) of both records in each response that contained the wrong record."""
     mass_deletions: list[MassDeletion] = field(default_factory=list)
@@ -115,8 +118,6 @@ class EffectLog:
     _observed: set[str] = field(default_factory=set)
     suspensions: list[tuple[float, float]] = field(default_factory=list)
     """The (start, end) of each period in which the process was suspended or blocked."""
-    restored_at: float = -1.0
-    """When the database was last restored from a backup, or -1."""
 
     def suspended_seconds(self, since: float) -> float:
         """Return the total time since `since` during which the process was suspended or blocked."""
@@ -169,7 +170,6 @@ class EffectLog:
         self.links[patient].append([at, float("inf")])
 
     def unlinked(self, patient: str, at: float) -> None:
-        self.previously_unlinked.add(patient)
         if self.links[patient]:
             self.links[patient][-1][1] = min(self.links[patient][-1][1], at)
 
@@ -187,11 +187,19 @@ class EffectLog:
             number = self.renamed[number]
         return number
 
-    def is_resolved(self, ref: str, name: str) -> bool:
-        """Return whether an operator decided this field, possibly before the visit was moved to `ref`."""
-        if self.exempt[ref, name] or self.exempt[ref, "*"]:
+    def is_resolved(self, ref: str, name: str, entered_at: float) -> bool:
+        """Return whether an operator decided this field after a value was entered.
+
+        A decision does not cover later edits. It may date from before the visit was moved to `ref`.
+        """
+        if any(at >= entered_at for at in (*self.decisions[ref, name], *self.decisions[ref, "*"])):
             return True
-        return ref in self.predecessors and self.is_resolved(self.predecessors[ref], name)
+        return ref in self.predecessors and self.is_resolved(self.predecessors[ref], name, entered_at)
+
+    def is_status_resolved(self, side: str, ref: str, at: float) -> bool:
+        """Return whether an operator decided a visit's status after its last edit before the time `at`."""
+        edits = [edited_at for edited_at, _ in self.statuses[side, ref] if edited_at <= at]
+        return self.is_resolved(ref, "status", max(edits, default=0.0))
 
     # ------------------------------------------------------------ effects
     def record_effect(self, system: SystemModel, effect: Effect, stored: StoredRecord) -> None:
@@ -227,8 +235,8 @@ class EffectLog:
                 if previous is not None:
                     self._written.pop((side, effect.ref, tracked.name, previous), None)
         # Gosuslugi rejected an operator's decision about the status, so the visit is created again.
-        rejected = side == "gosuslugi" and (collection, effect.ref) in system.backward_transitions
-        replaced = effect.op == "delete" and rejected and self.is_resolved(effect.ref, "status")
+        rejected = side == "gosuslugi" and effect.ref in dict(system.backward_transitions)
+        replaced = effect.op == "delete" and rejected and self.is_status_resolved(side, effect.ref, effect.at)
         if by_medmost and not replaced:
             self._check_record_write(effect)
         if effect.op == "delete" and not by_medmost:
@@ -287,7 +295,7 @@ class EffectLog:
         if (other.origin or "").startswith("mm-"):
             self.problems.append(f"duplicate: {where} was created although medmost had created {duplicate}")
         age = effect.at - self.touched.get((effect.side, effect.collection, duplicate), effect.at)
-        if age > MAX_SEARCH_AGE and not self.suspensions:
+        if age - self.suspended_seconds(since=effect.at - age) > MAX_SEARCH_AGE:
             self.problems.append(
                 f"duplicate: {where} was created although {duplicate} had existed for {age:.0f} s"
             )
@@ -326,14 +334,18 @@ class EffectLog:
             if (
                 self._written[*field_key, current] > 1
                 and effect.op == "put"
-                and not self.is_resolved(ref, tracked.name)
+                and not self.is_resolved(ref, tracked.name, entry.at)
             ):
                 self.problems.append(
                     f"duplicate: {tracked.name} {current!r} written again "
                     f"to {effect.collection} {ref} at {side}"
                 )
             last = self._last_written.get(field_key)
-            if last is not None and effect.op == "put" and not self.is_resolved(ref, tracked.name):
+            if (
+                last is not None
+                and effect.op == "put"
+                and not self.is_resolved(ref, tracked.name, self.tokens[last].at)
+            ):
                 previous_entry = self.tokens[last]
                 if (
                     previous_entry.side == entry.side
@@ -396,12 +408,18 @@ class EffectLog:
         keys = self.keys[side, collection, effect.ref]
         swapped = (side, collection) == ("gosuslugi", "visits") and self.visit_moves.is_swapped(effect.ref)
         propagated = any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys)
-        if not (swapped or propagated or self.history.is_retraction(effect)):
+        if self.history.is_retraction(effect):
+            self.retracted.add(effect.ref)
+        elif not (swapped or propagated):
             self.problems.append(
                 f"deleted: {collection} {effect.ref} deleted at {side} although no user deleted it"
             )
         self._check_brake(effect, keys)
-        if SOURCE_SYSTEM.get(collection) or self.is_resolved(effect.ref, "*"):
+        edited_at = max((at for at, _ in self.statuses[side, effect.ref]), default=0.0)
+        is_history = collection != "visits" or status_of(side, effect.before or {}) in TOOK_PLACE
+        if side == "emias" and is_history and not self.is_resolved(effect.ref, "*", edited_at):
+            self.problems.append(f"history: {collection} {effect.ref} deleted at emias without a review")
+        if SOURCE_SYSTEM.get(collection):
             return
         for tracked in TRACKED_FIELDS[collection]:
             value = normalize_value(tracked.value_type, get(effect.before or {}, tracked.at(side)))
@@ -411,7 +429,7 @@ class EffectLog:
                 and entry.side == side
                 and OTHER[side] not in self.systems_by_value[value or ""]
                 and tracked.owner != OTHER[side]
-                and not self.is_resolved(effect.ref, tracked.name)  # an operator chose another value
+                and not self.is_resolved(effect.ref, tracked.name, entry.at)
             ):
                 self.problems.append(
                     f"deleted: {collection} {effect.ref} deleted at {side} with new {tracked.name} {value!r}"

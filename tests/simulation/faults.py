@@ -91,7 +91,7 @@ USER_FAULTS = (
     "mass deletion",
     "shared policy number",
 )
-ON_REQUEST = ("patient corrected",)
+ON_REQUEST = ("patient corrected", "schedule shortened", "history removed")
 """Faults that are enabled only through `Plan.forced_faults`."""
 TOKEN_EXPIRED, ROWS_SHIFTED, RENAMED_DURING_WRITE = (
     "page token expired",

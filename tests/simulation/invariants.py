@@ -26,6 +26,7 @@ from simulation.documents import (
     status_of,
 )
 from simulation.effect_log import EffectLog, EnteredValue, rows
+from simulation.outcome_invariants import Outcome
 from simulation.reschedule_invariants import check_rescheduled_visits
 from simulation.storage_invariants import COLLECTION, StateDump, check_stored_data
 from simulation.system_model import Doc, SystemModel
@@ -84,6 +85,8 @@ def check_final_state(
         [*checker.check_unnecessary_conflicts(), *checker.check_delivery_counters()] if fault_free else []
     )
     problems += checker.check_internal_state()
+    outcome = Outcome(log, systems)
+    problems += [*outcome.check_copies(), *outcome.check_missing(snapshot)]
     for system in systems.values():
         problems += system.violations
     return problems or check_stored_data(log, systems, snapshot)
@@ -121,8 +124,8 @@ class _Checker:
         stored = self.systems[side].records_in(collection).get(ref or "")
         return stored.doc if stored is not None else None
 
-    def has_decision(self, pair: int, name: str) -> bool:
-        return any(self.log.is_resolved(ref, name) for ref in self.refs[pair])
+    def has_decision(self, pair: int, name: str, entered_at: float) -> bool:
+        return any(self.log.is_resolved(ref, name, entered_at) for ref in self.refs[pair])
 
     # ------------------------------------------------------------ pairs
     def check_pair(self, row: tuple[Any, ...]) -> list[str]:
@@ -218,7 +221,7 @@ class _Checker:
         return any(
             policies[previous]["lastName"].casefold() != policies[current]["lastName"].casefold()
             and any(
-                self.log.exempt[ref, "snils"] and not policies[ref].get("snils")
+                self.log.decisions[ref, "snils"] and not policies[ref].get("snils")
                 for ref in (previous, current)
             )
             for previous in old
@@ -272,16 +275,10 @@ class _Checker:
                 problems.append(
                     f"out-of-sync: {name}.{tracked.name} is {g_value!r} at gosuslugi and {e_value!r} at emias"
                 )
-            elif g_value is not None and not self.has_decision(id_, tracked.name):
+            elif g_value is not None:
                 newer = self._newer(collection, id_, g_value)
-                problems += self._check_newer_values(
-                    id_, name, tracked, g_value, newer, patient_of("gosuslugi", collection, g)
-                )
-        if (
-            collection == "visits"
-            and "status" not in self.open_conflicts[id_]
-            and not self.has_decision(id_, "status")
-        ):
+                problems += self._check_newer_values(id_, name, tracked, g_value, newer)
+        if collection == "visits" and "status" not in self.open_conflicts[id_]:
             problems += self._check_status_order(id_, name, status_of("gosuslugi", g))
         return problems
 
@@ -331,23 +328,23 @@ class _Checker:
             token
             for token, entry in entries.items()
             if self.pair_of.get((collection, entry.side, entry.ref), id_) == id_
+            and not self.has_decision(id_, entry.name, entry.at)
         }
 
     def _check_newer_values(
-        self, id_: int, name: str, field: TrackedField, value: str, newer: set[str], patient: str | None
+        self, id_: int, name: str, field: TrackedField, value: str, newer: set[str]
     ) -> list[str]:
         """Check that the current value has not overwritten a newer one."""
         if not newer:
             return []
-        baseline_reset = patient in self.log.previously_unlinked or self.log.restored_at >= 0
-        order_unknown = baseline_reset or field.owner == "latest" or self._entered_before_pairing(id_, newer)
+        order_unknown = field.owner == "latest" or self._entered_before_pairing(id_, newer)
         if order_unknown and self._newest(newer) <= self.recorded:
             return []
         return [f"lost: {name}.{field.name} is {value!r} although users replaced it with {sorted(newer)}"]
 
     def _entered_before_pairing(self, id_: int, values: set[str]) -> bool:
-        """Return whether the values were entered before medmost had read both records."""
-        first_versions = dict(zip(BOTH, self.snapshot["first_versions"].get(id_, (0, 0)), strict=True))
+        """Return whether the values were entered before medmost had read both records under this link."""
+        first_versions = dict(zip(BOTH, self.snapshot["linked_versions"].get(id_, (0, 0)), strict=True))
         return all(
             self._version(self.log.tokens[value]) <= first_versions[self.log.tokens[value].side]
             for value in values
@@ -382,7 +379,8 @@ class _Checker:
             for side in BOTH
             for ref in self.refs[id_]
             if not self._was_deleted_in_quarantine(id_, side, ref)
-            for state in self.log.statuses.get((side, ref), ())
+            for at, state in self.log.statuses.get((side, ref), ())
+            if not self.has_decision(id_, "status", at)
         ]
         return [
             f"order: {name} is {current} although a user set {state}"
@@ -473,7 +471,7 @@ class _Checker:
             if normalize_value(field.value_type, get(doc, field.at(entry.side))) == value:
                 continue
             pair = self.pair_of.get((entry.collection, entry.side, entry.ref), 0)
-            if self.state.get(pair) in ("ambiguous", "quarantined") or self.has_decision(pair, entry.name):
+            if self.has_decision(pair, entry.name, entry.at):
                 continue
             problems.append(
                 f"lost: {entry.name} {value!r} of {entry.collection} {entry.ref} at {entry.side} is missing"
@@ -497,7 +495,9 @@ class _Checker:
             ):
                 # Recording the losing value is not enough if this system or an operator decides the field.
                 continue
-            if SOURCE_SYSTEM.get(effect.collection) == other or self.log.is_resolved(effect.ref, name):
+            if SOURCE_SYSTEM.get(effect.collection) == other or self.log.is_resolved(
+                effect.ref, name, entry.at
+            ):
                 continue
             where = f"{effect.collection} {effect.ref} at {effect.side}"
             problems.append(f"conflict: {name} {previous!r} of {where} was wrongly replaced by {current!r}")
@@ -546,10 +546,10 @@ class _Checker:
     def check_backward_writes(self) -> list[str]:
         """Check that medmost never tried to move a status backward."""
         return [
-            f"order: {collection} {ref} at {side} received a backward status change"
+            f"order: visits {ref} at {side} received a backward status change"
             for side in BOTH
-            for collection, ref in self.systems[side].backward_transitions
-            if not self.log.is_resolved(ref, "status")
+            for ref, at in self.systems[side].backward_transitions
+            if not self.log.is_status_resolved(side, ref, at)
         ]
 
     def check_renamed_field(self) -> list[str]:

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import cache, partial
+from itertools import takewhile
 from pathlib import Path
 from random import Random
 from types import SimpleNamespace
@@ -388,14 +389,17 @@ class Process:
             refs = await self.database.read(
                 lambda tx: [ref for (ref,) in tx.execute(query, (conflict.pair,))]
             )
-            exemptions = [(ref, conflict.field) for ref in refs]
+            decisions = [self.simulation.log.decisions[ref, conflict.field] for ref in refs]
+            now = self.simulation.loop.now
             # Record this first, because the process may be killed during the call.
-            self.simulation.log.exempt.update(exemptions)
+            for times in decisions:
+                times.append(now)
             try:
                 winner = await self.choose_winner(app, conflict.id, Side(take))
                 await resolve_conflict(app, ResolveConflict(id=conflict.id, take=winner))
             except MedmostError:
-                self.simulation.log.exempt.subtract(exemptions)  # a concurrent decision may still be valid
+                for times in decisions:
+                    times.remove(now)  # a concurrent decision may still be valid
                 return
             self.simulation.log.record_decision(conflict.id)
 
@@ -623,6 +627,9 @@ def dump_state(database: SimDatabase) -> dict[str, Any]:
             "journal": journal.verify(tx, CIPHER),
             "journal_states": {pair: states[-1] for pair, states in states_by_pair.items()},
             "first_versions": _first_versions(states_by_pair),
+            "linked_versions": _first_versions(
+                {pair: _since_link(states) for pair, states in states_by_pair.items()}
+            ),
             "misbound_bodies": _misbound_bodies(tx),
             "entries": tx.execute("SELECT COUNT(*) FROM journal").fetchone()[0],
             "cursors": tx.execute("SELECT system, kind, position FROM cursor").fetchall(),
@@ -661,6 +668,11 @@ def _journal_states(tx: sqlite3.Connection) -> dict[int, list[str]]:
         for pair, state in orjson.loads(entry).get("pairs", {}).items():
             history[int(pair)].append(state)
     return history
+
+
+def _since_link(states: list[str]) -> list[str]:
+    """Return the states after the last one without consent, which erased the baselines."""
+    return list(takewhile(lambda state: not state.startswith("no_consent"), reversed(states)))[::-1]
 
 
 def _first_versions(states_by_pair: dict[int, list[str]]) -> dict[int, tuple[int, int]]:

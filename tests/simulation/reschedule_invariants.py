@@ -20,7 +20,7 @@ def check_rescheduled_visits(log: EffectLog, systems: dict[str, SystemModel]) ->
             if (effect.collection, effect.ref) == ("visits", ref)
         ]
         last = next((effect for effect in reversed(effects) if _is_cancellation(effect)), None)
-        if last is None or last.by != "medmost" or log.is_resolved(ref, "status"):
+        if last is None or last.by != "medmost" or log.is_status_resolved("gosuslugi", ref, last.at):
             continue
         if any(
             slot_of("gosuslugi", doc) in cancelled_slots
@@ -29,6 +29,8 @@ def check_rescheduled_visits(log: EffectLog, systems: dict[str, SystemModel]) ->
         ):
             # The slot was booked again and that visit was moved. This record matches the cancelled visit.
             continue
+        if last.op == "delete" and ref in log.retracted:
+            continue  # `outcome_invariants` checks that the new time is shown
         patient = patient_of("gosuslugi", "visits", last.before or {})
         *_, current_visit = chain = _reschedule_chain(systems["emias"], old)
         if current_visit is not None and log.current_number(
@@ -37,11 +39,7 @@ def check_rescheduled_visits(log: EffectLog, systems: dict[str, SystemModel]) ->
             continue  # the visit was reassigned to another patient
         if _new_slot_already_booked(systems["gosuslugi"], ref, chain):
             continue
-        if (
-            current_visit is not None
-            and status_of("emias", current_visit) != "cancelled"
-            and patient not in log.previously_unlinked
-        ):
+        if current_visit is not None and status_of("emias", current_visit) != "cancelled":
             problems.append(f"lost: visits {ref} at gosuslugi was cancelled although emias had only moved it")
     return problems
 

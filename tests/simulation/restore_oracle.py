@@ -149,7 +149,7 @@ class RestoreLog(EffectLog):
     def _status_was_decided(self, label: str) -> bool:
         """Return whether an operator has resolved a conflict about the status of this visit."""
         return any(
-            self.exempt[ref, "status"] > 0
+            self.decisions[ref, "status"]
             for (_, ref), labels in self._labels_by_id.items()
             if label in labels
         )

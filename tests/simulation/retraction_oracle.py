@@ -1,4 +1,4 @@
-"""Decide from the two systems' own data whether a write to Gosuslugi only retracts an outdated copy.
+"""Decide from the two systems' own data whether a write only retracts an outdated copy.
 
 A retraction discloses nothing, so it needs no link. This module imports nothing from medmost.
 """
@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from simulation.documents import (
+    ENDED,
     PERSONAL,
     REASON,
     STATUS,
@@ -72,14 +73,19 @@ class RecordHistory:
         return found
 
     def is_retraction(self, effect: Effect) -> bool:
-        """Return whether a write deletes an outdated copy, or only ends a visit that EMIAS does not have."""
-        if effect.side != "gosuslugi" or effect.collection not in PERSONAL or effect.before is None:
+        """Return whether a write only deletes an outdated copy, ends a visit or undoes a portal move."""
+        if effect.collection not in PERSONAL or effect.before is None:
             return False
-        related = self.related((effect.side, effect.collection, effect.ref))
-        sources = [self.versions[record] for record in related if record[0] == "emias"]
+        record = (effect.side, effect.collection, effect.ref)
+        sources = [self.versions[other] for other in self.related(record) if other[0] != effect.side]
         if effect.after is None:
-            return any(_supersedes(source, effect.before) for source in sources)
-        return effect.collection == "visits" and _ends_visit(effect.before, effect.after, sources)
+            return effect.side == "gosuslugi" and any(
+                _supersedes(source, effect.before) for source in sources
+            )
+        return effect.collection == "visits" and (
+            _ends_visit(effect.side, effect.before, effect.after, sources)
+            or _undoes_move(self.versions[record], sources)
+        )
 
 
 def _supersedes(source: list[Effect], copy: Doc) -> bool:
@@ -92,12 +98,31 @@ def _supersedes(source: list[Effect], copy: Doc) -> bool:
     return any(shown[name] != value != version[name] for name, value in latest.items() for version in earlier)
 
 
-def _ends_visit(before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
-    """Return whether an update only reports the clinic's cancellation or rejects a booking."""
-    changed = {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
+def _changed_fields(before: Doc, after: Doc) -> set[str]:
+    return {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
+
+
+def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]]) -> bool:
+    """Return whether an update only reports the other system's cancellation or rejects a portal booking."""
+    changed, status = _changed_fields(before, after), status_of(side, after)
+    if changed == {STATUS[side]} and status == "cancelled":
+        return any(status_of(e.side, e.after or {}) in ENDED for source in sources for e in source)
+    if side != "gosuslugi" or changed != {STATUS[side], REASON[side]} or status != "rejected":
+        return False
     visits = [doc for source in sources if (doc := source[-1].after) is not None]
-    status = status_of("gosuslugi", after)
-    if changed == {STATUS["gosuslugi"]} and status in ("cancelled", "rejected"):
-        return any(status_of("emias", doc) == status for doc in visits)
-    is_booked = any(natural_key("emias", "visits", doc) == slot_of("gosuslugi", before) for doc in visits)
-    return changed == {STATUS["gosuslugi"], REASON["gosuslugi"]} and status == "rejected" and not is_booked
+    return all(natural_key("emias", "visits", doc) != slot_of(side, before) for doc in visits)
+
+
+def _undoes_move(copy: list[Effect], sources: list[list[Effect]]) -> bool:
+    """Return whether the last write returns a visit to the clinic's slot, using only its earlier values."""
+    *earlier, write = copy
+    before, after = write.before or {}, write.after or {}
+    slots = {slot_of(e.side, e.after) for source in sources for e in source if e.after}
+    return (
+        write.side == "gosuslugi"
+        and slot_of(write.side, before) != slot_of(write.side, after) in slots
+        and all(
+            any((e.after or {}).get(name) == after.get(name) for e in earlier)
+            for name in _changed_fields(before, after)
+        )
+    )

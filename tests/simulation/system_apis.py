@@ -9,7 +9,7 @@ from typing import Any, NoReturn
 
 import orjson
 
-from simulation.documents import RARE_FIELD, RENAMED
+from simulation.documents import CLOSED_HOUR, RARE_FIELD, RENAMED
 from simulation.system_model import Doc, Response, StoredRecord, SystemModel, iso, moscow, parts
 
 MOSCOW = timezone(timedelta(hours=3))
@@ -179,10 +179,12 @@ class Emias(SystemModel):
             and body.get("status") != previous_status
             and body.get("status") not in FORWARD.get(previous_status, ())
         ):
-            self.backward_transitions.append(("visits", stored.ref if stored else ""))
+            self.backward_transitions.append((stored.ref if stored else "", self._loop_now()))
             raise self.error_response(409, "STATUS_BACKWARD", "Состояние не может вернуться")
         if stored is None and body.get("status") == "BOOKED" and self.is_slot_taken(body):
             raise self.error_response(409, "SLOT_TAKEN", "Время уже занято")
+        if body["startTime"][11:13] == str(CLOSED_HOUR) and body["status"] == "BOOKED":
+            raise self.error_response(422, "UNKNOWN_REFERENCE", "В это время врач не принимает")
 
     def is_slot_taken(self, body: Doc) -> bool:
         """Return whether another patient has booked this doctor at the same time."""
@@ -363,7 +365,7 @@ class Gosuslugi(SystemModel):
             and new_status != previous_status
             and STATUS_CODES.get(str(new_status)) not in FORWARD.get(STATUS_CODES[previous_status], ())
         ):
-            self.backward_transitions.append(("visits", stored.ref if stored else ""))
+            self.backward_transitions.append((stored.ref if stored else "", self._loop_now()))
             raise self.error_response(409, "status_backward", "Состояние не может вернуться")
 
     def _has_policy(self, number: Any) -> bool:

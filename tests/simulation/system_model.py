@@ -114,8 +114,9 @@ class SystemModel:
         self.list_requests: list[ListRequest] = []
         self.calls: Counter[int] = Counter()
         self.violations: list[str] = []  # protocol violations by the client
-        # (collection, ref) of rejected backward status changes.
-        self.backward_transitions: list[tuple[str, str]] = []
+        # The ref of a visit and the time, for each rejected backward status change.
+        self.backward_transitions: list[tuple[str, float]] = []
+        self.rejected_writes: list[tuple[str, Doc]] = []  # (collection, document)
         self.tokens: dict[str, float] = {}
         self.subscription: tuple[str, str] | None = None
         self._ids = 0
@@ -311,7 +312,7 @@ class SystemModel:
     # ------------------------------------------------------------ writing
     def _create(self, collection: str, body: Doc, key: str | None, origin: str | None) -> None:
         self._replay(key, body)
-        self._validate(collection, body, None)
+        self._accept(collection, body, None)
         stored = self._store(collection, None, body, origin, by="medmost", key=key)
         self._respond(201, collection, stored, key, body)
 
@@ -331,7 +332,7 @@ class SystemModel:
         if expected is not None and expected.strip('"') != str(stored.version):
             raise self.stale()
         if body is not None:
-            self._validate(collection, body, stored)
+            self._accept(collection, body, stored)
 
         version, requested_at = stored.version, self._loop_now()
 
@@ -351,6 +352,13 @@ class SystemModel:
             self.defer(lambda: stored.version == version and stored.doc is not None and apply_update())
             raise Response(202, {})
         self._respond(200, collection, apply_update(), key, body)
+
+    def _accept(self, collection: str, body: Doc, stored: StoredRecord | None) -> None:
+        try:
+            self._validate(collection, body, stored)
+        except Response:
+            self.rejected_writes.append((collection, body))
+            raise
 
     def _validate(self, collection: str, body: Doc, stored: StoredRecord | None) -> None:
         """Apply the system's validation rules. Raise `Response` to reject the document."""

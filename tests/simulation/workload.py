@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from simulation.documents import (
     BOTH,
     CLINIC,
+    CLOSED_HOUR,
     DOCTORS,
     NEXT_STATUSES,
     OTHER,
@@ -17,6 +18,7 @@ from simulation.documents import (
     SOURCE_SYSTEM,
     STATES,
     STATUS,
+    TOOK_PLACE,
     TRACKED_FIELDS,
     as_other_patient,
     get,
@@ -60,6 +62,8 @@ WEIGHTS = {
     "remove_many": 0,
     "new_policy": 0,
     "correct_patient": 0,
+    "book_closed_hour": 0,
+    "remove_history": 0,
 }
 FAULT_ACTIONS = {
     "both edit one field": ("both_edit", 12),
@@ -79,12 +83,16 @@ FAULT_ACTIONS = {
     "typo corrected": ("enter_with_typo", 4),
     "new policy": ("new_policy", 4),
     "patient corrected": ("correct_patient", 6),
+    "schedule shortened": ("book_closed_hour", 4),
+    "history removed": ("remove_history", 2),
 }
 REQUIRED_COLLECTION = {
     "advance_status": "visits",
     "move": "visits",
     "book_taken_slot": "visits",
     "rekey": "visits",
+    "book_closed_hour": "visits",
+    "remove_history": "visits",
     "rebook_slot": "visits",
     "enter_with_typo": "visits",
     "append_history": "requests",
@@ -327,7 +335,7 @@ class Users:
         doc, other = system.doc(collection, ref), self.simulation.systems[OTHER[system.side]]
         patient = patient_of(system.side, collection, doc) or ""
         key = _slot_key(natural_key(system.side, collection, doc)) if collection == "visits" else None
-        if collection == "visits" and key is None:
+        if collection == "visits" and (key is None or key[1] == CLOSED_HOUR):
             return
         if self.create(collection, patient, other.side, key) is not None:
             self._record_fault("entered_twice", system, collection, ref)
@@ -350,6 +358,20 @@ class Users:
             and self.create("visits", self.rng.choice(others), "gosuslugi", key) is not None
         ):
             self._record_fault("book_taken_slot", system, collection, ref)
+
+    def book_closed_hour(self) -> None:
+        """Book or move a visit in Gosuslugi to a time that EMIAS rejects."""
+        target = self.pick(sides=("gosuslugi",), among=("visits",))
+        if target is None or not self._is_editable(*target):
+            return
+        system, collection, ref = target
+        self.numbers += 1
+        key = (1 + self.numbers % 28, CLOSED_HOUR, self.numbers // 28 % 48, DOCTORS[0])
+        if self.rng.random() < 0.5:
+            self.create(collection, self.rng.choice(self.simulation.patients), system.side, key)
+        else:
+            system.user_update(collection, ref, system.doc(collection, ref) | slot_fields(True, key))
+        self._record_fault("book_closed_hour", *target)
 
     def rebook_slot(self) -> None:
         """Cancel a visit and book its slot again for a random patient."""
@@ -514,7 +536,7 @@ class Users:
         doc = {**doc, STATUS[side]: STATES[wanted][side == "emias"]}
         if wanted == "cancelled":
             doc[REASON[side]] = f"причина {self.log.count}"
-        self.log.statuses[side, ref].append(wanted)
+        self.log.statuses[side, ref].append((self.simulation.loop.now, wanted))
         system.user_update(collection, ref, doc)
 
     def append_history(self) -> None:
@@ -627,6 +649,18 @@ class Users:
         target = self.pick(among=REMOVABLE)
         if target is not None:
             target[0].user_delete(target[1], target[2])
+
+    def remove_history(self) -> None:
+        """Delete the portal's copy of a visit that has taken place."""
+        portal = self.simulation.systems["gosuslugi"]
+        refs = [
+            ref
+            for ref in portal.live_refs("visits")
+            if status_of(portal.side, portal.doc("visits", ref)) in TOOK_PLACE
+        ]
+        if refs:
+            portal.user_delete("visits", ref := self.rng.choice(refs))
+            self._record_fault("remove_history", portal, "visits", ref)
 
     def remove_many(self) -> None:
         """Delete most records of a collection in one operation (rule: brakes-count-others)."""

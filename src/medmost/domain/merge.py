@@ -156,7 +156,7 @@ def _merge_presence(pair: Pair, kind: Kind, result: MergeResult, now: float) -> 
         if target_state.presence == Presence.NEVER:
             plan_create(pair, kind, target, result)
         else:
-            _merge_delete(pair, kind, target.other, result, now)
+            _merge_delete(pair, kind, target.other, result, now=now)
     if Presence.HERE not in (gosuslugi.presence, emias.presence) and not (gosuslugi.sent or emias.sent):
         result.finished = True
 

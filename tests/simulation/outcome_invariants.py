@@ -1,0 +1,151 @@
+"""The invariants on what the citizen sees once the faults have ended.
+
+`check_copies` reads only the two systems, so no hold can exempt a record. `check_missing` also reads the
+states that medmost lists, and requires a cause for each. This module imports nothing from medmost.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Any
+
+from simulation.documents import (
+    BOTH,
+    ENDED,
+    PERSONAL,
+    SOURCE_SYSTEM,
+    TRACKED_FIELDS,
+    Doc,
+    patient_of,
+    slot_of,
+    status_of,
+)
+from simulation.effect_log import EffectLog
+from simulation.retraction_oracle import RecordKey, content, identity
+from simulation.storage_invariants import COLLECTION, StateDump
+from simulation.system_model import Effect, SystemModel
+
+LISTED_STATES = ("conflict", "invalid", "refused", "ambiguous", "quarantined", "foreign")
+
+
+class Outcome:
+    """The final records of both systems, matched by patient and natural key."""
+
+    def __init__(self, log: EffectLog, systems: dict[str, SystemModel]) -> None:
+        self.log, self.systems = log, systems
+        self.records: dict[Any, dict[str, dict[str, Doc]]] = defaultdict(lambda: {side: {} for side in BOTH})
+        for side, system in systems.items():
+            for collection in PERSONAL:
+                for ref in system.live_refs(collection):
+                    doc = system.doc(collection, ref)
+                    key, patient = identity(side, collection, doc), patient_of(side, collection, doc)
+                    key = key[1:] if isinstance(key, tuple) else key
+                    self.records[collection, log.current_number(patient), key][side][ref] = doc
+
+    # ------------------------------------------------------------ everything shown is true
+    def check_copies(self) -> Iterator[str]:
+        """Report retracted or superseded values and bookings that the clinic does not have."""
+        for (collection, patient, _), records in self.records.items():
+            sources = list(records["emias"].values())
+            for ref, copy in records["gosuslugi"].items():
+                if collection in SOURCE_SYSTEM and not any(
+                    self._is_current(collection, copy, source) for source in sources
+                ):
+                    yield f"outdated: {collection} {ref} shows a retracted or superseded value"
+                if (
+                    collection == "visits"
+                    and status_of("gosuslugi", copy) == "booked"
+                    and all(status_of("emias", source) in ENDED for source in sources)
+                    and (self.log.has_link(patient) or self._was_confirmed(ref, copy))
+                ):
+                    yield f"not-booked: visits {ref} is booked only at gosuslugi"
+
+    def _is_current(self, collection: str, copy: Doc, source: Doc) -> bool:
+        """Return whether every value that the copy has from the clinic is the clinic's latest."""
+        shown, latest = content("gosuslugi", collection, copy), content("emias", collection, source)
+        return all(
+            shown[name] == latest[name] or self.log.tokens[shown[name]].side == "gosuslugi"
+            for name in (tracked.name for tracked in TRACKED_FIELDS[collection])
+        )
+
+    def _was_confirmed(self, ref: str, booking: Doc) -> bool:
+        """Return whether medmost wrote this appointment. Without a link, it may not process any other."""
+        history = self.log.history
+        return any(
+            effect.by == "medmost"
+            and effect.after
+            and slot_of(effect.side, effect.after) == slot_of("gosuslugi", booking)
+            for record in history.related(("gosuslugi", "visits", ref))
+            for effect in history.versions[record]
+            if (record[0] == "emias" or record[2] == ref)
+            and effect.at >= history.versions["gosuslugi", "visits", ref][0].at
+        )
+
+    # ------------------------------------------------------------ everything else is listed for a real reason
+    def check_missing(self, snapshot: StateDump) -> Iterator[str]:
+        """Report linked patients' records that are neither shown nor listed, and states without a cause."""
+        members: dict[int, set[RecordKey]] = defaultdict(set)
+        for kind, side, ref, pair in snapshot["aliases"]:
+            members[pair].add((side, COLLECTION[kind], ref))
+        listed = {row[0]: row[2] for row in snapshot["pairs"] if row[2] in LISTED_STATES}
+        for pair, state in listed.items():
+            if not self._has_cause(state, members[pair]):
+                yield f"unexplained: {sorted(members[pair])} is {state} without a cause"
+        parents = {f"parent:{pair}" for pair in listed}
+        explained = listed.keys() | {row[0] for row in snapshot["rows"] if row[3] in parents}
+        # `invariants` checks that a linked patient's record is unread only because of a held policy.
+        explained |= {row[0] for row in snapshot["pairs"] if row[2] == "no_consent"}
+        excused = {record for pair in explained for record in members[pair]}
+        for (collection, patient, _), records in self.records.items():
+            if self.log.has_link(patient) and not records["gosuslugi"]:
+                for ref, doc in records["emias"].items():
+                    if "movedTo" not in doc and ("emias", collection, ref) not in excused:
+                        yield f"not-shown: {collection} {ref} is neither at gosuslugi nor listed"
+
+    def _has_cause(self, state: str, members: set[RecordKey]) -> bool:
+        history = self.log.history
+        related = members.union(*map(history.related, members))
+        effects = [effect for record in related for effect in history.versions[record]]
+        has_duplicate = len(related) > len({side for side, _, _ in related})
+        if state == "invalid":
+            return any("?" in (history.versions[record][-1].after or {}).values() for record in members)
+        if state == "refused":
+            return has_duplicate or self._was_rejected(effects)
+        if state == "foreign":
+            return any(
+                effect.by == "person" and effect.op == "create" for effect in effects if _is_copy(effect)
+            )
+        if state == "conflict":
+            edits = [effect for effect in effects if effect.by == "person"]
+            return {effect.side for effect in edits} == set(BOTH) or any(map(_removes, edits))
+        if effects[0].collection != "policies":
+            return True  # `storage_invariants` checks the causes of these holds
+        return has_duplicate or bool(related & self.log.substituted_records) or self._is_unclear(effects)
+
+    def _was_rejected(self, effects: list[Effect]) -> bool:
+        keys = {(e.collection, identity(e.side, e.collection, e.after)) for e in effects if e.after}
+        return any(
+            (collection, identity(side, collection, doc)) in keys
+            for side, system in self.systems.items()
+            for collection, doc in system.rejected_writes
+        )
+
+    def _is_unclear(self, policy: list[Effect]) -> bool:
+        """Return whether users entered a policy in both systems, or its holder has a second policy."""
+        entered = [effect for effect in policy if (effect.op, effect.by) == ("create", "person")]
+        numbers = {patient_of(effect.side, "policies", effect.after or {}) for effect in entered}
+        return len(entered) > 1 or not numbers.isdisjoint(self.log.renamed.values())
+
+
+def _is_copy(effect: Effect) -> bool:
+    """Return whether the record is in a system where records of its collection do not originate."""
+    return (SOURCE_SYSTEM | {"requests": "gosuslugi"}).get(effect.collection, effect.side) != effect.side
+
+
+def _removes(effect: Effect) -> bool:
+    """Return whether a write deleted a record or gave it to another patient."""
+    before, after = (
+        doc and patient_of(effect.side, effect.collection, doc) for doc in (effect.before, effect.after)
+    )
+    return effect.op != "create" and before != after

@@ -89,7 +89,7 @@ FINAL = ("fulfilled", "noshow", "cancelled", "rejected")
 DOCTORS = ("08765430300", "11223344595")
 CLOSED_HOUR = 22
 """An hour that the portal still offers although the clinic has removed it from its schedules."""
-MOVE_NOTE = " [перенос на "
+MOVE_NOTE = " [перенос "
 """The start of the explanation that medmost appends to the comment of a visit that could not be moved."""
 CLINIC = "1.2.643.5.1.13.13.12.2.77.10425"
 

@@ -105,6 +105,8 @@ class EffectLog:
     moved: dict[str, str] = field(default_factory=dict)
     visit_moves: VisitMoves = field(default_factory=VisitMoves)
     history: RecordHistory = field(default_factory=RecordHistory)
+    shared_numbers: set[str] = field(default_factory=set)  # policy numbers that two people have
+    undone: set[str] = field(default_factory=set)  # rooms and doctors of portal moves that were undone
     retracted: set[str] = field(default_factory=set)  # outdated copies that medmost has deleted
     substituted_records: set[tuple[str, str, str]] = field(default_factory=set)
     """The (side, collection, ref) of both records in each response that contained the wrong record."""
@@ -324,6 +326,8 @@ class EffectLog:
         """Check the patient, order and uniqueness of a value that medmost wrote to a tracked field."""
         side, ref, field_key = effect.side, effect.ref, (effect.side, effect.ref, tracked.name)
         entry = self.tokens.get(current or "")
+        if self.history.undoes_move(effect):  # the earlier details return with the earlier time
+            self._written.pop((*field_key, current or ""), None)
         if entry is not None and current is not None:
             self._observe(effect, entry, current)
             if not self.is_about(entry, patient_of(side, effect.collection, effect.after or {})):
@@ -357,7 +361,9 @@ class EffectLog:
                         f"reverted to {current!r}"
                     )
             self._last_written[field_key] = current
-        if previous is not None and previous in self.tokens and effect.op != "create":
+        if previous is not None and tracked.owner == "emias" and self.history.undoes_move(effect):
+            self.undone.add(previous)
+        elif previous is not None and previous in self.tokens and effect.op != "create":
             self.overwritten.append((effect, tracked.name, previous, current))
 
     def _observe(self, effect: Effect, entry: EnteredValue, current: str) -> None:
@@ -408,7 +414,7 @@ class EffectLog:
         keys = self.keys[side, collection, effect.ref]
         swapped = (side, collection) == ("gosuslugi", "visits") and self.visit_moves.is_swapped(effect.ref)
         propagated = any(OTHER[side] in self.deleted.get((collection, key), ()) for key in keys)
-        if self.history.is_retraction(effect):
+        if self._may_be_blocked(effect) and self.history.is_retraction(effect):
             self.retracted.add(effect.ref)
         elif not (swapped or propagated):
             self.problems.append(
@@ -419,7 +425,7 @@ class EffectLog:
         is_history = collection != "visits" or status_of(side, effect.before or {}) in TOOK_PLACE
         if side == "emias" and is_history and not self.is_resolved(effect.ref, "*", edited_at):
             self.problems.append(f"history: {collection} {effect.ref} deleted at emias without a review")
-        if SOURCE_SYSTEM.get(collection):
+        if SOURCE_SYSTEM.get(collection) or effect.ref in self.retracted:
             return
         for tracked in TRACKED_FIELDS[collection]:
             value = normalize_value(tracked.value_type, get(effect.before or {}, tracked.at(side)))
@@ -434,6 +440,37 @@ class EffectLog:
                 self.problems.append(
                     f"deleted: {collection} {effect.ref} deleted at {side} with new {tracked.name} {value!r}"
                 )
+
+    def _may_be_blocked(self, effect: Effect) -> bool:
+        """Return whether the scenario gave a cause to hold this record or to suspend its patient's link."""
+        record = (effect.side, effect.collection, effect.ref)
+        patient, history = patient_of(effect.side, effect.collection, effect.before or {}), self.history
+        numbers = [
+            n for n in {*self.links, patient} if self.current_number(n) == self.current_number(patient)
+        ]
+        related = history.related(record)
+        policies = {policy for number in numbers for policy in history.with_key("policies", number)}
+        versions = [version for other in related for version in history.versions[other]]
+        created_at = history.versions[record][0].at - WITHDRAWAL_GRACE_SECONDS - MAX_LATENCY
+        unlinked = [
+            end
+            for number in numbers
+            for _, end in self.links.get(number, ())
+            if created_at <= end <= effect.at
+        ]
+        creates = [
+            v.side
+            for v in versions
+            if v.op == "create" and (v.side, v.collection, (v.after or {}).get("movedFrom")) not in related
+        ]
+        return bool(
+            unlinked
+            or (related | policies) & self.substituted_records
+            or any(map(is_invalid, versions))
+            or len(creates) > len(set(creates))
+            or len({patient_of(v.side, v.collection, v.after) for v in versions if v.after}) > 1
+            or sum(history.versions[policy][0].by == "person" for policy in policies) > 1
+        )
 
     def _check_brake(self, effect: Effect, keys: set[Any]) -> None:
         """Check that a mass deletion stops for review.
@@ -452,6 +489,13 @@ class EffectLog:
                     f"deletes: {deletion.propagated} of {len(deletion.keys)} deletes "
                     f"of {deletion.collection} propagated"
                 )
+
+
+def is_invalid(version: Effect) -> bool:
+    """Return whether a version has an unknown code, or is a result with a member that no mapping defines."""
+    doc = version.after or {}
+    is_clinical = (version.side, version.collection) == ("emias", "results")
+    return "?" in doc.values() or (is_clinical and UNMAPPED_FIELD in doc)
 
 
 def rows(side: str, doc: Doc) -> list[Doc]:

@@ -85,7 +85,7 @@ def check_final_state(
         [*checker.check_unnecessary_conflicts(), *checker.check_delivery_counters()] if fault_free else []
     )
     problems += checker.check_internal_state()
-    outcome = Outcome(log, systems)
+    outcome = Outcome(log, systems, collections)
     problems += [*outcome.check_copies(), *outcome.check_missing(snapshot)]
     for system in systems.values():
         problems += system.violations
@@ -109,7 +109,7 @@ class _Checker:
         for _, _, ref, pair in snapshot["aliases"]:
             self.refs[pair].append(ref)
         self.open_conflicts: dict[int, set[str]] = defaultdict(set)
-        self.recorded: set[str] = set()
+        self.recorded = set(log.undone)
         for _, pair, name, state, g, e in snapshot["conflicts"]:
             if state == "open":
                 self.open_conflicts[pair].add(name)
@@ -335,7 +335,7 @@ class _Checker:
         self, id_: int, name: str, field: TrackedField, value: str, newer: set[str]
     ) -> list[str]:
         """Check that the current value has not overwritten a newer one."""
-        if not newer:
+        if self._newest(newer) <= self.log.undone:
             return []
         order_unknown = field.owner == "latest" or self._entered_before_pairing(id_, newer)
         if order_unknown and self._newest(newer) <= self.recorded:
@@ -482,6 +482,8 @@ class _Checker:
         """Check that medmost recorded a conflict whenever it overwrote an unsynchronized value."""
         problems = []
         for effect, name, previous, current in self.log.overwritten:
+            if effect.op == "delete" and effect.ref in self.log.retracted:
+                continue  # the portal's edits are withdrawn with the outdated copy
             entry = self.log.tokens[previous]
             other = OTHER[effect.side]
             must_not_lose = any(

@@ -21,7 +21,7 @@ from simulation.documents import (
     slot_of,
     status_of,
 )
-from simulation.effect_log import EffectLog
+from simulation.effect_log import EffectLog, is_invalid
 from simulation.retraction_oracle import RecordKey, content, identity
 from simulation.storage_invariants import COLLECTION, StateDump
 from simulation.system_model import Effect, SystemModel
@@ -32,11 +32,11 @@ LISTED_STATES = ("conflict", "invalid", "refused", "ambiguous", "quarantined", "
 class Outcome:
     """The final records of both systems, matched by patient and natural key."""
 
-    def __init__(self, log: EffectLog, systems: dict[str, SystemModel]) -> None:
+    def __init__(self, log: EffectLog, systems: dict[str, SystemModel], collections: tuple[str, ...]) -> None:
         self.log, self.systems = log, systems
         self.records: dict[Any, dict[str, dict[str, Doc]]] = defaultdict(lambda: {side: {} for side in BOTH})
         for side, system in systems.items():
-            for collection in PERSONAL:
+            for collection in (name for name in PERSONAL if name in collections):
                 for ref in system.live_refs(collection):
                     doc = system.doc(collection, ref)
                     key, patient = identity(side, collection, doc), patient_of(side, collection, doc)
@@ -70,8 +70,10 @@ class Outcome:
         )
 
     def _was_confirmed(self, ref: str, booking: Doc) -> bool:
-        """Return whether medmost wrote this appointment. Without a link, it may not process any other."""
+        """Return whether medmost synchronized this slot. Without a link, it may not process any other."""
         history = self.log.history
+        if all(side != "emias" for side, _, _ in history.with_key("visits", slot_of("gosuslugi", booking))):
+            return False
         return any(
             effect.by == "medmost"
             and effect.after
@@ -109,9 +111,9 @@ class Outcome:
         effects = [effect for record in related for effect in history.versions[record]]
         has_duplicate = len(related) > len({side for side, _, _ in related})
         if state == "invalid":
-            return any("?" in (history.versions[record][-1].after or {}).values() for record in members)
+            return any(is_invalid(history.versions[record][-1]) for record in members)
         if state == "refused":
-            return has_duplicate or self._was_rejected(effects)
+            return related != members or self._was_rejected(effects)
         if state == "foreign":
             return any(
                 effect.by == "person" and effect.op == "create" for effect in effects if _is_copy(effect)

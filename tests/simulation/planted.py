@@ -15,7 +15,7 @@ import structlog
 from msgspec.structs import replace
 
 from medmost.domain import brakes, merge
-from medmost.domain.errors import MedmostError
+from medmost.domain.errors import MedmostError, Refused
 from medmost.domain.kinds import Owner
 from medmost.domain.record import Observation, Side
 from medmost.domain.states import DeliveryState
@@ -25,7 +25,8 @@ from medmost.store.history import journal
 from medmost.store.records import deliveries, links
 from medmost.store.records.ended_consents import ConsentHistory
 from medmost.sync.inbound import webhooks
-from medmost.sync.outbound import send
+from medmost.sync.outbound import final_rejections, send
+from medmost.sync.pairs import planning
 from medmost.systems.adapter.system import DeclarativeSystem
 from medmost.systems.contract import Write
 from medmost.systems.http.limits import CallLimits
@@ -264,6 +265,46 @@ def record_contents_logged(patch: Patch) -> None:
         return write
 
     _alter_writes(patch, log)
+
+
+# ---------------------------------------------------------------- the outcome for the citizen
+@violates("outdated", "results", 5 * ("unlinked",))
+def hold_blocks_retraction(patch: Patch) -> None:
+    patch(planning, "plan_retractions", lambda *_: {})
+
+
+@violates("not-booked", "visits", 3 * ("schedule shortened",))
+def rejected_booking_only_held(patch: Patch) -> None:
+    patch(final_rejections, "ANY_REJECTION", "no such entry")
+
+
+@violates("not-booked", "visits", 3 * ("schedule shortened",))
+def rejected_move_only_held(patch: Patch) -> None:
+    patch(final_rejections, "_is_move", lambda *_: False)
+
+
+@violates("history", "visits", 5 * ("history removed",))
+def portal_deletion_not_reviewed(patch: Patch) -> None:
+    patch(merge, "_delete_needs_review", lambda *_: False)
+
+
+@violates("not-shown", "results")
+def results_never_created(patch: Patch) -> None:
+    def faulty(context: Any, pair: Any, merged: merge.MergeResult, now: float) -> None:
+        if pair.kind == "result":
+            merged.writes.clear()
+
+    patch(planning, "drop_past_creates", faulty)
+
+
+@violates("unexplained", "results")
+def results_held_without_cause(patch: Patch) -> None:
+    def faulty(write: Write) -> Write:
+        if write.kind == "result":
+            raise Refused("MM-SYS-REFUSED", "отказ", "rejected")
+        return write
+
+    _alter_writes(patch, faulty)
 
 
 # ---------------------------------------------------------------- storage

@@ -59,6 +59,9 @@ class RecordHistory:
         if effect.after is not None:
             self._by_key[collection, identity(side, collection, effect.after)].add(record)
 
+    def with_key(self, collection: str, key: Any) -> set[RecordKey]:
+        return self._by_key[collection, key]
+
     def related(self, record: RecordKey) -> set[RecordKey]:
         """Return the records of both systems that have shared a key with this one, and their successors."""
         side, collection, _ = record
@@ -84,7 +87,16 @@ class RecordHistory:
             )
         return effect.collection == "visits" and (
             _ends_visit(effect.side, effect.before, effect.after, sources)
-            or _undoes_move(self.versions[record], sources)
+            or _restores_slot(self.versions[record], sources)
+        )
+
+    def undoes_move(self, effect: Effect) -> bool:
+        """Return whether a write replaces a slot that a portal user chose and that EMIAS does not have."""
+        if (effect.side, effect.collection, effect.op) != ("gosuslugi", "visits", "put"):
+            return False
+        slot = slot_of(effect.side, effect.before or {})
+        return slot != slot_of(effect.side, effect.after or {}) and all(
+            side == effect.side for side, _, _ in self.with_key("visits", slot)
         )
 
 
@@ -113,7 +125,7 @@ def _ends_visit(side: str, before: Doc, after: Doc, sources: list[list[Effect]])
     return all(natural_key("emias", "visits", doc) != slot_of(side, before) for doc in visits)
 
 
-def _undoes_move(copy: list[Effect], sources: list[list[Effect]]) -> bool:
+def _restores_slot(copy: list[Effect], sources: list[list[Effect]]) -> bool:
     """Return whether the last write returns a visit to the clinic's slot, using only its earlier values."""
     *earlier, write = copy
     before, after = write.before or {}, write.after or {}
@@ -122,7 +134,10 @@ def _undoes_move(copy: list[Effect], sources: list[list[Effect]]) -> bool:
         write.side == "gosuslugi"
         and slot_of(write.side, before) != slot_of(write.side, after) in slots
         and all(
-            any((e.after or {}).get(name) == after.get(name) for e in earlier)
+            any(
+                normalize_value("text", (e.after or {}).get(name)) == normalize_value("text", after.get(name))
+                for e in earlier
+            )
             for name in _changed_fields(before, after)
         )
     )

@@ -433,7 +433,11 @@ class World:
                 if casefolded(v) in self.lineage.patient
                 and self.lineage.systems_by_value[casefolded(v)] != set(BOTH)
             ]
-            if lost:
+            # A booking that the clinic no longer has is retracted together with the portal's edits.
+            is_retraction = (kind, side) == ("visit", Side.GOSUSLUGI) and not self.systems[
+                side.other
+            ].find_duplicate(kind, mapping.write(side.other, previous, None))
+            if lost and not is_retraction:
                 self.ledger.problems.append(
                     f"lost edit: {kind} {stored.ref} deleted at {side} with new {lost}"
                 )

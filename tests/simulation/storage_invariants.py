@@ -119,6 +119,8 @@ def _unnecessary_holds(log: EffectLog, systems: dict[str, SystemModel], snapshot
         if state == "quarantined":
             yield f"conflict: {kind} pair {pair} is quarantined although no wrong record was returned"
             continue
+        if any(_has_shared_number(log, record) for record in refs[pair]):
+            continue
         # Include the counterparts of records with this key, because they will be updated to the same key.
         related = {record_key for group in groups if group & refs[pair] for record_key in group}
         related |= {
@@ -126,6 +128,15 @@ def _unnecessary_holds(log: EffectLog, systems: dict[str, SystemModel], snapshot
         }
         if max(Counter(side for side, _, _ in related).values(), default=0) < 2:
             yield f"conflict: {kind} pair {pair} is held although neither system had a duplicate"
+
+
+def _has_shared_number(log: EffectLog, record: RecordKey) -> bool:
+    """Return whether the scenario registered a second person under the record's policy number."""
+    return any(
+        patient_of(effect.side, effect.collection, effect.after) in log.shared_numbers
+        for effect in log.history.versions[record]
+        if effect.after
+    )
 
 
 def _two_patients(log: EffectLog, systems: dict[str, SystemModel], row: tuple[Any, ...]) -> bool:

@@ -76,6 +76,16 @@ def test_reassigned_record_reaches_correct_patient(seed: int, directory: Path) -
     assert result.faults["patient corrected"] > 3
 
 
+def test_portal_shows_only_the_clinics_appointments(directory: Path) -> None:
+    forced = ("schedule shortened", "history removed", "deleted while edited", "moved", "unlinked")
+    plan = replace(
+        random_plan(3), actions=150, patients=5, collections=("policies", "visits"), fault_level=0.3
+    )
+    result = run_plan(replace(plan, forced_faults=forced, forced_rate=3.0), directory)
+    assert not result.problems
+    assert all(result.faults[name] for name in forced)
+
+
 def test_same_seed_produces_same_trace(new_policy_run: RunResult, directory: Path) -> None:
     first, second = new_policy_run, run_plan(new_policy_run.plan, directory)
     assert first.digest == second.digest
@@ -89,6 +99,7 @@ def test_oracle_does_not_import_medmost() -> None:
         "storage_invariants",
         "effect_log",
         "retraction_oracle",
+        "outcome_invariants",
         "request_invariants",
         "system_model",
         "reschedule_invariants",

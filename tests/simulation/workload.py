@@ -308,6 +308,7 @@ class Users:
 
         Their data must never be mixed (rule: patient-stays).
         """
+        self.log.shared_numbers.add(patient)
         values, tokens = {}, []
         for tracked in TRACKED_FIELDS["policies"]:
             formatted, token = self.log.new_value(tracked, "gosuslugi", "policies", f"another {patient}")

@@ -162,6 +162,12 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         """Whether a record occupies a time slot until it releases its key."""
         return bool(self.releases_key and self.start_field)
 
+    def describes_slot(self, name: str) -> bool:
+        """Return whether a field moves with an appointment: its key or a detail that the clinic owns."""
+        field = self.field(name)
+        is_detail = field.owner is Owner.EMIAS and field.style is Style.REPLACE
+        return name != self.patient and (name in self.key or is_detail)
+
     def is_remote(self, side: Side) -> bool:
         """Return whether this side's records are read from its system and not emulated by a channel."""
         return side is Side.EMIAS or self.channel == "exchange"

@@ -92,7 +92,9 @@ def merge(pair: Pair, kind: Kind, now: float = inf) -> MergeResult:
     if gosuslugi.presence == Presence.HERE and emias.presence == Presence.HERE:
         _merge_fields(pair, kind, result)
         # A partially updated result or visit is worse than none, so a conflict blocks the entire record.
-        if kind.clinical and result.conflicts:
+        if result.conflicts and _is_copy_misleading(pair, kind, now):
+            _prefer_clinic(kind, result)
+        elif kind.clinical and result.conflicts:
             result.writes.clear()
             result.decided.clear()
         if gosuslugi.must_recreate and not result.conflicts and Side.GOSUSLUGI in result.writes:
@@ -145,6 +147,36 @@ def is_rejected_record(kind: Kind, fields: Fields) -> bool:
     )
 
 
+# ---------------------------------------------------------------- conflicts that would mislead the citizen
+def _is_upcoming_booking(kind: Kind, fields: Fields, now: float) -> bool:
+    return kind.is_appointment and kind.has_initial_status(fields) and (starts_at(kind, fields) or 0) > now
+
+
+def _is_copy_misleading(pair: Pair, kind: Kind, now: float) -> bool:
+    """Return whether Gosuslugi shows a superseded clinical value or a booking that EMIAS does not have.
+
+    Such a copy cannot wait for an operator to resolve a conflict (rule: retractions-pass).
+    """
+    copy, source = pair.gosuslugi.current or {}, pair.emias.current or {}
+    if kind.clinical and kind.source is Side.EMIAS:
+        return any(
+            source.get(name) not in (value, copy.get(name))
+            for name, value in (pair.emias.baseline or {}).items()
+        )
+    return _is_upcoming_booking(kind, copy, now) and (
+        kind.key_released(source) or kind.slot_key_of(copy) != kind.slot_key_of(source)
+    )
+
+
+def _prefer_clinic(kind: Kind, result: MergeResult) -> None:
+    """Resolve the conflicts on the key and on the clinic's own fields in favor of EMIAS."""
+    for name in list(result.conflicts):
+        if name in kind.key or kind.field(name).owner is Owner.EMIAS:
+            g_value, e_value = result.conflicts.pop(name)
+            result.add_write(Side.GOSUSLUGI, name, e_value)
+            result.decided.append(AutoResolution(name, Side.EMIAS, g_value))
+
+
 # ---------------------------------------------------------------- records that exist on one side
 def _merge_presence(pair: Pair, kind: Kind, result: MergeResult, now: float) -> None:
     """Merge a pair that is missing a record by planning a create or propagating the delete."""
@@ -156,7 +188,7 @@ def _merge_presence(pair: Pair, kind: Kind, result: MergeResult, now: float) -> 
         if target_state.presence == Presence.NEVER:
             plan_create(pair, kind, target, result)
         else:
-            _merge_delete(pair, kind, target.other, result, now=now)
+            _merge_delete(pair, kind, target.other, result, now)
     if Presence.HERE not in (gosuslugi.presence, emias.presence) and not (gosuslugi.sent or emias.sent):
         result.finished = True
 
@@ -217,6 +249,10 @@ def _merge_delete(pair: Pair, kind: Kind, target: Side, result: MergeResult, now
         or any(changed(remaining, name) for name in names)
     ):
         result.conflicts[WHOLE_RECORD] = (pair.gosuslugi.current, pair.emias.current)
+        if target is Side.GOSUSLUGI and _is_upcoming_booking(kind, remaining.current or {}, now):
+            # The citizen's edits await the review, but the clinic no longer expects the patient.
+            for name, values in kind.releases_key.items():
+                result.add_write(target, name, values[0])
     else:
         result.writes[target] = PlannedWrite("delete", {})
 

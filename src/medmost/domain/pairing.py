@@ -414,6 +414,7 @@ def confirm_delete(pair: Pair, target: Side, version: int) -> None:
     state.presence = Presence.GONE
     state.current = None
     state.doc = None
+    state.problems = ()
     state.sent = None
     state.version = version
     if pair.side(target.other).presence == Presence.HERE:

@@ -215,6 +215,8 @@ class SideState(msgspec.Struct, kw_only=True, rename=_STORED_NAMES):
     sent_at: int = 0  # `Sent.at` of the last write that this side confirmed
     # True if this side caused the quarantine of a policy. The version that it returned is not stored.
     mismatched: bool = False
+    # Whose record the system has returned since a personal record was quarantined, if it has been read.
+    reread: Literal["expected", "suspect", "other"] | None = None
     unstored_version: int = -1  # the newest such version
     summary: Summary | None = None
     # The last period in which release 0.3.0 saw this side's policy describe another patient.

@@ -25,6 +25,13 @@ def was_synchronized(pair: Pair) -> bool:
     return any(state.origin or state.create_sent or state.baseline for state in (pair.gosuslugi, pair.emias))
 
 
+def is_reread(pair: Pair) -> bool:
+    """Return whether new reads have shown which records the IDs of a quarantined pair denote."""
+    is_source_known = pair.emias.reread in ("expected", "other") or pair.emias.presence != Presence.HERE
+    may_be_created = pair.emias.presence == Presence.NEVER and pair.emias.reread == "suspect"
+    return pair.gosuslugi.reread == "expected" and is_source_known and not may_be_created
+
+
 def plan_retractions(pair: Pair, kind: Kind, visible: Visibility) -> dict[Side, PlannedWrite]:
     """Return the write that makes the copy of a blocked record agree with what the citizen should see."""
     if (
@@ -32,16 +39,25 @@ def plan_retractions(pair: Pair, kind: Kind, visible: Visibility) -> dict[Side, 
         or Side.GOSUSLUGI not in kind.creates
         or kind.source is Side.GOSUSLUGI
         or pair.emias.presence == Presence.NEVER
-        or not was_synchronized(pair)
+        or not (was_synchronized(pair) or _is_linked_appointment(pair, kind, visible))
     ):
         return {}
     if Hold.QUARANTINED in pair.holds and Reason.RESTRICTED not in visible.reasons:
-        return {}  # neither ID is known to denote this record until it has been read again
+        if not is_reread(pair):
+            return {}
+        if pair.emias.reread == "other":
+            return {Side.GOSUSLUGI: _DELETE}
     if kind.source is None and not visible.reasons & {*FORBIDDING, Reason.DELETED}:
         return _plan_for_appointment(pair, kind, visible)
     if visible.display is Display.CANCELLED and kind.is_remote(Side.GOSUSLUGI):
         return {} if is_cancelled(kind, pair.gosuslugi) else {Side.GOSUSLUGI: _CANCEL}
     return {} if visible.display is Display.CURRENT else {Side.GOSUSLUGI: _DELETE}
+
+
+def _is_linked_appointment(pair: Pair, kind: Kind, visible: Visibility) -> bool:
+    """Return whether this is a linked patient's own appointment, even if users entered both records."""
+    is_doubtful = pair.hold == Hold.IDENTITY or visible.reasons & {*FORBIDDING, Reason.NO_CONSENT}
+    return kind.is_appointment and not is_doubtful
 
 
 def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[Side, PlannedWrite]:
@@ -67,12 +83,21 @@ def _plan_for_appointment(pair: Pair, kind: Kind, visible: Visibility) -> dict[S
     baseline = pair.gosuslugi.baseline
     was_moved = portal is not None and portal.digest not in (clinic.digest, portal.delivered_digest)
     if baseline and was_moved and visible.is_withheld and pair.emias.sent is None:
-        previous = {name: value for name, value in baseline.items() if name not in (STATUS, kind.patient)}
+        previous = {
+            field.name: baseline[field.name]
+            for field in kind.fields
+            if field.name in baseline and kind.describes_slot(field.name)
+        }
         if name := kind.rejected_move_field:
-            note = _("[The move was rejected: {reason}]").format(reason=NOT_BOOKED).ru
-            previous[name] = f"{(previous.get(name) or '').removesuffix(note).rstrip()} {note}".lstrip()
+            previous[name] = with_move_note((pair.gosuslugi.current or baseline).get(name))
         return {Side.GOSUSLUGI: PlannedWrite("put", previous)}
     return {}
+
+
+def with_move_note(text: str | None) -> str:
+    """Return a comment that ends with the reason why a blocked move was undone."""
+    note = _("[The move was rejected: {reason}]").format(reason=NOT_BOOKED).ru
+    return f"{(text or '').removesuffix(note).rstrip()} {note}".lstrip()
 
 
 def rejection_of_booking(pair: Pair, kind: Kind, now: float) -> Fields | None:

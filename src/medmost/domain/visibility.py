@@ -118,6 +118,8 @@ def shows_wrong_copy(pair: Pair, state: str, behind: str) -> bool:
 
 def _is_outdated(pair: Pair, kind: Kind) -> bool:
     """Return whether the clinic has changed the clinical content since the copy received it."""
+    if Hold.QUARANTINED in pair.holds and pair.emias.reread == "other":
+        return True
     source, copy = summary_of(kind, pair.emias), summary_of(kind, pair.gosuslugi)
     if source is None or (copy is not None and (copy.digest == source.digest or copy.is_cancelled)):
         return False

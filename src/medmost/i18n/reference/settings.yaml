@@ -143,8 +143,8 @@ contacts.people.after:
   en: 'The escalation delay: the recipient is notified after this number of minutes without an acknowledgment (`medmost notify ack`). 0 notifies immediately'
   ru: 'Задержка эскалации: через сколько минут без подтверждения (`medmost notify ack`) уведомить получателя. 0 — сразу'
 contacts.people.least:
-  en: The minimum severity. `critical` includes only outages, denied access, safety stops, patient mismatches, low disk space and a certificate's last week
-  ru: Минимальная важность. `critical` — только сбои, отказ в доступе, защитные остановки, данные другого пациента, нехватка места и последняя неделя действия сертификата
+  en: The minimum severity. `critical` includes only outages, denied access, safety stops, waiting bookings, patient mismatches, low disk space and a certificate's last week
+  ru: Минимальная важность. `critical` — только сбои, отказ в доступе, защитные остановки, ожидающие записи, данные другого пациента, нехватка места и последняя неделя действия сертификата
 stages:
   en: A section that sets each data type's [stage](going-live.md#stages-and-approval) at the first start. After that, use `medmost stage set` or the console
   ru: Раздел с [этапами](going-live.md#этапы-и-их-утверждение) типов данных для первого запуска. Затем этап меняется командой `medmost stage set` или в веб-консоли

@@ -179,8 +179,10 @@ def quarantine(work: UnitOfWork, row: PairRow, side: Side) -> None:
     Unconfirmed writes remain unconfirmed.
     """
     row.pair.side(side).mismatched = work.context.is_person(work.context.kind(row.pair.kind))
+    row.pair.side(side).reread = "suspect"
     if row.pair.hold != Hold.QUARANTINED:
         row.pair.holds.add(Hold.QUARANTINED)
+        row.pair.side(side.other).reread = None
         row.pair.side(side.other).mismatched = False  # it may remain from an earlier quarantine
         work.emit_event("quarantined", side.value, row.pair.kind, OTHER_PERSON)
         work.add_journal_note("incident", f"{OTHER_PERSON} {side.value}")
@@ -203,6 +205,25 @@ def quarantine_observed(work: UnitOfWork, row: PairRow, mapped: MappedObservatio
         return False
     quarantine(work, row, side)
     return True
+
+
+def record_reread(work: UnitOfWork, row: PairRow, mapped: MappedObservation, *, is_direct: bool) -> None:
+    """Record whose data a quarantined record now contains, so that retractions can pass.
+
+    A change of patient is confirmed only if a direct read repeats it, and only in a new version.
+    """
+    state, version = row.pair.side(mapped.observation.side), mapped.observation.version
+    if mapped.patient_index is None or version < state.version:
+        return
+    previous = state.reread
+    if not refers_to_other_patient(work, row, mapped):
+        state.reread = "expected"
+    elif previous != "other":
+        state.reread = (
+            "other" if is_direct and previous == "suspect" and version > state.version else "suspect"
+        )
+    if state.reread != previous:
+        replan(work, row)
 
 
 def quarantine_ref(tx: Transaction, context: Context, kind: str, side: Side, ref: str) -> bool:

@@ -17,14 +17,14 @@ def detect_ping_pong(pair: Pair, kind: Kind, side: Side, planned: PlannedWrite, 
     """Record the direction of each propagated field, and return whether any has flipped too often.
 
     Such a field is added to `pair.review_fields`. A value that an operator chose is always propagated and
-    resets the field's history.
+    resets the field's history. So is a flagged field that the merge sends to correct a misleading copy.
     """
     flipped = False
     if planned.op != "put":
         return False
     target_fields = pair.side(side).current or {}
     for name, value in planned.fields.items():
-        if name in pair.pending_decisions:
+        if name in pair.pending_decisions or name in pair.review_fields:
             pair.recent_flips.pop(name, None)
             continue
         if kind.field(name).style is not Style.REPLACE:

@@ -154,6 +154,8 @@ def match(work: UnitOfWork, record: MappedObservation, origin_row: PairRow | Non
         state = row.pair.side(observation.side)
         if record.moved_to is None and not _is_same_occurrence(kind, row.pair, observation, reading):
             continue  # a moved record only appears to be canceled, so it skips this check
+        if _follows_unstored_cancellation(kind, row, observation, reading):
+            continue
         if state.presence == Presence.GONE and is_for_other_patient(work, row, record):
             swaps.yield_key(work, row, observation.side)
             continue
@@ -316,6 +318,17 @@ def _vacate(pair: Pair, side: Side, ref: str | None = None) -> None:
     if state.sent is not None and state.sent.op != "create":
         pairing.record_late_values(state, state.sent.fields)
         state.sent = None
+
+
+def _follows_unstored_cancellation(
+    kind: Kind, row: PairRow, observation: Observation, reading: Reading
+) -> bool:
+    """Return whether this is a new booking of a slot whose canceled visit has no stored values."""
+    other = row.pair.side(observation.side.other)
+    if not kind.releases_key or row.key_live or not other.is_unread or other.version < 0:
+        return False
+    is_older = observation.stamp is not None and other.stamp is not None and observation.stamp < other.stamp
+    return kind.has_initial_status(reading.fields) and not is_older
 
 
 def _is_same_occurrence(kind: Kind, pair: Pair, observation: Observation, reading: Reading) -> bool:

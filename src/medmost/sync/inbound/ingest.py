@@ -324,6 +324,8 @@ def ingest_record(work: UnitOfWork, record: MappedObservation) -> bool:
     if work.action == REPAIR:
         reset_if_content_changed(row.pair, record)
     other_patient = patient.refers_to_other_patient(work, row, record)
+    if Hold.QUARANTINED in row.pair.holds and work.context.kind(observation.kind).personal:
+        patient.record_reread(work, row, record, is_direct=work.action in (READ, REPAIR))
     # Skip the record if its version is not newer, it maps as it did before, and no write is unconfirmed.
     mixed_up = other_patient and observation.version == state.version
     # A repair also finds the outdated copies of records whose values are not stored.
@@ -388,7 +390,7 @@ def _store_version(
         state.restricted = record.reading.restricted  # it also applies if the body must not be stored
     if observation.version >= state.unstored_version:
         state.unstored_version = -1
-    if observation.gone and row.pair.hold == Hold.QUARANTINED:
+    if observation.gone and row.pair.hold == Hold.QUARANTINED and not state.must_recreate:
         end_quarantine(row.pair, observation.side, known=was_known)
     _count_for_brakes(
         work, row, observation, old_fields=old_fields, old_presence=old_presence, pending_write=pending_write

@@ -147,6 +147,8 @@ async def read_pending_records(
     quarantine_count = sum(
         [await quarantine.read_legacy_quarantined(context, database, poller) for poller in pollers.values()]
     )
+    for poller in pollers.values():
+        await quarantine.reread_quarantined(context, database, poller, requested)
     return probe_count + backlog_count + quarantine_count + int(searching)
 
 

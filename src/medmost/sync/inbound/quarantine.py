@@ -54,6 +54,36 @@ def _record_keys(row: PairRow) -> list[tuple[Side, str, str]]:
     ]
 
 
+# ---------------------------------------------------------------- confirmation for retractions
+async def reread_quarantined(
+    context: Context, database: Database, poller: Poller, requested: set[tuple[str, str]]
+) -> None:
+    """Read the unconfirmed records of the next batch of quarantined pairs that Gosuslugi still shows.
+
+    This releases no pair (rule: retractions-pass). Records in `requested` are skipped, and the others are
+    added to it.
+    """
+    side, setting = poller.side, f"quarantine_reread.{poller.side}"
+    kinds = [name for name, mapping in context.mappings.items() if mapping.kind.personal]
+
+    def next_batch(tx: Transaction) -> tuple[int, dict[int, PairRow]]:
+        after = int(settings.setting(tx, setting) or 0)
+        return after, pairs.by_ids(tx, context.cipher, quarantined(tx, kinds, after) if kinds else [])
+
+    after, rows = await database.read(next_batch)
+    if (position := max(rows) if len(rows) == BATCH_SIZE else 0) != after:
+        await database.write(lambda tx: settings.set_setting(tx, setting, str(position)))
+    refs = [
+        (kind, ref)
+        for row in rows.values()
+        if row.pair.gosuslugi.presence == Presence.HERE and row.pair.side(side).reread != "expected"
+        for ref_side, kind, ref in _record_keys(row)
+        if ref_side is side and (kind, ref) not in requested
+    ]
+    requested.update(refs)
+    await poller.read_records(refs)
+
+
 # ---------------------------------------------------------------- one-time check after an upgrade
 async def read_legacy_quarantined(context: Context, database: Database, poller: Poller) -> int:
     """Read the next batch of records on one side that a previous release quarantined.

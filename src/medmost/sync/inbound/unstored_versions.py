@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from medmost.domain.horizon import starts_at
-from medmost.domain.record import Side
 from medmost.domain.retractions import was_synchronized
-from medmost.domain.states import Presence
 from medmost.domain.summaries import summarize
 from medmost.store.records import patients
 from medmost.store.records.pairs import PairRow
@@ -22,11 +20,7 @@ def update_summary(work: WorkingSet, row: PairRow, record: MappedObservation, *,
     if reading is None or (readable and not reading.problems):
         state.summary = None
         return
-    is_booking = (
-        observation.side is Side.GOSUSLUGI
-        and row.pair.emias.presence == Presence.NEVER
-        and (starts_at(kind, reading.fields) or 0) > work.now
-    )
+    is_booking = kind.is_appointment and (starts_at(kind, reading.fields) or 0) > work.now
     number = record.patient_index
     if (
         observation.origin

@@ -19,10 +19,12 @@ from medmost.domain.kinds import Kind, Style
 from medmost.domain.merge import MergeResult, is_rejected_record
 from medmost.domain.pairing import record_pending_write
 from medmost.domain.record import Doc, Fields, Pair, Sent, Side
+from medmost.domain.retractions import with_move_note
 from medmost.domain.rollout.stages import Stage
 from medmost.domain.states import DeliveryState, Presence
 from medmost.domain.traffic.bulkheads import SlotsSnapshot
 from medmost.domain.wait_reasons import WaitReason
+from medmost.mapping.compiler import KindMapping
 from medmost.store import rollback, settings
 from medmost.store.controls import stages as kind_stages
 from medmost.store.controls.held_changes import DELETES
@@ -454,8 +456,15 @@ def _prepare_retraction(
     if planned.op == "put":
         is_renumbered = claimed.reason == WaitReason.PARENT and not (pair.hold or pair.misplaced)
         fields = planned.fields | (current_number_field(work, row, side, {}) if is_renumbered else {})
-        request.amend = partial(work.context.mappings[pair.kind].write, side, fields)
+        request.amend = partial(_amend, work.context.mappings[pair.kind], side, fields)
     return request
+
+
+def _amend(mapping: KindMapping, side: Side, fields: Fields, doc: Doc) -> Doc:
+    """Apply a retraction to a newly read document. Its comment may be newer than the stored one."""
+    if (name := mapping.kind.rejected_move_field) and name in fields:
+        fields = fields | {name: with_move_note(mapping.read_field(name, side, doc).fields.get(name))}
+    return mapping.write(side, fields, doc)
 
 
 def _record_channels(pair: Pair, kind: Kind, fields: Fields) -> None:

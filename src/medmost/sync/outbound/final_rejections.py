@@ -11,7 +11,7 @@ from typing import Final
 
 from medmost.domain import decisions
 from medmost.domain.errors import Refused
-from medmost.domain.kinds import ANY_REJECTION, Kind, Owner, Style
+from medmost.domain.kinds import ANY_REJECTION, Kind
 from medmost.domain.merge import changed
 from medmost.domain.record import BOTH, Pair, Sent, Side
 from medmost.domain.states import DeliveryState
@@ -85,11 +85,9 @@ def _is_portal_behind(work: UnitOfWork, pair: Pair) -> bool:
 
 def _undo_move(pair: Pair, kind: Kind, sent: Sent) -> None:
     """Schedule the clinic's slot and its details for the portal. The citizen's other edits are sent again."""
-    for field in map(kind.field, sent.fields):
-        is_detail = field.owner is Owner.EMIAS and field.style is Style.REPLACE
-        if field.name != kind.patient and (field.name in kind.key or is_detail):
-            pair.pending_decisions.pop(field.name, None)
-            decisions.decide(pair, field.name, (pair.emias.current or {}).get(field.name))
+    for name in filter(kind.describes_slot, sent.fields):
+        pair.pending_decisions.pop(name, None)
+        decisions.decide(pair, name, (pair.emias.current or {}).get(name))
 
 
 def _explain_rejected_move(pair: Pair, kind: Kind, reason: str) -> None:

@@ -8,7 +8,7 @@ from medmost.domain.consent import Suspension
 from medmost.domain.merge import MergeResult, PlannedWrite, merge
 from medmost.domain.reassignment import side_to_delete
 from medmost.domain.record import BOTH, Pair, Side
-from medmost.domain.retractions import plan_retractions, rejection_of_booking
+from medmost.domain.retractions import is_reread, plan_retractions, rejection_of_booking
 from medmost.domain.states import Hold, Presence
 from medmost.domain.visibility import Consent, Reason, Visibility
 from medmost.store.records.pairs import PairRow
@@ -23,12 +23,14 @@ class Plan(NamedTuple):
     Attributes:
         visibility: None for a record without a patient.
         retracts: The copy needs a retraction. It is the only write, unless a system has rejected it.
+        seeks_booking: EMIAS may have received a booking, which cannot be rejected until a search has failed.
     """
 
     merged: MergeResult
     consent: Consent = Consent.GIVEN
     visibility: Visibility | None = None
     retracts: bool = False
+    seeks_booking: bool = False
 
     @property
     def is_blocked(self) -> bool:
@@ -37,6 +39,8 @@ class Plan(NamedTuple):
     def permits_requests(self, pair: Pair, side: Side) -> bool:
         """Return whether a write or the read-back of an unconfirmed write may be sent to `side`."""
         sent = pair.side(side).sent
+        if self.seeks_booking and side is Side.EMIAS:
+            return True
         return (
             self.consent is Consent.GIVEN or side in self.merged.writes or bool(sent and sent.for_retraction)
         )
@@ -58,14 +62,16 @@ def plan_pair(work: WorkingSet, row: PairRow) -> Plan:
     retracts, merged.conflicts, merged.decided = bool(merged.writes), {}, []
     if pair.retraction is not None:
         merged.writes = {}
-    return Plan(merged, consent, visible, retracts)
+    is_unconfirmed = pair.emias.presence == Presence.NEVER and pair.emias.sent is not None
+    seeks_booking = kind.is_appointment and is_unconfirmed and consent is Consent.SUSPENDED
+    return Plan(merged, consent, visible, retracts, seeks_booking)
 
 
 def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict[Side, PlannedWrite]:
     """Reject a portal booking that cannot reach the clinic until an operator has identified its patient."""
     pair = row.pair
     fields = rejection_of_booking(pair, work.context.mappings[pair.kind].kind, work.now)
-    if fields is None or Hold.QUARANTINED in pair.holds:
+    if fields is None or (Hold.QUARANTINED in pair.holds and not is_reread(pair)):
         return {}
     if Reason.NO_CONSENT in visible.reasons:
         needs_operator = not pair.emias.create_sent  # a booking is known only if it was made under a link
@@ -73,7 +79,7 @@ def _reject_booking(work: WorkingSet, row: PairRow, visible: Visibility) -> dict
         status = work.link_status(row.patient_index)
         needs_operator = status is None or status.suspension != Suspension.UNCHECKED
     else:
-        needs_operator = pair.hold == Hold.IDENTITY or pair.misplaced
+        needs_operator = pair.hold in (Hold.IDENTITY, Hold.QUARANTINED) or pair.misplaced
     # A held booking is not matched with the clinic's own record of the same appointment.
     keys = [row.key_index] if needs_operator and row.key_index else []
     work.preload_keys(pair.kind, keys)

@@ -106,11 +106,11 @@ async def test_other_patient_in_page_is_quarantined(tmp_path: Path) -> None:
         await env.synchronize()
         assert await env.states("result") == {"quarantined": 1, "level": 1}
         assert "quarantined MM-OTHER-PERSON" in await event_labels(env)
-        assert len(env.gosuslugi.written()) == before
+        assert [write.op for write in env.gosuslugi.written()[before:]] == ["delete"]
         env.emias.return_correct_records()
         env.emias.edit("result", annas, conclusion="ещё новее")
         await env.synchronize()
-        assert len(env.gosuslugi.written()) == before
+        assert [write.op for write in env.gosuslugi.written()[before:]] == ["delete"]
         assert (await release_pair(env, "result", "d-1"))[0] == 0
         assert await env.states("result") == {"level": 2}
         assert "ещё новее" in bodies(env, G, "result")

@@ -337,6 +337,7 @@ async def legacy_quarantine(env: MemoryEnv, monkeypatch: pytest.MonkeyPatch, cha
     with monkeypatch.context() as release:
         release.setattr(ingest, "is_correction", lambda *_: False)
         release.setattr(ingest, "verify_mismatch", lambda *_, **__: False)
+        release.setattr(ingest.patient, "record_reread", lambda *_, **__: None)
         release.setattr(ingest, "end_quarantine", lambda *_, **__: None)
         env.emias.edit("result", ref, policyNumber=BORIS)
         await env.synchronize()

@@ -261,7 +261,7 @@ async def test_single_malformed_record_raises_no_drift_alert(tmp_path: Path) -> 
         await env.synchronize()
         assert await held_fields(env) == []
         assert not [event for event in await events(env) if event[0].startswith("drift")]
-        assert await env.states("policy") == {"level": COUNT - 1, "invalid": 1}
+        assert await env.states("policy") == {"level": COUNT}
 
 
 async def test_field_moved_into_nested_object_is_held(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from support.paths import ROOT, find_test_file
 
 DOMAIN_TESTS = """
 owner_candidates visibility
-gap_rules
+gap_rules clinic_precedence
 domain_texts merge pairing unconfirmed_writes identity safety_stops history values rate_limits traffic
 schedule evidence rollout double_entry bulkheads reassigned_pairs kinds typed paths mapping_row_paths
 stages waiting typos undo_snapshots contact_addresses restore_rules consent_rules xml_text

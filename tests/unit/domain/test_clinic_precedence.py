@@ -1,0 +1,89 @@
+"""The merge and retraction rules that protect the clinic's records and keep the portal's copies true."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from medmost.domain.merge import merge
+from medmost.domain.record import BOTH, Pair, SideState
+from medmost.domain.retractions import plan_retractions
+from medmost.domain.states import Hold, Presence
+from medmost.domain.visibility import Consent, visibility
+from support.memory.app import mappings
+
+G, E = BOTH
+BEFORE_VISIT, AFTER_VISIT = 1_795_000_000.0, 1_796_000_000.0
+
+
+def edited(name, portal, clinic, **options):
+    """Return a pair that was in sync before these changes, and its kind. None is a deletion."""
+    mapping = mappings()[name]
+    base = {field.name: field.example for field in mapping.rule.fields}
+    g, e = (
+        SideState(presence=Presence.GONE)
+        if change is None
+        else SideState(presence=Presence.HERE, current=base | change, baseline=dict(base))
+        for change in (portal, clinic)
+    )
+    return Pair(id=1, kind=name, gosuslugi=g, emias=e, **options), mapping.kind
+
+
+def outcome(pair, kind, now=BEFORE_VISIT):
+    merged = merge(pair, kind, now)
+    return {side: write.fields or write.op for side, write in merged.writes.items()}, list(merged.conflicts)
+
+
+@pytest.mark.parametrize(
+    ("name", "portal", "clinic", "writes", "conflicts"),
+    [
+        ("policy", None, {}, {}, ["*"]),
+        ("policy", {"policy_number": "1"}, {}, {}, ["policy_number"]),
+        ("policy", {}, {"policy_number": "1"}, {G: {"policy_number": "1"}}, []),
+        ("visit", None, {}, {E: "delete"}, []),
+        ("visit", {"comment": "a"}, None, {G: {"status": "cancelled"}}, ["*"]),
+        ("visit", {"doctor_snils": "1"}, {"doctor_snils": "2"}, {G: {"doctor_snils": "2"}}, []),
+    ],
+)
+def test_changes_before_the_visit(name, portal, clinic, writes, conflicts):
+    assert outcome(*edited(name, portal, clinic)) == (writes, conflicts)
+
+
+def test_past_visit_is_not_deleted():
+    assert outcome(*edited("visit", None, {}), AFTER_VISIT) == ({}, ["*"])
+
+
+def test_reviewed_field_does_not_block_the_fields_before_it():
+    pair, kind = edited("policy", {"policy_number": "1", "phone": "2"}, {})
+    assert outcome(pair, replace(kind, fields=kind.fields[::-1])) == ({E: {"phone": "2"}}, ["policy_number"])
+
+
+def test_cancellation_passes_an_open_conflict():
+    pair, kind = edited("visit", {"comment": "a"}, {"status": "cancelled"}, review_fields=["comment"])
+    assert outcome(pair, kind) == ({G: {"status": "cancelled"}}, ["comment"])
+
+
+def test_correction_ends_a_conflict():
+    pair, kind = edited("result", {"title": "a"}, {"title": "b"}, review_fields=["title"])
+    assert outcome(pair, kind) == ({G: {"title": "b"}}, [])
+
+
+def test_two_numbers_of_a_patient_match_on_the_first_comparison():
+    pair, kind = edited("visit", {"policy_number": "1"}, {})
+    pair.gosuslugi.baseline = pair.emias.baseline = None
+    assert outcome(pair, kind) == ({}, [])
+
+
+@pytest.mark.parametrize(("reread", "operations"), [("expected", []), ("suspect", []), ("other", ["delete"])])
+def test_quarantined_copy_is_deleted_once_another_patient_is_confirmed(reread, operations):
+    pair, kind = edited("result", {}, {}, holds={Hold.QUARANTINED})
+    pair.gosuslugi.reread, pair.emias.reread = "expected", reread
+    writes = plan_retractions(pair, kind, visibility(pair, kind, Consent.GIVEN))
+    assert [write.op for write in writes.values()] == operations
+
+
+@pytest.mark.parametrize(("consent", "sides"), [(Consent.SUSPENDED, [G]), (Consent.MISSING, [])])
+def test_booking_entered_in_both_systems_is_canceled_only_under_a_link(consent, sides):
+    pair, kind = edited("visit", {}, {"status": "cancelled"})
+    pair.gosuslugi.baseline = pair.emias.baseline = None
+    assert list(plan_retractions(pair, kind, visibility(pair, kind, consent))) == sides

@@ -44,6 +44,7 @@ PAGES = (
     "/entries/corrections",
 )
 SMALL_TABLES = (
+    "dictionary",  # one row for each loaded dictionary
     "stage",
     "brake",
     "account",

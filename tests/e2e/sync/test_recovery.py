@@ -274,8 +274,7 @@ async def test_pair_is_released_after_duplicate_is_removed(systems: Systems) -> 
     )
     assert "MM-CLI-TWINS" in (await run_command(systems, "pairs", "release", "vaccination", key, code=2)).err
     await systems.as_user("emias", "DELETE", f"vaccinations/{duplicate['id']}")
-    await run_command(systems, "sync", code=1)
-    await run_command(systems, "pairs", "release", "vaccination", key)
+    await run_command(systems, "sync")  # only one record remains, so no operator is needed
     assert kind_counts(await get_status(systems), "vaccination", "ambiguous") == 0
     assert (await systems.record("emias", "vaccinations", ref) or {}).get("deletedAt") is None
 

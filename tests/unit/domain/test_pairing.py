@@ -631,3 +631,9 @@ def test_successful_update_clears_the_mark_for_recreation() -> None:
     pair.emias.must_recreate = True
     pairing.apply_write_response(pair, kind(), E, *make_observation(2, "b"))
     assert pair.emias.must_recreate is False
+
+
+@pytest.mark.parametrize(("counterpart", "single"), [("never", True), ("here", False), ("gone", False)])
+def test_pair_is_single_until_its_counterpart_is_known(counterpart, single):
+    sides = {"gosuslugi": SideState(presence="here"), "emias": SideState(presence=counterpart)}
+    assert pairing.is_single(Pair(id=1, kind="thing", **sides)) is single

@@ -20,11 +20,11 @@ class Cause(NamedTuple):
     advice: Label
 
 
-def _review(name: str, code: str, advice: Label) -> dict[str, Cause]:
+def _review(name: str, code: str, advice: Label, page: str = "") -> dict[str, Cause]:
     reason = REVIEW_REASONS[name]
     return {
         name: Cause(
-            reason.label, CRITICAL if reason.urgent else SERIOUS, code, f"/tasks?cause={name}", advice
+            reason.label, CRITICAL if reason.urgent else SERIOUS, code, page or f"/tasks?cause={name}", advice
         )
     }
 
@@ -87,7 +87,7 @@ CAUSES: Final = {
     **_review("disowned", "", _CLINIC),
     **_review("reassigned", "", _AUTOMATIC),
     **_review("identity", "MM-LINK-NUMBER-REUSED", _COMPARE),
-    **_review("disputed", "", _REPLY),
+    **_review("disputed", "", _REPLY, "/reports"),
     **_review("new_policy", "", Label("An operator decides on the record's page.")),
     **_review("orphaned", "", Label("An operator decides on the record's page.")),
     **_review("surplus", "MM-DUPLICATE", _REMOVE),

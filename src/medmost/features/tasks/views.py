@@ -107,5 +107,5 @@ async def _page(
 
 def _list_page(task: Task) -> str:
     """Return the URL of the list that has the actions for a task, or an empty string."""
-    page = CAUSES["report" if task.cause == "disputed" else task.cause].page
+    page = CAUSES[task.cause].page
     return "" if page.startswith("/tasks") else f"{page}{'&' if '?' in page else '?'}kind={task.kind}"

@@ -273,11 +273,8 @@ class UnitOfWork(WorkingSet):
             )
         for event, system, kind, code in sorted(self._events):
             events.add_event(tx, self.now, event, system=system, kind=kind, code=code)
-            if event[0] == "quarantined" and self.action in (
-                "claim",
-                "answer",
-            ):  # caused by an outbound write
-                trials.count_never_event(tx, event[2])
+            if event == "quarantined" and self.action in ("claim", "answer"):  # caused by an outbound write
+                trials.count_never_event(tx, kind)
         entry |= self.journal_fields
         if self.dirty or entry:
             self._write_journal(changed, entry)

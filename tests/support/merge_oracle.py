@@ -13,6 +13,7 @@ G, E = "gosuslugi", "emias"
 OTHER = {G: E, E: G}
 UNSET = "<no baseline>"
 WHOLE_RECORD = "*"
+KEY = "f"  # the key field of every generated record
 STATES = ("booked", "arrived", "fulfilled", "noshow", "cancelled")
 FORWARD = {
     ("booked", "arrived"),
@@ -193,9 +194,19 @@ def merge_record(
     for name, spec, state, result in fields:
         if result is None:
             add_result(out, name, state, follower(spec, state, out[0], out[1], later, kind_source))
-    if clinical and out[1]:
+    if clinical and kind_source == E and any(is_superseded(state) for _, _, state, _ in fields):
+        for name, spec, state, _ in fields:  # the clinic's correction does not wait for an operator
+            if name in out[1] and (name == KEY or spec.owner == E):
+                del out[1][name]
+                add_result(out, name, state, FieldResult(to_g=state.e, lost=(E, state.g)))
+    elif clinical and out[1]:
         return {}, out[1], [], *out[3:]
     return out
+
+
+def is_superseded(state: FieldState) -> bool:
+    """Return whether EMIAS has changed a synchronized value and Gosuslugi shows a different one."""
+    return bool(state.baseline_e != UNSET and moved(state.e, state.baseline_e) and state.g != state.e)
 
 
 def add_result(out: Outcome, name: str, state: FieldState, result: FieldResult) -> None:

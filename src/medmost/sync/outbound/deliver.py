@@ -216,20 +216,19 @@ class Deliverer:
             active_tokens, slots = self._slots.tokens(), self._slots.snapshot()
             for outcome in results:
                 active_tokens.pop(outcome.request.pair, None)
+            turns = self._slots.turns.next_pairs(self._slots.free_patient_slots) if capacity else []
             work = partial(
                 self._apply_and_claim,
                 results=results,
+                turns=turns,
                 capacity=capacity,
                 claim_filter=claim_filter,
                 slots=slots,
                 active_tokens=active_tokens,
             )
             self._taken = []
-            turns = self._slots.turns.next_pairs(self._slots.free_patient_slots) if capacity else []
             try:
-                (started, obsolete), (due_sides, claimed) = await self.database.write(
-                    lambda tx: (start_turns(tx, self.side.value, turns), work(tx))
-                )
+                started, obsolete, due_sides, claimed = await self.database.write(work)
             except MedmostError:
                 raise
             except Exception as error:
@@ -300,12 +299,17 @@ class Deliverer:
         results: list[Outcome],
         capacity: int,
         *,
+        turns: list[int],
         claim_filter: ClaimFilter | None,
         slots: SlotsSnapshot,
         active_tokens: dict[int, int],
-    ) -> tuple[set[Side], Claimed]:
+    ) -> tuple[bool, set[int], set[Side], Claimed]:
+        """Return the result of `start_turns`, the sides with new deliveries, and the claim."""
+        started, obsolete = start_turns(tx, self.side.value, turns)
         due_sides = apply_results(tx, self.context, results) if results else set()
-        return due_sides, EMPTY_CLAIM if claim_filter is None else claim(
+        if claim_filter is None:
+            return started, obsolete, due_sides, EMPTY_CLAIM
+        claimed = claim(
             tx,
             self.context,
             self.side,
@@ -315,6 +319,7 @@ class Deliverer:
             active_tokens=active_tokens,
             on_taken=self._on_taken,
         )
+        return started, obsolete, due_sides, claimed
 
     async def drain(self) -> None:
         """Release unsent requests, wait for the requests in flight and commit their results.

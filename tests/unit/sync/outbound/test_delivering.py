@@ -59,7 +59,7 @@ class State:
 
     async def write(self, work: Any) -> Any:
         self.writes.append(work.keywords)
-        return self.due_sides, self.claims.pop(0) if self.claims else EMPTY_CLAIM
+        return False, set(), self.due_sides, self.claims.pop(0) if self.claims else EMPTY_CLAIM
 
 
 class Feed:
@@ -209,9 +209,9 @@ async def test_commit_without_filter_claims_nothing(tmp_path: Path) -> None:
 
         async def claimed(claim_filter: ClaimFilter | None) -> int:
             slots = deliverer._slots.snapshot()
-            _, result = await env.database.write(
+            *_, result = await env.database.write(
                 lambda tx: deliverer._apply_and_claim(
-                    tx, [], 5, claim_filter=claim_filter, slots=slots, active_tokens={}
+                    tx, [], 5, turns=[], claim_filter=claim_filter, slots=slots, active_tokens={}
                 )
             )
             return len(result.requests)

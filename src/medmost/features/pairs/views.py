@@ -162,6 +162,7 @@ async def identity(request: WebRequest, ports: Ports, pair: Id) -> Response[str]
         attribute_labels=ATTRIBUTE_LABELS,
         person_role_labels=PERSON_ROLE_LABELS,
         sex_labels=SEX_LABELS,
+        format_value=format_value,
     )
 
 
